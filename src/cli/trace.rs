@@ -14,6 +14,7 @@ use laconic_instruments::trace::{Arrows, Labels, SpanFile, Window, draw_named};
 use laconic_raft::{Member, Micros};
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record, SIMULATOR};
+use laconic_sim::external::ExternalRun;
 use laconic_sim::folder::files_of_a_run;
 
 use super::endpoints::{Endpoints, parse_period};
@@ -252,6 +253,10 @@ pub(super) fn draw_run(
         Vec::new()
     });
     let labels = labels(names_in(run), highest.saturating_add(1));
+    // Without `run.json`, only the other replicas' metrics show that a replica's file is missing.
+    if !labels.is_store && ExternalRun::is_in(run) {
+        problems.extend(ExternalRun::read(run).map_err(Failure::input)?.missing_records);
+    }
     let arrows = write(records.by_ref(), labels, requests, spans, output, drawing)?;
     problems.extend_from_slice(records.problems());
     Ok((arrows, problems))

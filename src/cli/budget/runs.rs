@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use laconic_budget::brief::brief;
-use laconic_budget::external::{UNKNOWN_PROFILE, is_external, mark_unknown};
+use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
 use laconic_budget::message_times::{self, MessageTime, TimeSamples};
 use laconic_budget::report::{LimitRow, Model, Verification};
@@ -71,7 +71,7 @@ impl Budget for RunBudget {
             return serde_json::to_string(self);
         }
         let mut json = serde_json::to_value(self)?;
-        mark_unknown(&mut json);
+        mark_unknown(&self.report.run, &mut json);
         Ok(json.to_string())
     }
 
@@ -168,9 +168,8 @@ fn profile_of(folder: &Path, info: &RunInfo, report: &BudgetReport) -> Result<St
         let words = "--save-profile is for Laconic's replicas, and this is another program's run";
         return Err(Failure::input_at(folder, words));
     }
-    if is_external(&report.run) && report.run.profile == UNKNOWN_PROFILE {
-        let words = "--save-profile needs the settings in a file ID.prom, which a replica writes \
-                     when SIGTERM stops it";
+    if has_gaps(&report.run) {
+        let words = "--save-profile needs the records and the last metrics of all replicas";
         return Err(Failure::input_at(folder, words));
     }
     advised_profile(info, report).map_err(Failure::environment)

@@ -10,6 +10,7 @@ use super::show::{Budget, chart_of, show, status};
 use crate::cli::failure::{ExitStatus, Failure};
 pub use crate::cli::live::is_stored;
 use crate::cli::live::{self, Source, observed, remembered, stored};
+use crate::cli::saved_run::SavedRun;
 
 impl Budget for live::Budget {
     fn json(&self) -> serde_json::Result<String> {
@@ -73,6 +74,12 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
 }
 
 pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
+    for folder in [&arguments.before, &arguments.after] {
+        if !is_stored(folder) && SavedRun::open(folder).is_ok() {
+            let words = "is a simulated run, which cannot be compared with a served cluster";
+            return Err(Failure::input_at(folder, words));
+        }
+    }
     let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
     let difference = diff(&reports[0].report, &reports[1].report);
     let blocks = difference.document();

@@ -91,12 +91,25 @@ pub fn show<B: Budget>(
 
 /// Writes the advice of `report` into the file `path`. Returns what to tell the user.
 fn save_profile(path: &Path, report: &impl Budget) -> Result<String, Failure> {
-    write(path, &report.profile()?)?;
+    let profile = report.profile()?;
     let name = path.to_string_lossy();
+    let mut words = format!("Written: {name}");
     if !report.advises_settings() {
-        return Ok(format!("Written: {name}, with unchanged settings, because none is advised."));
+        words += ", with unchanged settings, because none is advised";
     }
-    Ok(format!("Written: {name}. {}", report.use_of_profile(&shell_word(&name))))
+    words += ".";
+    // Someone may have written the present file by hand.
+    if path.is_file() && std::fs::read(path).ok().as_deref() != Some(profile.as_bytes()) {
+        let mut copy = path.as_os_str().to_owned();
+        copy.push(".previous");
+        std::fs::copy(path, &copy).map_err(|error| Failure::io(Path::new(&copy), error))?;
+        words += &format!(" Its earlier content is in {name}.previous.");
+    }
+    write(path, &profile)?;
+    if report.advises_settings() {
+        words += &format!(" {}", report.use_of_profile(&shell_word(&name)));
+    }
+    Ok(words)
 }
 
 /// The report as text: short or whole. `saved` says where its advice was written.

@@ -7,6 +7,7 @@ use laconic_budget::report::LimitRow;
 use laconic_budget::tuning_file::{self, Profile};
 use laconic_budget::{Analysis, BudgetReport, RunInfo};
 use laconic_instruments::metrics::{OpenMetrics, ended_now};
+use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Record, Sink};
 use laconic_sim::delays::Delays;
@@ -23,7 +24,7 @@ use super::arguments::{Job, SimArguments};
 use crate::cli::budget::analyse;
 use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
-use crate::cli::output::{file_name, write};
+use crate::cli::output::{complain, file_name, write};
 
 /// How runs are done.
 pub struct Engine {
@@ -91,6 +92,12 @@ impl Engine {
             Some(program) => check_program(program)?,
             None if arguments.real => laconic_process::check_inherited().map_err(Failure::input)?,
             None => {}
+        }
+        if arguments.replica.is_some() && profile.tuning != Tuning::default() {
+            complain(
+                "--profile does not change the settings of a --replica program: for Laconic's \
+                 4730kvstore, set LACONIC_PROFILE",
+            );
         }
         let foreign = arguments.replica.as_deref().map(file_name);
         let setup = Setup {

@@ -70,6 +70,8 @@ pub struct ExternalRun {
     pub requests: Vec<ClientRequest>,
     /// What is missing from the folder, one line each.
     pub problems: Vec<String>,
+    /// Those of the `problems` that say that a replica's records are missing or begin late.
+    pub missing_records: Vec<String>,
     replicas: usize,
     /// The replicas that stopped before the run was over, in order of time.
     kills: Vec<(Micros, Member)>,
@@ -93,7 +95,8 @@ impl ExternalRun {
         let replicas = count_replicas(&files);
         let requests = follow(records, replicas, &mut files);
         check_one_run(&files)?;
-        problems.extend(gaps(folder, replicas, &files));
+        let missing_records = gaps(folder, replicas, &files);
+        problems.extend_from_slice(&missing_records);
 
         let ended_at = files.iter().map(|one| one.stopped_at).max().unwrap_or_default();
         let is_killed = |one: &&ReplicaFiles| one.stopped_at + STOPPING_TIME < ended_at;
@@ -101,7 +104,7 @@ impl ExternalRun {
         let mut kills = Vec::from_iter(killed);
         kills.sort();
         let json = describe(folder, replicas, ended_at, &files, &requests);
-        Ok(ExternalRun { json, requests, problems, replicas, kills })
+        Ok(ExternalRun { json, requests, problems, missing_records, replicas, kills })
     }
 
     /// The run's `records`, with those that a simulator would have added. Each message counts as

@@ -107,7 +107,7 @@ fn write_table(f: &mut Formatter<'_>, messages: &Messages, foreign: bool) -> fmt
         return write_types(f, messages);
     }
     let total = messages.total;
-    let mut lines = vec![["type", "cause", "count", "share", "per put"].map(str::to_owned)];
+    let mut lines = vec![["type", "cause", "count", "share", "per commit"].map(str::to_owned)];
     let mut add = |kind: &str, why: &str, count: u64| {
         let per_put = per(count, messages.committed_puts);
         lines.push([kind.into(), why.into(), count.to_string(), share(count, total), per_put]);

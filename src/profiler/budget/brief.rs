@@ -8,7 +8,7 @@ use super::advice::{
 };
 use super::blocks::{Block, Table, heading, or_dash};
 use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
-use super::external::{self, UNKNOWN_PROFILE};
+use super::external::{self, has_gaps};
 use super::foreign;
 use super::report::{BudgetReport, Finding, FindingVerdict};
 use super::terms::meanings;
@@ -111,7 +111,8 @@ fn within(report: &BudgetReport, room: Room) -> Vec<Block> {
     }
     blocks.push(figures(report));
     blocks.extend(external::unknown(report));
-    if !report.books.faults.is_empty() {
+    // The gaps that are listed above explain why the counts do not match.
+    if !report.books.faults.is_empty() && !has_gaps(&report.run) {
         blocks.extend(accounting(report).into_iter().map(shortened));
     }
     blocks.extend(messages(report, room));
@@ -176,8 +177,8 @@ fn no_change(report: &BudgetReport) -> String {
     if let Some(program) = &report.program {
         return format!("Nothing: {}.", foreign::advice(program));
     }
-    if external::is_external(&report.run) && report.run.profile == UNKNOWN_PROFILE {
-        return "Advice needs the replicas' settings, which are unknown.".to_owned();
+    if has_gaps(&report.run) {
+        return "Advice needs the records and the last metrics of all replicas.".to_owned();
     }
     let checks = |verdict| findings_with(report, verdict).count() as u64;
     let passed = counted(checks(FindingVerdict::Nothing), "check", "checks");

@@ -4,7 +4,7 @@ use laconic_util::words::failed_check;
 use serde::Serialize;
 
 use super::blocks::{Block, Table};
-use super::external::is_external;
+use super::external::{is_external, leaderless_us};
 use super::report::{BudgetReport, RunVerdict, SCHEMA};
 use super::words::{spaced, time};
 
@@ -80,7 +80,7 @@ pub fn diff(before: &BudgetReport, after: &BudgetReport) -> Difference {
     let late = |total: super::report::Distribution| total.p99_us as f64;
     figures.push(row("Median latency, µs", one.map(median), other.map(median)));
     figures.push(row("99th percentile, µs", one.map(late), other.map(late)));
-    let leaderless = |report: &BudgetReport| Some(report.run.leaderless_us as f64);
+    let leaderless = |report: &BudgetReport| leaderless_us(&report.run).map(|us| us as f64);
     figures.push(row("Without a leader, µs", leaderless(before), leaderless(after)));
     let words = words(before, after, &causes, &figures);
     Difference { schema: SCHEMA, forked_at_us: None, words, causes, figures }
@@ -137,11 +137,11 @@ fn price(before: &BudgetReport, after: &BudgetReport) -> String {
         format!("{} to {}", told(before), told(after))
     };
     let mut words = format!(
-        "The price: the median latency goes from {}, its 99th percentile from {}, and the time \
+        "For clients, the median latency goes from {}, its 99th percentile from {}, and the time \
          without a leader from {}.",
         both(|report| Some(report.latency.first()?.total.p50_us)),
         both(|report| Some(report.latency.first()?.total.p99_us)),
-        both(|report| Some(report.run.leaderless_us)),
+        both(|report| leaderless_us(&report.run)),
     );
     if is_external(&before.run) || is_external(&after.run) {
         words += " In a run of another simulator, the latency is only that inside the replicas.";

@@ -74,6 +74,7 @@ pub(super) fn partial(report: &BudgetReport) -> Vec<Block> {
 pub(super) fn verdict(run: &RunSummary) -> String {
     let word = match &run.verdict {
         None if run.engine == "imported" => "read from its messages",
+        None if external::has_gaps(run) => "in the records that could be read",
         None if is_external(run) => "read from the replicas' records",
         None => "not judged",
         Some(verdict) if verdict.interrupted => "interrupted",
@@ -218,6 +219,8 @@ pub(super) fn next_step(report: &BudgetReport) -> String {
     let most = savings.fold(0.0, f64::max);
     if let Some(program) = &report.program {
         foreign::advice(program)
+    } else if external::has_gaps(&report.run) {
+        "advice needs all records".to_owned()
     } else if most > 0.0 {
         let share = percent(most / report.run.messages as f64);
         format!("the first finding says how to save {share}, and at what price")
@@ -289,6 +292,7 @@ pub(super) fn latency_name(run: &RunSummary) -> &'static str {
 pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
     let run = &report.run;
     let median_ms = report.latency.first().map(|row| number(row.total.p50_us as f64 / 1e3, 3));
+    let leaderless = external::leaderless_us(run);
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
     [
         of(run.messages, "message", "messages"),
@@ -298,7 +302,7 @@ pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
         of(run.batches, "batch", "batches"),
         of(run.elections, "election won", "elections won"),
         (median_ms.map_or("unknown".to_owned(), |ms| format!("{ms} ms")), latency_name(run)),
-        (time(run.leaderless_us as f64), "without a leader"),
+        (leaderless.map_or("unknown".to_owned(), |us| time(us as f64)), "without a leader"),
         (time(run.duration_us as f64), "in total"),
     ]
 }
@@ -383,7 +387,7 @@ fn references(report: &BudgetReport) -> Block {
     rows.push(vec!["this run".to_owned(), count(run.messages), or_dash(per_put), two(1.0)]);
     bars.push(all);
     Block::Table(Table {
-        head: vec!["the same puts", "messages", "per put", "run / this"],
+        head: vec!["the same puts", "messages", "per commit", "run / this"],
         rows,
         left: 1,
         bars: Some(bars),

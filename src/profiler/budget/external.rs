@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::blocks::{Block, heading};
 use super::figures::drop_impossible_floors;
-use super::report::{BudgetReport, RunSummary};
+use super::report::{BudgetReport, Figure, RunSummary};
 
 /// The `engine` of such a run.
 pub const ENGINE: &str = "external";
@@ -43,18 +43,39 @@ pub(super) fn report(mut report: BudgetReport) -> BudgetReport {
     report.story = None;
     // The floors assume that a leader can reach every running follower, but partitions are unknown.
     drop_impossible_floors(&mut report);
-    let lacks_settings = report.run.profile == UNKNOWN_PROFILE;
-    for figure in &mut report.figures {
-        // Records have no keys or values, whose size is the floor of the stored bytes.
-        if lacks_settings || figure.name == "stored_bytes_per_commit" {
-            figure.drop_floor();
-        }
-    }
-    if lacks_settings {
-        report.findings.clear();
-        report.references.retain(|reference| reference.name == "textbook");
+    // Records have no keys or values, whose size is the floor of the stored bytes.
+    let of_bytes = report.figures.iter_mut().filter(|it| it.name == "stored_bytes_per_commit");
+    of_bytes.for_each(Figure::drop_floor);
+    if has_gaps(&report.run) {
+        keep_only_counts(&mut report);
     }
     report
+}
+
+/// Whether `run` is external and lacks some records or metrics. Without a simulator's records, a
+/// gap looks like lost messages, unanswered requests, or a time without a leader.
+pub fn has_gaps(run: &RunSummary) -> bool {
+    is_external(run) && !run.problems.is_empty()
+}
+
+/// Removes all that a gap would make wrong, and not just too low.
+fn keep_only_counts(report: &mut BudgetReport) {
+    for figure in &mut report.figures {
+        figure.drop_floor();
+        figure.value = None;
+        figure.excess.clear();
+    }
+    for limit in &mut report.limits {
+        (limit.spent, limit.exceeded) = (None, false);
+    }
+    report.references.clear();
+    report.findings.clear();
+    report.latency.clear();
+}
+
+/// The time without a leader, unless a gap may hide a leader.
+pub(super) fn leaderless_us(run: &RunSummary) -> Option<u64> {
+    (!has_gaps(run)).then_some(run.leaderless_us)
 }
 
 /// The run's `profile`, as the object of a sentence.
@@ -73,11 +94,16 @@ pub(super) fn unknown(report: &BudgetReport) -> Vec<Block> {
     }
     let words = "Only the simulator knows the scenario, the verdict, the latency at the clients, \
                  and whether a loss or a partition kept a message from arriving.";
-    vec![heading("Unknown"), Block::Paragraph(words.to_owned())]
+    let mut blocks = vec![heading("Unknown"), Block::Paragraph(words.to_owned())];
+    if has_gaps(&report.run) {
+        let words = "The folder has gaps, so the counts cover only the records that it has.";
+        blocks.push(Block::Paragraph(words.to_owned()));
+    }
+    blocks
 }
 
-/// Sets each unknown figure to `null` in `json`, which is the report of such a run.
-pub fn mark_unknown(json: &mut Value) {
+/// Sets each unknown figure to `null` in `json`, which is the report of this external `run`.
+pub fn mark_unknown(run: &RunSummary, json: &mut Value) {
     fn clear(object: &mut Value, keys: &[&str]) {
         for key in keys {
             object[key] = Value::Null;
@@ -88,6 +114,7 @@ pub fn mark_unknown(json: &mut Value) {
     }
     let is_unknown = |name: &Value| UNKNOWN_ROWS.iter().any(|unknown| name == unknown);
     clear(&mut json["run"], &["seed", "timing", "drops", "command"]);
+    json["run"]["leaderless_us"] = leaderless_us(run).into();
     clear(&mut json["books"], &["counted", "unread", "lost"]);
     for link in rows(json, "links") {
         clear(link, &["counted", "unread", "lost"]);

@@ -25,7 +25,7 @@ pub fn messages(report: &BudgetReport) -> Vec<Block> {
             or_dash(row.per_put),
         ]
     });
-    let head = ["type", "cause", "count", "bytes", "%", "per put"];
+    let head = ["type", "cause", "count", "bytes", "%", "per commit"];
     let words = "A reply says yes or no, and counts for the cause of the message that it answers. \
                  A relay is an append that one follower passes to the next.";
     vec![
@@ -75,6 +75,9 @@ pub fn links(report: &BudgetReport) -> Vec<Block> {
 
 pub fn latency(report: &BudgetReport) -> Vec<Block> {
     let words = "The stages of a request follow each other and add up to its latency.";
+    if external::has_gaps(&report.run) {
+        return Vec::new();
+    }
     let words = if report.latency.is_empty() { "No request was answered." } else { words };
     let mut blocks =
         vec![heading("Request latency by stage, in µs"), Block::Paragraph(words.to_owned())];

@@ -119,7 +119,7 @@ impl Difference {
             |row: &TimeRow| Some(format!("from {} to {}", time(row.before?), time(row.after?)));
         match (times(&self.latency_us[0]), times(&self.latency_us[1])) {
             (Some(median), Some(slowest)) => format!(
-                "{saving} The price: the median time of a request goes {median}, and its 99th \
+                "{saving} For clients, the median time of a request goes {median}, and its 99th \
                  percentile {slowest}."
             ),
             _ => format!("{saving} The price is unknown, because a period had no requests."),

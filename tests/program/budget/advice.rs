@@ -27,10 +27,12 @@ fn the_saved_advice_halves_the_messages_and_the_diff_shows_its_price() {
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out mine").status, 0);
     assert!(messages(&workdir, "mine") * 2 < messages(&workdir, "textbook"));
     let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
-    assert!(diff.contains("The price: the median latency goes from 2.12 ms to "), "{diff}");
+    assert!(diff.contains("For clients, the median latency goes from 2.12 ms to "), "{diff}");
 
     // The next round keeps the changes of the first, although it replaces their file.
+    let first = fs::read(workdir.path().join("mine.toml")).unwrap();
     workdir.run("budget mine --save-profile mine.toml --seeds 2");
+    assert_eq!(fs::read(workdir.path().join("mine.toml.previous")).unwrap(), first);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out next").status, 0);
     assert!(messages(&workdir, "next") < messages(&workdir, "mine"));
 }

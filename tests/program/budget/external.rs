@@ -101,13 +101,21 @@ fn a_folder_with_gaps_gets_a_partial_report_that_names_them() {
     let (_, lacking) = partial(&["records/0004.bin"], "has no records of replica 0004");
     assert_eq!(lacking["run"]["replicas"], 5);
 
+    // Without the leader's records, it would seem that nobody led and nothing took any time.
+    let (workdir, leaderless) = partial(&["records/0000.bin"], "has no records of replica 0000");
+    let unknown = [&leaderless["run"]["leaderless_us"], &leaderless["figures"][0]["value"]];
+    assert_eq!(unknown, [&Value::Null; 2]);
+    assert_eq!(json!([leaderless["latency"], leaderless["findings"]]), json!([[], []]));
+    let trace = workdir.run("trace course -o trace.json");
+    assert!(trace.status == 2 && trace.err.contains("no records of replica 0000"), "{trace:?}");
+
     let all = ["0000.prom", "0001.prom", "0002.prom", "0003.prom", "0004.prom"];
     let (workdir, unknown) = partial(&all, "0000.prom: is missing");
     let run = &unknown["run"];
     assert_eq!(json!([run["messages"], run["profile"]]), json!([1198, "unknown"]));
     assert_eq!(json!([unknown["figures"][0]["floor"], unknown["findings"]]), json!([null, []]));
     let refused = workdir.run("budget course --save-profile mine.toml");
-    assert!(refused.status == 2 && refused.err.contains("needs the settings"), "{refused:?}");
+    assert!(refused.status == 2 && refused.err.contains("needs the records"), "{refused:?}");
     assert!(!workdir.path().join("mine.toml").exists());
 }
 

@@ -43,14 +43,14 @@ pub fn needed_resends(run: &RunData) -> Found {
         let resends = counted(needed, "resend", "resends");
         return Found::nothing(format!("{resends} replaced lost messages."));
     }
-    Found::noted(format!(
-        "{} followed a lost message or reply. {} % of all messages were lost, and no setting \
-         avoids these resends.",
-        counted(needed, "resend", "resends"),
-        number(run.loss * 100.0, 1)
-    ))
-    .number("needed", needed as f64, "resends")
-    .number("lost", run.loss * 100.0, "% of messages")
+    let resends = counted(needed, "resend", "resends");
+    let mut summary = format!("{resends} followed a message or reply that did not arrive.");
+    if run.loss > 0.0 {
+        summary += &format!(" {} % of all messages were lost.", number(run.loss * 100.0, 1));
+    }
+    Found::noted(summary + " No setting avoids these resends.")
+        .number("needed", needed as f64, "resends")
+        .number("lost", run.loss * 100.0, "% of messages")
 }
 
 /// Finds messages to dead replicas and to those behind a partition.
