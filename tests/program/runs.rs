@@ -250,7 +250,7 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     let read = workdir.run("budget run");
     assert_eq!(read.status, 2, "{read:?}");
     assert!(read.err.contains("run.json: the run was killed"), "{read:?}");
-    assert!(read.out.contains("Messages by kind and cause"), "{read:?}");
+    assert!(read.out.contains("Messages by type and cause"), "{read:?}");
     // Messages sent after the simulator's last record are not an accounting error.
     assert!(!read.out.contains("do not match"), "{read:?}");
 }
