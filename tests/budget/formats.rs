@@ -44,12 +44,8 @@ fn wanted(json: &serde_json::Value) -> Vec<Vec<String>> {
         None => "-".to_owned(),
     };
     let mut wanted = Vec::new();
-    // Where the knobs keep f watchers, both floors are one, and it is shown once.
-    let one_floor = list("figures").iter().all(|row| row["floor"] == row["watched_floor"]);
     for row in list("figures") {
-        let keys = ["value", "floor", "ratio", "watched_floor"];
-        let shown = if one_floor { &keys[..3] } else { &keys[..] };
-        let numbers = shown.iter().map(|key| two(&row[*key]));
+        let numbers = ["value", "floor", "ratio"].map(|key| two(&row[key]));
         wanted.push([text(&row["title"])].into_iter().chain(numbers).collect());
     }
     for row in list("references") {
@@ -118,6 +114,13 @@ fn all_four_formats_carry_the_same_numbers() {
             }
             // Sentences are broken into lines, so compare them without line ends.
             let words = told.split_whitespace().collect::<Vec<_>>().join(" ");
+            for figure in json["figures"].as_array().unwrap() {
+                let [own, lower] =
+                    ["floor", "watched_floor"].map(|key| figure[key].as_f64().unwrap_or(0.0));
+                let sentence = format!("the minimum would be {lower:.2}.");
+                let is_same = format!("{own:.2}") == format!("{lower:.2}");
+                assert!(is_same || words.contains(&sentence), "{format} lacks {sentence}");
+            }
             for finding in &report.findings {
                 assert!(words.contains(finding.title), "{format} lacks {}", finding.title);
             }
