@@ -67,7 +67,7 @@ def own_megabytes(members: Sequence[Member]) -> float:
 
 def disk_megabytes(member: Member) -> float:
     total = 0
-    for file in member.folder.iterdir():
+    for file in member.files.iterdir():
         with contextlib.suppress(FileNotFoundError):
             total += file.stat().st_size
     return total / 1e6

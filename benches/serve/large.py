@@ -17,7 +17,7 @@ VALUE_BYTES = 4_096
 
 
 def medians(member: Member, keys: int) -> Figures:
-    for file in member.folder.iterdir():
+    for file in member.files.iterdir():
         # The log is written past the page cache. A snapshot may remove a file meanwhile.
         with contextlib.suppress(FileNotFoundError), file.open("rb") as source:
             while source.read(1 << 20):

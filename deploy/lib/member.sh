@@ -25,28 +25,19 @@ setting() { with_settings printenv "$1"; }
 # The names in the value of --initial-cluster on standard input.
 names_in_list() { tr , '\n' | sed 's/=.*//; s/^$/(one that has never started)/'; }
 
-# Whether the file $1 in a data folder is the operator's, such as a certificate or a backup.
-is_operators() {
-    if [[ $1 =~ \.(db|gz|zip|crt|key|pem|conf|toml|ya?ml|log)$ ]]; then return 0; fi
-    # The folder's name may have ended with a slash.
-    local path=${1//\/\//\/} settings
-    settings=$(<"$STATE/settings")
-    # A value ends at a comma or with its line. The added comma ends the last line.
-    [[ $settings, == *"=$path"[,$'\n']* ]]
-}
-
 # `carry PROGRAM FROM TO` moves a member's data between two folders of the same disk.
 carry() {
-    local file files=()
     mkdir -p "$3"
-    if [ "$1" = etcd ]; then
-        [ ! -e "$2/member" ] || files=("$2/member")
-    else
-        for file in "$2"/*; do
-            [ ! -f "$file" ] || is_operators "$file" || files+=("$file")
-        done
+    if [ "$1" = laconic ]; then
+        laconic move carry "$2" "$3"
+    elif [ -e "$2/member" ]; then
+        mv -t "$3" "$2/member"
     fi
-    [ ${#files[@]} = 0 ] || mv -t "$3" "${files[@]}"
+}
+
+check_laconic() {
+    command -v laconic >/dev/null || fail "laconic is not installed"
+    laconic move carry --help &>/dev/null || fail "laconic is older than this script: upgrade it"
 }
 
 wait_for_exit() {

@@ -40,6 +40,11 @@ pod_try() {
     echo "ok       this node has the image $image"
 }
 
+pod_new_folder() { echo "$data"; }
+
+# No package of etcd is installed for a pod.
+pod_warn_of_purge() { true; }
+
 pod_begin() { new_manifest >"$work/$target.yaml"; }
 
 pod_stop() { stop_pod "$work/$1.yaml"; }

@@ -7,6 +7,8 @@
 # The last file wins, and `systemctl edit` calls its own override.conf.
 readonly DROP_IN=zz-move.conf
 readonly MARKER=/var/lib/laconic-marker/store
+# Debian's package of etcd deletes the first folder when it is purged. The second is Laconic's own.
+readonly PURGED=/var/lib/etcd OWN_FOLDER=/var/lib/laconic
 
 property() { systemctl show --value --property="$2" "$1"; }
 
@@ -31,6 +33,46 @@ unit_check_present() {
     done
 }
 
+is_purged() { [[ $1/ == "$PURGED"/* ]]; }
+
+mount_of() { findmnt --noheadings --first-only --output TARGET --target "$1"; }
+
+# Whether the data can go to Laconic's own folder, and stay on its disk.
+fits_own_folder() {
+    local place=$OWN_FOLDER
+    if [ -e "$place" ]; then
+        [ -z "$(ls -A "$place")" ] || return
+    else
+        place=${place%/*}
+    fi
+    [ "$(mount_of "$place")" = "$(mount_of "$data")" ]
+}
+
+# The new member's data folder. It is the old one, unless a purge of etcd would delete that.
+unit_new_folder() {
+    if [ "$target" = etcd ] || ! is_purged "$data"; then
+        echo "$data"
+    elif is_purged "$(realpath "$data")" && fits_own_folder; then
+        echo "$OWN_FOLDER"
+    else
+        # A purge deletes a symbolic link, but not the folder behind it.
+        realpath "$data"
+    fi
+}
+
+unit_warn_of_purge() {
+    [ "$target" = laconic ] || return 0
+    if is_purged "$home"; then
+        echo "note     DO NOT PURGE etcd's package: that would delete the data in $home. The data" \
+            "stays there, because $OWN_FOLDER is on another disk, or is not empty." \
+            "See \"Remove etcd\" in docs/move.md."
+    elif grep -q "[=\",]$PURGED/" "$STATE/settings"; then
+        echo "note     DO NOT PURGE etcd's package while the settings name files in $PURGED."
+    elif [ "$home" != "$data" ]; then
+        echo "note     the data goes to $home, where a purge of etcd's package does not delete it"
+    fi
+}
+
 # The lines of the old unit whose keys match $1, without those of our own guards.
 old_lines() {
     systemctl cat "$source" | sed -nE "\\#$MARKER|$HOLD#d; /^ *($1) *=./p"
@@ -47,7 +89,7 @@ dependencies() {
     done
     # The new store has other files, so a condition on the old ones would never hold.
     old_lines 'RequiresMountsFor|(Condition|Assert)[A-Za-z]+' | sed -E '\#/(member|identity)\b#d'
-    echo "RequiresMountsFor=\"$data\""
+    echo "RequiresMountsFor=\"$home\""
 }
 
 # `service FILE` prints how the new member runs, with the settings in that file.
@@ -65,7 +107,7 @@ EnvironmentFile=-$1-once
 ExecStart=
 ExecStart=$command
 ProtectHome=read-only
-ReadWritePaths="-$data"
+ReadWritePaths="-$data" "-$home"
 StateDirectory=
 END
     old_lines 'Group|SupplementaryGroups|Nice|IOScheduling(Class|Priority)|OOMScoreAdjust'
@@ -108,7 +150,7 @@ unit_begin() {
         [ ! -e "$file" ] || cp -p "$file" "$(copy_of "$file")"
     done
     {
-        echo "# laconic-move has written this. The member keeps its user, folder and dependencies."
+        echo "# laconic-move has written this. The member keeps its user, disk and dependencies."
         dependencies
         service "/etc/default/$target"
         [ "$target" = etcd ] ||

@@ -99,6 +99,17 @@ impl Disk {
         self.synced_names = self.names.clone();
     }
 
+    /// Keeps only the files of the subfolder `folder`, under their names in there. All names must
+    /// be synced.
+    pub fn enter(&mut self, folder: &str) {
+        assert!(self.names == self.synced_names, "a power loss could still change the names");
+        let inner = self.names.iter().filter_map(|(name, file)| {
+            Some((name.strip_prefix(folder)?.strip_prefix('/')?.to_owned(), *file))
+        });
+        self.names = inner.collect();
+        self.synced_names = self.names.clone();
+    }
+
     /// How many of `bytes` fit on the disk, and an error if not all do.
     fn room(&mut self, bytes: usize) -> (usize, io::Result<()>) {
         if self.is_full && bytes > 0 {

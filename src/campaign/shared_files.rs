@@ -96,8 +96,6 @@ impl ReadAt for OpenFile {
     fn read_cached(&self, _: u64, _: &mut [u8]) -> bool {
         false
     }
-
-    fn uncache(&self, _: u64, _: u64) {}
 }
 
 impl Volume for SharedFiles {
@@ -107,6 +105,10 @@ impl Volume for SharedFiles {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>> {
         Ok(Arc::new(OpenFile(self.clone(), name.to_owned())))
+    }
+
+    fn uncached(&self) -> io::Result<Box<dyn Volume>> {
+        Ok(Box::new(self.clone()))
     }
 
     fn max_open(&self) -> usize {

@@ -36,6 +36,9 @@ pub struct DoctorArguments {
     /// The format of the answer; prometheus suits node_exporter's textfile collector
     #[arg(long, value_parser = ["text", "json", "prometheus"])]
     pub(super) format: Option<String>,
+    /// Exit with status 0 whenever an answer was printed, whatever it says
+    #[arg(long)]
+    pub(super) exit_zero: bool,
     /// Report this trouble only as a note, for all culprits or for one; can be repeated
     #[arg(long, value_name = "NAME[=CULPRIT]", value_delimiter = ',', env = "LACONIC_EXPECT")]
     pub(super) expect: Vec<String>,
@@ -70,10 +73,14 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     let expected = expected.collect::<Result<Vec<Expected>, _>>();
     let mut expected = expected.map_err(|cause| Failure::input(format!("--expect: {cause}")))?;
     let is_for_prometheus = arguments.format.as_deref() == Some("prometheus");
-    let loaded = Source::open(endpoints, paths).and_then(|source| source.load(*period));
-    if loaded.is_err() && is_for_prometheus {
+    let loaded = Source::open_for_doctor(endpoints, paths).and_then(|source| source.load(*period));
+    if let Some(failure) = loaded.as_ref().err().filter(|_| is_for_prometheus) {
         // Otherwise the worst outage would raise no alert.
         print(&prometheus(None, unix_now()))?;
+        if arguments.exit_zero {
+            complain(&failure.message);
+            return Ok(ExitStatus::Good);
+        }
     }
     let (mut evidence, period) = loaded?;
     if arguments.hide_names {
@@ -101,6 +108,7 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
         print_styled(&laconic_budget::text(&doctor(&report)))?;
     }
     Ok(match report.diagnosis.verdict.status {
+        _ if arguments.exit_zero => ExitStatus::Good,
         Status::Healthy => ExitStatus::Good,
         Status::Hurt => ExitStatus::CheckFailed,
         Status::Warning => ExitStatus::BudgetExceeded,

@@ -75,6 +75,24 @@ enum Step {
         #[command(flatten)]
         store: Store,
     },
+    /// Compare the users and roles of a stopped member with a snapshot
+    Compare {
+        /// The snapshot
+        file: PathBuf,
+        /// The data folder of the stopped member, of etcd or of Laconic
+        #[arg(value_name = "DIR")]
+        folder: PathBuf,
+        /// The folder of etcd's log, if that is not in DIR
+        #[arg(long, value_name = "DIR")]
+        wal_dir: Option<PathBuf>,
+    },
+    /// Move a stopped member's files to another folder, and leave all other files
+    Carry {
+        /// A data folder of Laconic, of any version
+        from: PathBuf,
+        /// A folder on the same disk
+        to: PathBuf,
+    },
     /// Let a closed store serve again
     Open(Store),
 }
@@ -117,7 +135,7 @@ pub use served::run;
 #[cfg(feature = "serve")]
 mod served {
     use laconic_admin::backup;
-    use laconic_admin::moving::{Move, Options, Program, Report};
+    use laconic_admin::moving::{Move, Options, Program, Report, carry, compare_stopped};
 
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::live::credentials;
@@ -150,6 +168,13 @@ mod served {
         let text = match &arguments.step {
             Step::Check(store) => return show(&store.reach()?.check()?),
             Step::Verify { file, store } => return show(&store.reach()?.verify(file)?),
+            Step::Compare { file, folder, wal_dir } => {
+                return show(&compare_stopped(file, folder, wal_dir.as_deref())?);
+            }
+            Step::Carry { from, to } => {
+                carry(from, to)?;
+                String::new()
+            }
             Step::Settings { merged, store } => {
                 let mut moving = store.reach()?;
                 if *merged {

@@ -3,14 +3,10 @@
 use std::io;
 
 use super::error::StoreError;
-use super::files::{self, Files, Folder};
+use super::files::{Files, Folder};
+use super::names::{ASIDE, DAMAGED, FRAGMENTS, SEGMENT, SNAPSHOT};
 use super::volume::Volume;
-use super::{segment, snapshot};
 
-/// The names of damaged files get this prefix.
-const PREFIX: &str = "damaged-";
-/// The file with the readable entries behind a gap in the log.
-pub(crate) const FRAGMENTS: &str = "salvage";
 /// The name of a repair's file until it is complete.
 const UNFINISHED: &str = "salvage.new";
 
@@ -29,7 +25,7 @@ pub(crate) fn replace(files: &mut dyn Files, name: &str, content: &[u8]) -> io::
 /// # Errors
 /// Any I/O error.
 pub fn keep_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
-    match replace(files, &format!("{PREFIX}{name}"), content) {
+    match replace(files, &format!("{DAMAGED}{name}"), content) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
             // It may not even have been created.
             let _ = files.remove(UNFINISHED);
@@ -44,7 +40,7 @@ pub fn keep_copy(files: &mut dyn Files, name: &str, content: &[u8]) -> io::Resul
 /// # Errors
 /// Any I/O error.
 pub fn keep(files: &mut dyn Files, name: &str) -> io::Result<()> {
-    files.rename(name, &format!("{PREFIX}{name}"))?;
+    files.rename(name, &format!("{DAMAGED}{name}"))?;
     files.sync_folder()
 }
 
@@ -59,7 +55,7 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
     for name in files.names()? {
         if name == FRAGMENTS || name == UNFINISHED {
             files.remove(&name)?;
-        } else if name.starts_with(PREFIX) {
+        } else if name.starts_with(DAMAGED) {
             damaged.push(name);
         }
     }
@@ -83,10 +79,10 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
 pub fn keep_for_good(files: &mut dyn Files, has_data: fn(&str) -> bool) -> io::Result<String> {
     let names = files.names()?;
     let is_free = |folder: &String| !names.iter().any(|name| name.starts_with(folder));
-    let mut folders = (1..).map(|number| format!("{}-{number}", files::ASIDE));
+    let mut folders = (1..).map(|number| format!("{ASIDE}-{number}"));
     let folder = folders.find(is_free).expect("there are more numbers than files");
     for name in &names {
-        if has_data(name) || name.starts_with(PREFIX) || name == FRAGMENTS {
+        if has_data(name) || name.starts_with(DAMAGED) || name == FRAGMENTS {
             files.keep_in(&folder, name)?;
         }
     }
@@ -100,10 +96,10 @@ pub fn keep_for_good(files: &mut dyn Files, has_data: fn(&str) -> bool) -> io::R
 /// # Errors
 /// Any I/O error.
 pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
-    let is_snapshot = |name: &str| snapshot::number(name).is_some();
-    let moved = folder.make_folder(files::ASIDE).and_then(|aside| {
+    let is_snapshot = |name: &str| SNAPSHOT.number(name).is_some();
+    let moved = folder.make_folder(ASIDE).and_then(|aside| {
         let mut names = folder.names()?;
-        names.retain(|name| is_snapshot(name) || segment::number(name).is_some());
+        names.retain(|name| is_snapshot(name) || SEGMENT.number(name).is_some());
         // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot
         // be opened as a valid store.
         names.sort_by_key(|name| (!is_snapshot(name), name.clone()));

@@ -118,6 +118,38 @@ pub fn read_each(path: &Path) -> io::Result<Pages> {
     Ok(Pages { content, unreadable })
 }
 
+/// A file whose reads come from its device. Advice cannot achieve that for a few pages, because the
+/// kernel keeps a large folio that reaches beyond them.
+pub struct Uncached(File);
+
+impl Uncached {
+    /// Opens the file `path`.
+    ///
+    /// # Errors
+    /// If it cannot be opened. [`is_refusal`] shows whether direct I/O is the reason.
+    pub fn open(path: &Path) -> io::Result<Uncached> {
+        OpenOptions::new().read(true).custom_flags(flags()?).open(path).map(Uncached)
+    }
+
+    /// Fills `buffer` from the byte `at` on.
+    ///
+    /// # Errors
+    /// Any I/O error, or if the file is too short.
+    pub fn read_exact_at(&self, buffer: &mut [u8], at: u64) -> io::Result<()> {
+        let before = at as usize % PAGE_BYTES;
+        let needed = before + buffer.len();
+        let length = needed.next_multiple_of(PAGE_BYTES);
+        let mut memory = vec![0; length + PAGE_BYTES];
+        let blocks = &mut aligned(&mut memory)[..length];
+        // Only the end of the file makes a direct read short.
+        if self.0.read_at(blocks, at - before as u64)? < needed {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        buffer.copy_from_slice(&blocks[before..needed]);
+        Ok(())
+    }
+}
+
 /// The flags for direct I/O.
 #[cfg(target_os = "linux")]
 fn flags() -> io::Result<i32> {

@@ -1,9 +1,10 @@
-//! Checks the log of a running member.
+//! Reads a log without changing it, also while its member runs.
 
 use std::io;
 
 use laconic_raft::{Stored, Unstored};
 
+use super::names::SEGMENT;
 use super::{Files, Owner, Pages, Store, StoreError, Volume};
 
 /// Checks the snapshot and the segments that the log of `owner` needs. It writes nothing, and may
@@ -24,16 +25,26 @@ pub fn check_log(volume: &dyn Volume, owner: &Owner) -> Result<(), StoreError> {
 }
 
 fn read(volume: &dyn Volume, owner: &Owner) -> Result<(), StoreError> {
+    read_log(volume, owner, |stored, _| stored.log.clean(stored.commit, |_| false)).map(drop)
+}
+
+/// Reads the log of `owner` without changing any file. `on_batch` gets the state after each batch,
+/// and that batch. It may drop entries from the state, which is returned at the end.
+///
+/// # Errors
+/// The first damage, or any I/O error.
+pub fn read_log(
+    volume: &dyn Volume,
+    owner: &Owner,
+    mut on_batch: impl FnMut(&mut Stored, &Unstored),
+) -> Result<Stored, StoreError> {
     let failed = |source| StoreError::System { file: volume.path_of(""), source };
     let mut store = Store::unread(volume.files().map_err(failed)?, owner, (0, None), 0);
-    let mut drop_commands = |stored: &mut Stored, _: (u64, usize), _: &Unstored| {
-        stored.log.clean(stored.commit, |_| false);
-    };
-    store.read(Some(&mut drop_commands))?;
+    let (stored, _) = store.read(Some(&mut |stored, _, batch| on_batch(stored, batch)))?;
     if store.segments.is_empty() {
-        return Err(StoreError::Missing { file: volume.path_of(&super::segment::name(1)) });
+        return Err(StoreError::Missing { file: volume.path_of(&SEGMENT.name(1)) });
     }
-    Ok(())
+    Ok(stored)
 }
 
 impl Files for Box<dyn Files> {

@@ -10,8 +10,9 @@ use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 
-use super::blocks::{self, Blocks, is_refusal};
+use super::blocks::{self, Blocks, Uncached, is_refusal};
 use super::error::{StoreError, is_damage};
+use super::names::ASIDE;
 use super::pages::{PAGE_BYTES, Pages};
 use super::room::Room;
 
@@ -110,8 +111,6 @@ pub trait Files {
 
 /// The files hold the users' values, so only their owner may read them.
 const FOLDER_MODE: u32 = 0o700;
-/// The name of the subfolders with files that were set aside.
-pub const ASIDE: &str = "aside";
 
 /// Hides a file or folder that an earlier version left readable by others. This fails for another
 /// user's file, whose mode is not ours to change.
@@ -141,6 +140,10 @@ pub struct Folder {
     blocks: Option<Blocks>,
     /// Whether direct I/O is unsupported here.
     needs_cache: bool,
+    /// Whether reads bypass the cache, where the file system allows that.
+    reads_device: bool,
+    /// Whether other people have files here. Their modes are not ours to change.
+    is_shared: bool,
 }
 
 impl Folder {
@@ -150,6 +153,18 @@ impl Folder {
     /// # Errors
     /// If the system refuses, or another process keeps the folder.
     pub fn take(path: &Path) -> Result<Folder, StoreError> {
+        let folder = Folder::take_shared(path)?;
+        let asides = (1..).map(|number| path.join(format!("{ASIDE}-{number}")));
+        for aside in asides.take_while(|aside| aside.is_dir()) {
+            make_private(&aside, FOLDER_MODE);
+        }
+        Ok(Folder { is_shared: false, ..folder })
+    }
+
+    /// Like [`Folder::take`], for a folder in which other people have files too. It changes the
+    /// mode of no file, and lists only plain files.
+    #[doc(hidden)]
+    pub fn take_shared(path: &Path) -> Result<Folder, StoreError> {
         let name = || path.display().to_string();
         let failed = |source| StoreError::System { file: name(), source };
         DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path).map_err(failed)?;
@@ -158,13 +173,6 @@ impl Folder {
             io::ErrorKind::WouldBlock => StoreError::InUse { folder: name() },
             _ => failed(error),
         })?;
-        for number in 1.. {
-            let aside = path.join(format!("{ASIDE}-{number}"));
-            if !aside.is_dir() {
-                break;
-            }
-            make_private(&aside, FOLDER_MODE);
-        }
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
             // The folder's own name must survive a crash too.
             match File::open(above) {
@@ -173,11 +181,15 @@ impl Folder {
                 opened => opened.and_then(|above| above.sync_all()).map_err(failed)?,
             }
         }
-        Ok(Folder::new(path.to_owned(), folder))
-    }
-
-    const fn new(path: PathBuf, folder: File) -> Folder {
-        Folder { path, folder, open: None, blocks: None, needs_cache: false }
+        Ok(Folder {
+            path: path.to_owned(),
+            folder,
+            open: None,
+            blocks: None,
+            needs_cache: false,
+            reads_device: false,
+            is_shared: true,
+        })
     }
 
     /// A handle to this folder for another thread of this process.
@@ -187,7 +199,24 @@ impl Folder {
     pub fn beside(&self) -> Result<Folder, StoreError> {
         let failed = |source| StoreError::System { file: self.path.display().to_string(), source };
         let folder = self.folder.try_clone().map_err(failed)?;
-        Ok(Folder::new(self.path.clone(), folder))
+        Ok(Folder { path: self.path.clone(), folder, open: None, blocks: None, ..*self })
+    }
+
+    /// This handle, with reads that bypass the cache.
+    pub(super) fn reading_the_device(self) -> Folder {
+        Folder { reads_device: true, ..self }
+    }
+
+    /// Opens a file for reads that bypass the cache; `None` if this handle makes no such reads, or
+    /// its file system has none.
+    pub(super) fn open_uncached(&self, name: &str) -> io::Result<Option<Uncached>> {
+        if !self.reads_device {
+            return Ok(None);
+        }
+        match Uncached::open(&self.path.join(name)) {
+            Err(error) if is_refusal(&error) => Ok(None),
+            opened => opened.map(Some),
+        }
     }
 
     /// Creates a subfolder named `name` plus a free number, and returns its name.
@@ -216,7 +245,9 @@ impl Folder {
     /// The path of a file, which is made private if it exists.
     pub(super) fn private(&self, name: &str) -> PathBuf {
         let path = self.path.join(name);
-        make_private(&path, FILE_MODE);
+        if !self.is_shared {
+            make_private(&path, FILE_MODE);
+        }
         path
     }
 
@@ -249,12 +280,22 @@ pub fn syncs() -> u64 {
 
 impl Files for Folder {
     fn names(&mut self) -> io::Result<Vec<String>> {
-        let names = fs::read_dir(&self.path)?;
-        names.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            if !self.is_shared || entry.path().is_file() {
+                names.push(entry.file_name().to_string_lossy().into_owned());
+            }
+        }
+        Ok(names)
     }
 
     fn read(&mut self, name: &str) -> io::Result<Vec<u8>> {
-        fs::read(self.private(name))
+        let path = self.private(name);
+        let Some(uncached) = self.open_uncached(name)? else { return fs::read(path) };
+        let mut content = vec![0; path.metadata()?.len() as usize];
+        uncached.read_exact_at(&mut content, 0)?;
+        Ok(content)
     }
 
     fn create(&mut self, name: &str, bytes: usize) -> io::Result<()> {
@@ -317,12 +358,15 @@ impl Files for Folder {
 
     fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
         let file = self.path.join(name);
+        // A relative symbolic link would lead nowhere from the subfolder.
+        let file = file.canonicalize().unwrap_or(file);
         let folder = self.path.join(folder);
         let kept = folder.join(name);
         DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(&folder)?;
         // A link needs no space, but not every file system has links.
         if file.is_file() && fs::hard_link(&file, &kept).is_err() {
-            fs::write(&kept, self.read_pages(name)?.content)?;
+            let readable = |_| self.read_pages(name).map(|pages| pages.content);
+            fs::write(&kept, fs::read(&file).or_else(readable)?)?;
             File::open(&kept)?.sync_all()?;
         }
         File::open(folder)?.sync_all()

@@ -4,6 +4,7 @@
 use std::io;
 
 use super::files::Files;
+use super::names;
 
 /// Something that is wrong with a folder, or may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,9 +23,9 @@ impl Flag {
     /// The name of its file.
     pub const fn name(self) -> &'static str {
         match self {
-            Flag::Doubt => "doubt",
-            Flag::Outdated => "outdated",
-            Flag::Forked => "forked",
+            Flag::Doubt => names::DOUBT,
+            Flag::Outdated => names::OUTDATED,
+            Flag::Forked => names::FORKED,
         }
     }
 

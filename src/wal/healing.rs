@@ -4,12 +4,13 @@
 use std::io;
 
 use super::flag::Flag;
+use super::names::{SEGMENT, SNAPSHOT};
 use super::pages::{Pages, is_zero};
 use super::restoring::{Chain, restore_header};
 use super::rewriting::rewrite;
 use super::salvage::failed;
 use super::segment::{self, Header};
-use super::{Files, Owner, StoreError, aside, is_damage, parity, snapshot};
+use super::{Files, Owner, StoreError, aside, is_damage, parity};
 
 /// What [`heal`] has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,6 +44,9 @@ impl End {
             End::Certain
         } else if chain.parity.is_stored_for(chain.number, segment) {
             End::Doubtful
+        } else if chain.lacks_last_parity(segment) && is_zero(&segment[chain.last.end..]) {
+            // The last batch was never synced, unless both parity pages are bad.
+            End::Doubtful
         } else {
             End::Unknown
         }
@@ -55,13 +59,12 @@ impl End {
 /// If the files belong to another member, or any I/O error that is no damage.
 pub fn heal(files: &mut dyn Files, owner: &Owner) -> Result<Healed, StoreError> {
     let names = files.names().map_err(|source| failed(files, "", source))?;
-    let front = names.iter().filter_map(|name| snapshot::number(name)).max();
-    let mut numbers = Vec::from_iter(names.iter().filter_map(|name| segment::number(name)));
+    let front = SNAPSHOT.numbers(&names).pop();
+    let mut numbers = SEGMENT.numbers(&names);
     numbers.retain(|number| Some(*number) >= front);
-    numbers.sort_unstable();
 
     let mut healed = Healed::default();
-    for name in numbers.into_iter().map(segment::name) {
+    for name in numbers.into_iter().map(|number| SEGMENT.name(number)) {
         let found = match files.read_pages(&name) {
             Err(error) if is_damage(&error) => continue,
             read => read.map_err(|source| failed(files, &name, source))?,
@@ -139,16 +142,21 @@ impl Segment<'_> {
 
     /// Makes the file what it was after the sync of the last batch of `chain`.
     fn store_ending_at(&mut self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
+        let lacks_last_parity = chain.lacks_last_parity(&self.content);
         self.content[chain.last.end..].fill(0);
         chain.store_parity(&mut self.content);
 
         // In this order, one parity page protects the last page while that is written.
         let page = self.header.page;
-        let parts = [
+        let mut parts = [
             parity::page_of(chain.number, page),
             chain.last.end / page * page..self.content.len(),
             parity::page_of(chain.number + 1, page),
         ];
+        if lacks_last_parity {
+            // The other page may be bad, and a power loss must not find both unusable.
+            parts.rotate_right(1);
+        }
         let mut steps = self.steps_before_last_page(chain);
         steps.extend(parts.map(|part| self.found.outdated(&self.content, part, page)));
         rewrite(files, self.name, &self.content, &steps)

@@ -10,6 +10,7 @@
 //! - [`salvage`]: what is left of a damaged log, and [`rebuilding`] a new log from it (rule R67).
 //!   [`mending`] corrects a flipped bit, `term_file` outlives the log's end, [`aside`] keeps the
 //!   evidence, and [`checking`] looks for damage while the log is in use;
+//! - [`names`]: what each file is called, and [`claims`]: which files of a shared folder are ours;
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
@@ -32,11 +33,13 @@ pub mod aside;
 mod batch;
 mod blocks;
 pub mod checking;
+pub mod claims;
 mod error;
 mod files;
 mod flag;
 pub mod healing;
 pub mod mending;
+pub mod names;
 mod owner;
 mod pages;
 mod parity;
@@ -65,6 +68,7 @@ use std::sync::Arc;
 use laconic_raft::{Entry, Incarnation, Index, Micros, Stored, Term, Unstored};
 
 use batch::Extension;
+use names::{SEGMENT, SNAPSHOT};
 use parity::Parity;
 use segment::Header;
 use term_file::TermFile;
@@ -78,7 +82,6 @@ pub use owner::Owner;
 pub use pages::{PAGE_BYTES, Pages};
 pub use room::Room;
 pub use snapshot::Snapshot;
-pub use term_file::NAME as TERM_FILE;
 pub use volume::{ReadAt, Reads, Volume, max_open_files, take_reads};
 
 /// Bytes of a segment. One that has no room for a batch is followed by another.
@@ -274,7 +277,7 @@ impl<F: Files> Store<F> {
 
     /// Overwrites part of a segment, starting at `at`.
     fn overwrite(&mut self, segment: u64, at: usize, bytes: &[u8]) -> Result<(), StoreError> {
-        let name = segment::name(segment);
+        let name = SEGMENT.name(segment);
         self.files.write(&name, at, bytes).map_err(|source| self.failed(&name, source))
     }
 
@@ -286,8 +289,8 @@ impl<F: Files> Store<F> {
         let names = self.files.names().map_err(|source| self.failed("", source))?;
         let is_before = |number: Option<u64>| number.is_some_and(|number| number < first);
         for name in names {
-            let is_segment = is_before(segment::number(&name)) && !self.keeps_segments;
-            let is_old = is_segment || is_before(snapshot::number(&name));
+            let is_segment = is_before(SEGMENT.number(&name)) && !self.keeps_segments;
+            let is_old = is_segment || is_before(SNAPSHOT.number(&name));
             if is_old || name == snapshot::UNFINISHED {
                 self.files.remove(&name).map_err(|source| self.failed(&name, source))?;
             }

@@ -3,6 +3,7 @@
 use laconic_raft::Stored;
 
 use super::batch::{self, Batch};
+use super::names::{Numbered, SEGMENT, SNAPSHOT};
 use super::pages::is_zero;
 use super::segment::{self, Header};
 use super::{Files, OnBatch, Store, StoreError, snapshot, state_of, torn};
@@ -15,19 +16,17 @@ impl<F: Files> Store<F> {
     }
 
     /// The numbers in the names of files, in order.
-    fn numbers(&mut self, number: fn(&str) -> Option<u64>) -> Result<Vec<u64>, StoreError> {
+    fn numbers(&mut self, kind: Numbered) -> Result<Vec<u64>, StoreError> {
         let names = self.files.names().map_err(|source| self.failed("", source))?;
-        let mut numbers: Vec<u64> = names.iter().filter_map(|name| number(name)).collect();
-        numbers.sort_unstable();
-        Ok(numbers)
+        Ok(kind.numbers(&names))
     }
 
     /// The first needed segment, and the snapshot that replaces the earlier ones.
     fn read_snapshot(&mut self) -> Result<(u64, Stored), StoreError> {
-        let Some(segment) = self.numbers(snapshot::number)?.pop() else {
+        let Some(segment) = self.numbers(SNAPSHOT)?.pop() else {
             return Ok((1, Stored::default()));
         };
-        let name = snapshot::name(segment);
+        let name = SNAPSHOT.name(segment);
         let content = self.files.read(&name).map_err(|source| self.failed(&name, source))?;
         let file = self.files.path(&name);
         let header = Header::decode(&file, &content, &self.header.owner)?;
@@ -42,10 +41,10 @@ impl<F: Files> Store<F> {
         mut on_batch: OnBatch<'_>,
     ) -> Result<(Stored, Option<(String, usize)>), StoreError> {
         let (first, mut stored) = self.read_snapshot()?;
-        let segments = self.numbers(segment::number)?;
+        let segments = self.numbers(SEGMENT)?;
         let segments: Vec<u64> = segments.into_iter().filter(|one| *one >= first).collect();
         if segments.is_empty() && first > 1 {
-            let file = self.files.path(&segment::name(first));
+            let file = self.files.path(&SEGMENT.name(first));
             return Err(StoreError::Missing { file });
         }
         let mut torn = None;
@@ -53,7 +52,7 @@ impl<F: Files> Store<F> {
         // The end of the log before a batch that skipped entries. Only a snapshot can hold those.
         let mut gap_after = None;
         for (segment, expected) in segments.iter().zip(first..) {
-            let name = segment::name(expected);
+            let name = SEGMENT.name(expected);
             let path = self.files.path(&name);
             if *segment != expected {
                 return Err(StoreError::Missing { file: path });
@@ -94,11 +93,11 @@ impl<F: Files> Store<F> {
             torn = (!is_clean).then_some((path, self.end));
         }
         if is_closed && self.last.0 == self.header.segment {
-            let file = self.files.path(&segment::name(self.last.0 + 1));
+            let file = self.files.path(&SEGMENT.name(self.last.0 + 1));
             return Err(StoreError::Missing { file });
         }
         if gap_after.is_some() {
-            return Err(StoreError::Missing { file: self.files.path(&snapshot::name(first)) });
+            return Err(StoreError::Missing { file: self.files.path(&SNAPSHOT.name(first)) });
         }
         self.state = state_of(&stored);
         Ok((stored, torn))

@@ -12,6 +12,7 @@ use laconic_raft::message::Position;
 use laconic_raft::{Fragment, Incarnation, Loss, Stored, Unstored};
 
 use super::batch::{self, Batch, Extension};
+use super::names::{FRAGMENTS, SEGMENT};
 use super::restoring::Chain;
 use super::salvage::{Salvage, failed, read_fragments};
 use super::segment::{self, HEADER_BYTES, Header};
@@ -94,18 +95,8 @@ impl Salvage {
         let (incarnation, mut lost_through) = self.restore_term(&mut stored)?;
         let has_earlier_loss = self.has_end && lost_through > Position::default();
 
-        let mut fragments = fragments_of(&self.batches);
-        if let Some(first) = fragments.first_mut().filter(|_| self.has_beginning) {
-            // The log's snapshot has all before it, even if no batch has recorded that commit.
-            first.commit = first.commit.max(first.after);
-        }
-        pass_commits_back(&mut fragments);
-        let newest = fragments.pop();
-        // The lost batches may have replaced any entry that was not committed.
-        fragments.iter_mut().for_each(Fragment::keep_committed);
-        fragments.retain(|fragment| !fragment.entries.is_empty());
-        fragments.retain(|fragment| !append(&mut stored, fragment));
-        if let Some(newest) = newest.filter(|newest| !append(&mut stored, newest)) {
+        let (mut fragments, newest) = self.extend(&mut stored);
+        if let Some(newest) = newest {
             let term = newest.entries.last().map_or(stored.term, |entry| entry.term);
             lost_through = lost_through.max(Position { term, index: newest.last_index() });
             fragments.push(newest);
@@ -140,6 +131,30 @@ impl Salvage {
             last_number: self.last_number,
             open_ends: self.open_ends,
         })
+    }
+
+    /// The last entry before the first gap, in the log that continues `base`.
+    pub fn readable_end(&self, base: Log) -> Position {
+        let mut stored = Stored::of_cleaned(base);
+        self.extend(&mut stored);
+        stored.log.last()
+    }
+
+    /// Appends all entries up to the first gap to `stored`. Returns the fragments behind that gap:
+    /// the earlier ones, which are committed, and the newest.
+    fn extend(&self, stored: &mut Stored) -> (Vec<Fragment>, Option<Fragment>) {
+        let mut fragments = fragments_of(&self.batches);
+        if let Some(first) = fragments.first_mut().filter(|_| self.has_beginning) {
+            // The log's snapshot has all before it, even if no batch has recorded that commit.
+            first.commit = first.commit.max(first.after);
+        }
+        pass_commits_back(&mut fragments);
+        let newest = fragments.pop();
+        // The lost batches may have replaced any entry that was not committed.
+        fragments.iter_mut().for_each(Fragment::keep_committed);
+        fragments.retain(|fragment| !fragment.entries.is_empty());
+        fragments.retain(|fragment| !append(stored, fragment));
+        (fragments, newest.filter(|newest| !append(stored, newest)))
     }
 
     /// Whether no batch is lost between the latest readable incarnations and the last batch.
@@ -209,8 +224,8 @@ impl Rebuilt {
         segment_bytes: usize,
     ) -> Result<(), StoreError> {
         if let Some(loss) = &self.loss {
-            let written = aside::replace(files, aside::FRAGMENTS, &self.encode_fragments(loss));
-            written.map_err(|source| failed(files, aside::FRAGMENTS, source))?;
+            let written = aside::replace(files, FRAGMENTS, &self.encode_fragments(loss));
+            written.map_err(|source| failed(files, FRAGMENTS, source))?;
         }
         let page = files.page_bytes();
         let mut content = self.encode_batches(segment::first_batch(page), segment_bytes as u64);
@@ -228,14 +243,14 @@ impl Rebuilt {
         };
         content[..HEADER_BYTES].copy_from_slice(&header.encode());
         Chain::of(&header, &content).store_parity(&mut content);
-        let name = segment::name(header.segment);
+        let name = SEGMENT.name(header.segment);
         aside::replace(files, &name, &content).map_err(|source| failed(files, &name, source))?;
         let rows = self.stored.log.cleaned().map(|(through, entry)| (through, entry.clone()));
         Snapshot { header, rows: rows.collect() }.write(files)?;
         // Old segments stay for their values. If all newer files are lost, they must not pass for
         // a whole log, whose term and vote would be outdated.
         for (number, evidence) in &self.open_ends {
-            let name = segment::name(*number);
+            let name = SEGMENT.name(*number);
             let spoilt = files.write(&name, evidence.start, &vec![0xFF; evidence.len()]);
             spoilt.and_then(|()| files.sync(&name)).map_err(|error| failed(files, &name, error))?;
         }

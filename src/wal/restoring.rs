@@ -22,6 +22,8 @@ pub struct Chain {
     checksum: u64,
     /// Where that batch is. It is empty if this segment has none.
     pub last: Range<usize>,
+    /// Where the batch before that begins, or else the last one.
+    previous_start: usize,
     /// The parity up to its end.
     pub parity: Parity,
 }
@@ -36,6 +38,7 @@ impl Chain {
             number: first - 1,
             checksum,
             last: header.first_batch()..header.first_batch(),
+            previous_start: header.first_batch(),
             parity: Parity::of_header(&segment[..HEADER_BYTES], header.page),
         };
         chain.follow(segment);
@@ -48,6 +51,7 @@ impl Chain {
 
     fn follow(&mut self, segment: &[u8]) {
         while let Some(length) = self.next_length(segment) {
+            self.previous_start = self.last.start;
             self.last = self.last.end..self.last.end + length;
             let batch = &segment[self.last.clone()];
             self.number += 1;
@@ -59,6 +63,13 @@ impl Chain {
     /// The parity before the last batch.
     pub fn earlier_parity(&self, segment: &[u8]) -> Parity {
         self.parity.with(segment, self.last.clone())
+    }
+
+    /// Whether the parity page of the last batch still has what it had before that batch. A kill
+    /// between the two writes leaves it so.
+    pub fn lacks_last_parity(&self, segment: &[u8]) -> bool {
+        let before_two = self.parity.with(segment, self.previous_start..self.last.end);
+        !self.last.is_empty() && before_two.is_stored_for(self.number, segment)
     }
 
     /// Sets both parity pages of `segment`, which ends with this chain.
@@ -159,20 +170,33 @@ fn used_bytes(segment: &[u8], page: usize) -> usize {
     segment.len().min(pages * page)
 }
 
+/// Where the last batch of `segment` begins, going by the lengths that the batches state.
+fn last_batch_start(segment: &[u8], first: usize) -> usize {
+    let next = |at: &usize| {
+        let end = at + batch::stated_length(&segment[*at..]).max(MIN_BYTES);
+        segment.get(end..end + MIN_BYTES).filter(|start| !is_zero(start)).map(|_| end)
+    };
+    std::iter::successors(Some(first), next).last().unwrap_or(first)
+}
+
 /// Restores the damaged header of `segment`, if its parity can. Returns whether it has.
 pub fn restore_header(segment: &mut [u8], page: usize) -> bool {
-    let batches = parity::both_pages(page).end..segment.len();
-    if batches.is_empty() {
+    let first = parity::both_pages(page).end;
+    if segment.len() <= first {
         return false;
     }
-    let found = Parity::of_header(&segment[..HEADER_BYTES], page).with(segment, batches);
-    for number in [0, 1] {
-        let error = found.with(segment, parity::page_of(number, page));
-        error.apply(segment, 0..HEADER_BYTES);
-        if segment::is_whole(segment) {
-            return true;
+    let header = Parity::of_header(&segment[..HEADER_BYTES], page);
+    // After a kill, no parity page may include the last batch.
+    for end in [segment.len(), last_batch_start(segment, first)] {
+        let found = header.with(segment, first..end);
+        for number in [0, 1] {
+            let error = found.with(segment, parity::page_of(number, page));
+            error.apply(segment, 0..HEADER_BYTES);
+            if segment::is_whole(segment) {
+                return true;
+            }
+            error.apply(segment, 0..HEADER_BYTES);
         }
-        error.apply(segment, 0..HEADER_BYTES);
     }
     false
 }

@@ -10,10 +10,11 @@ use laconic_raft::{Fragment, Index, Loss, Micros, Term};
 
 use super::batch::{self, Batch};
 use super::mending::{self, Correction};
+use super::names::{FRAGMENTS, SEGMENT, SNAPSHOT, TERM};
 use super::pages::is_zero;
 use super::segment::{self, HEADER_BYTES, Header};
 use super::term_file::TermFile;
-use super::{Files, Owner, StoreError, TERM_FILE, aside, is_damage, parity, snapshot, torn};
+use super::{Files, Owner, StoreError, aside, is_damage, parity, snapshot, torn};
 
 /// Stands for each byte of an unreadable page.
 const UNREADABLE: u8 = 0xFF;
@@ -75,9 +76,8 @@ impl Salvage {
         covered: Index,
     ) -> Result<Option<Salvage>, StoreError> {
         let names = files.names().map_err(|source| failed(files, "", source))?;
-        let front = names.iter().filter_map(|name| snapshot::number(name)).max();
-        let mut numbers = Vec::from_iter(names.iter().filter_map(|name| segment::number(name)));
-        numbers.sort_unstable();
+        let front = SNAPSHOT.numbers(&names).pop();
+        let mut numbers = SEGMENT.numbers(&names);
         let last_number = numbers.last().copied().max(front).unwrap_or(0);
         numbers.retain(|number| Some(*number) >= front);
 
@@ -161,7 +161,7 @@ pub fn restore_term_file(
     let term = last.map_or(term, |last| term.max(last.unstored.term));
     let end = Loss::end_of_term(term);
     let file = TermFile { id, incarnation, term, longest_promise, has_peers: true, end };
-    file.write(files).map_err(|source| failed(files, TERM_FILE, source))
+    file.write(files).map_err(|source| failed(files, TERM, source))
 }
 
 pub(super) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {
@@ -170,7 +170,7 @@ pub(super) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreE
 
 /// The fragments in the file that a repair has written. Damage there only loses a shortcut.
 pub(super) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
-    let content = files.read(aside::FRAGMENTS).unwrap_or_default();
+    let content = files.read(FRAGMENTS).unwrap_or_default();
     let mut rest = &content[..];
     let mut fragments = Vec::new();
     while let Some((Batch { unstored, .. }, length)) = batch::decode_any(rest, id) {
@@ -240,7 +240,7 @@ impl Scanner<'_> {
 
     /// Keeps a copy of the snapshot if it is damaged. The state file has the same rows.
     fn check_snapshot(&mut self, number: u64) -> Result<(), StoreError> {
-        let name = snapshot::name(number);
+        let name = SNAPSHOT.name(number);
         let Some(content) = self.read(&name)? else { return Ok(()) };
         let header = self.header(&name, &content)?;
         if header.and_then(|header| snapshot::decode(&content, header.id)).is_some() {
@@ -251,7 +251,7 @@ impl Scanner<'_> {
     }
 
     fn scan(&mut self, number: u64) -> Result<Scanned, StoreError> {
-        let name = segment::name(number);
+        let name = SEGMENT.name(number);
         let nothing = Scanned::unreadable(number);
         let Some(found) = self.read(&name)? else { return Ok(nothing) };
         let mut content = found.clone();

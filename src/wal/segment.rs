@@ -11,7 +11,6 @@ use super::parity::{self, Parity};
 /// Length of a segment's header, in bytes.
 pub const HEADER_BYTES: usize = 128;
 const MAGIC: &[u8; 8] = b"laconic\n";
-const PREFIX: &str = "log-";
 
 /// What a segment's header says.
 #[derive(Clone, Debug)]
@@ -143,13 +142,8 @@ pub fn is_as_new(content: &[u8], page: usize) -> bool {
     parity.is_stored_for(0, content) && parity.is_stored_for(1, content)
 }
 
-/// The file name of a segment.
-pub fn name(segment: u64) -> String {
-    format!("{PREFIX}{segment:08}")
-}
-
-/// The segment that has this file name.
-pub fn number(file: &str) -> Option<u64> {
-    // A name such as `log-1` is not ours, and its file must never be deleted.
-    file.strip_prefix(PREFIX)?.parse().ok().filter(|segment| name(*segment) == file)
+/// The store's ID and the segment's number, if `content` begins with an undamaged header.
+pub fn id_and_number(content: &[u8]) -> Option<(u64, u64)> {
+    let word = |at: usize| content[at..].first_chunk().copied().map(u64::from_le_bytes);
+    if is_whole(content) { word(16).zip(word(24)) } else { None }
 }

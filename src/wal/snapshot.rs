@@ -15,9 +15,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::error::StoreError;
 use super::files::Files;
+use super::names::SNAPSHOT;
 use super::segment::{HEADER_BYTES, Header};
 
-const PREFIX: &str = "snapshot-";
 /// The file's name until it is complete.
 pub const UNFINISHED: &str = "snapshot.new";
 
@@ -43,7 +43,7 @@ impl Snapshot {
         let made = files.create(UNFINISHED, 0).and_then(|()| {
             files.write(UNFINISHED, 0, &content)?;
             files.sync(UNFINISHED)?;
-            files.rename(UNFINISHED, &name(self.header.segment))?;
+            files.rename(UNFINISHED, &SNAPSHOT.name(self.header.segment))?;
             files.sync_folder()
         });
         made.map(|()| content.len()).map_err(|source| {
@@ -96,15 +96,4 @@ pub fn decode(content: &[u8], id: u64) -> Option<Log> {
         rest = tail;
     }
     Some(log)
-}
-
-/// The file name of the snapshot that replaces all segments before `segment`.
-pub fn name(segment: u64) -> String {
-    format!("{PREFIX}{segment:08}")
-}
-
-/// The first segment after the snapshot with this file name.
-pub fn number(file: &str) -> Option<u64> {
-    // A name such as `snapshot-1` is not ours, and its file must never be deleted.
-    file.strip_prefix(PREFIX)?.parse().ok().filter(|segment| name(*segment) == file)
 }

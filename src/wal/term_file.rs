@@ -12,9 +12,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::aside;
 use super::error::is_damage;
 use super::files::Files;
+use super::names::TERM;
 
-/// The file's name.
-pub const NAME: &str = "term";
 /// The file has this many numbers of 8 bytes, little-endian, and then their checksum.
 const WORDS: usize = 7;
 
@@ -36,7 +35,7 @@ pub struct TermFile {
 impl TermFile {
     /// Reads the file; `None` if it is missing or damaged.
     pub fn read(files: &mut (impl Files + ?Sized)) -> Option<TermFile> {
-        let content = files.read(NAME).ok()?;
+        let content = files.read(TERM).ok()?;
         let (fields, checksum) = content.get(..8 * WORDS + 8)?.split_last_chunk()?;
         if xxh3_64(fields) != u64::from_le_bytes(*checksum) {
             return None;
@@ -74,16 +73,16 @@ impl TermFile {
         ];
         let mut content = Vec::from_iter(words.into_iter().flat_map(u64::to_le_bytes));
         content.extend(xxh3_64(&content).to_le_bytes());
-        let Err(error) = files.write(NAME, 0, &content) else { return files.sync(NAME) };
+        let Err(error) = files.write(TERM, 0, &content) else { return files.sync(TERM) };
         match error.kind() {
             ErrorKind::NotFound => {}
             // A part of an unreadable page cannot be written.
-            _ if is_damage(&error) => aside::keep(files, NAME)?,
+            _ if is_damage(&error) => aside::keep(files, TERM)?,
             _ => return Err(error),
         }
-        files.create(NAME, 0)?;
-        files.write(NAME, 0, &content)?;
-        files.sync(NAME)?;
+        files.create(TERM, 0)?;
+        files.write(TERM, 0, &content)?;
+        files.sync(TERM)?;
         files.sync_folder()
     }
 }

@@ -3,8 +3,9 @@
 use laconic_raft::message::Position;
 use laconic_raft::{Loss, Stored, Unstored};
 
-use super::term_file::{NAME, TermFile};
-use super::{Files, Flag, Store, StoreError, segment};
+use super::names::{SEGMENT, TERM};
+use super::term_file::TermFile;
+use super::{Files, Flag, Store, StoreError};
 
 impl<F: Files> Store<F> {
     /// Fails if the log that was just read lacks a start or entries that the term file knows.
@@ -20,7 +21,7 @@ impl<F: Files> Store<F> {
             return Ok(());
         };
         if found.knows_more_than(self.incarnation, self.state.after) {
-            let file = self.files.path(&segment::name(self.header.segment.max(1)));
+            let file = self.files.path(&SEGMENT.name(self.header.segment.max(1)));
             return Err(StoreError::Damaged { file, at: self.end });
         }
         Ok(())
@@ -39,7 +40,7 @@ impl<F: Files> Store<F> {
     /// The path of the term file, if this start has had to write it anew.
     #[doc(hidden)]
     pub fn replaced_term_file(&self) -> Option<String> {
-        self.had_bad_term_file.then(|| self.files.path(NAME))
+        self.had_bad_term_file.then(|| self.files.path(TERM))
     }
 
     /// Writes the file for this start, whose first batch is synced.
@@ -84,7 +85,7 @@ impl<F: Files> Store<F> {
     }
 
     fn store_term_file(&mut self, content: TermFile) -> Result<(), StoreError> {
-        content.write(&mut self.files).map_err(|source| self.failed(NAME, source))?;
+        content.write(&mut self.files).map_err(|source| self.failed(TERM, source))?;
         self.term_file = Some(content);
         Ok(())
     }

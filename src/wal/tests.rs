@@ -331,7 +331,7 @@ fn a_segment_that_was_being_made_is_no_damage() {
     drop(store);
     let next = fs::read_dir(folder.path()).unwrap().count() as u64 + 1;
     for half_made in [0, 100, 4_096] {
-        fs::write(folder.path().join(segment::name(next)), vec![0; half_made]).unwrap();
+        fs::write(folder.path().join(SEGMENT.name(next)), vec![0; half_made]).unwrap();
         assert_eq!(open(folder.path()).unwrap().1.stored.log, expected.log, "{half_made}");
     }
 }

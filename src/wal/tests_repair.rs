@@ -41,7 +41,7 @@ fn rebuilt(folder: &Path) -> (Opened, Option<Loss>) {
 }
 
 fn segment_path(folder: &Path, number: u64) -> PathBuf {
-    folder.join(segment::name(number))
+    folder.join(SEGMENT.name(number))
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
     let (_, last) = store.segments();
     drop(store);
     fs::remove_file(segment_path(folder.path(), last)).unwrap();
-    fs::remove_file(folder.path().join(TERM_FILE)).unwrap();
+    fs::remove_file(folder.path().join(names::TERM)).unwrap();
     let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);
     assert!(salvage.unwrap().unwrap().rebuild(Log::default(), 0).is_none());
 }
@@ -167,7 +167,7 @@ fn r67_a_replaced_log_never_passes_for_the_current_one() {
     drop(store);
     fs::remove_file(segment_path(folder.path(), 2)).unwrap();
     rebuilt(folder.path());
-    for name in [segment::name(last + 2), snapshot::name(last + 2), TERM_FILE.to_owned()] {
+    for name in [SEGMENT.name(last + 2), SNAPSHOT.name(last + 2), names::TERM.to_owned()] {
         fs::remove_file(folder.path().join(name)).unwrap();
     }
     let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);

@@ -2,20 +2,17 @@
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};
-use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use rustix::fs::{Advice, fadvise};
 use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::process::{Resource, getrlimit};
 
+use super::blocks::Uncached;
 use super::files::{Files, Folder};
 use super::room::Room;
-
-const PAGE_BYTES: u64 = super::pages::PAGE_BYTES as u64;
 
 /// A file that is open for reading.
 pub trait ReadAt: Send + Sync {
@@ -27,9 +24,6 @@ pub trait ReadAt: Send + Sync {
 
     /// Like `read_at`, but never waits for the disk. Returns whether it has filled `buffer`.
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool;
-
-    /// Asks that the next read of these `bytes` comes from the disk, and not from a cache.
-    fn uncache(&self, at: u64, bytes: u64);
 }
 
 /// A folder for several threads. Each method can fail with any I/O error.
@@ -40,6 +34,9 @@ pub trait Volume: Send + Sync {
 
     /// Opens a file for reading.
     fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>>;
+
+    /// A handle to this folder whose reads come from the device, and not from a cache.
+    fn uncached(&self) -> io::Result<Box<dyn Volume>>;
 
     /// How many files may stay open for reading.
     fn max_open(&self) -> usize;
@@ -76,28 +73,35 @@ pub fn take_reads() -> Reads {
     Reads { count, time_us, longest_us }
 }
 
+/// Makes a `read`, and counts it for [`take_reads`].
+fn counted(read: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let began = Instant::now();
+    let result = read();
+    let took = began.elapsed().as_micros() as u64;
+    READS.fetch_add(1, Ordering::Relaxed);
+    READ_US.fetch_add(took, Ordering::Relaxed);
+    LONGEST_READ_US.fetch_max(took, Ordering::Relaxed);
+    result
+}
+
 impl ReadAt for File {
     fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let began = Instant::now();
-        let result = self.read_exact_at(buffer, at);
-        let took = began.elapsed().as_micros() as u64;
-        READS.fetch_add(1, Ordering::Relaxed);
-        READ_US.fetch_add(took, Ordering::Relaxed);
-        LONGEST_READ_US.fetch_max(took, Ordering::Relaxed);
-        result
+        counted(|| self.read_exact_at(buffer, at))
     }
 
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool {
         let length = buffer.len();
         preadv2(self, &mut [IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT) == Ok(length)
     }
+}
 
-    fn uncache(&self, at: u64, bytes: u64) {
-        // The kernel drops only whole pages.
-        let first = at - at % PAGE_BYTES;
-        let length = (at + bytes).next_multiple_of(PAGE_BYTES) - first;
-        // It is only advice.
-        let _ = fadvise(self, first, NonZeroU64::new(length), Advice::DontNeed);
+impl ReadAt for Uncached {
+    fn read_at(&self, at: u64, buffer: &mut [u8]) -> io::Result<()> {
+        counted(|| self.read_exact_at(buffer, at))
+    }
+
+    fn read_cached(&self, _: u64, _: &mut [u8]) -> bool {
+        false
     }
 }
 
@@ -112,7 +116,14 @@ impl Volume for Folder {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>> {
-        Ok(Arc::new(File::open(self.private(name))?))
+        match self.open_uncached(name)? {
+            Some(uncached) => Ok(Arc::new(uncached)),
+            None => Ok(Arc::new(File::open(self.private(name))?)),
+        }
+    }
+
+    fn uncached(&self) -> io::Result<Box<dyn Volume>> {
+        Ok(Box::new(self.beside().map_err(io::Error::other)?.reading_the_device()))
     }
 
     fn max_open(&self) -> usize {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use laconic_raft::{Index, Unstored};
 
 use super::batch::{self, Batch};
+use super::names::SEGMENT;
 use super::segment::{self, Header};
 use super::{Files, Store, StoreError, parity, torn};
 
@@ -47,7 +48,7 @@ impl<F: Files> Store<F> {
     }
 
     fn append(&mut self, batch: &[u8]) -> Result<(), StoreError> {
-        let name = segment::name(self.header.segment);
+        let name = SEGMENT.name(self.header.segment);
         assert!(self.end + batch.len() <= self.size, "a batch ends behind its segment");
         self.files.append(&name, self.end, batch).map_err(|source| self.failed(&name, source))?;
         self.write_parity(&name, batch)
@@ -106,7 +107,7 @@ impl<F: Files> Store<F> {
     }
 
     pub(super) fn sync_segment(&mut self, segment: u64) -> Result<(), StoreError> {
-        let name = segment::name(segment);
+        let name = SEGMENT.name(segment);
         self.files.sync(&name).map_err(|source| self.failed(&name, source))
     }
 
@@ -124,7 +125,7 @@ impl<F: Files> Store<F> {
         let size = self.segment_bytes.max(least).next_multiple_of(page.max(1));
         let segment = self.header.segment + 1;
         let header = Header { segment, first, size: size as u32, page, ..self.header.clone() };
-        let name = segment::name(segment);
+        let name = SEGMENT.name(segment);
         let made = self.files.create(&name, size).and_then(|()| {
             self.files.write(&name, 0, &header.encode_front())?;
             self.files.sync(&name)?;
@@ -144,7 +145,7 @@ impl<F: Files> Store<F> {
 
     fn close_segment(&mut self, closing: &[u8]) -> Result<(), StoreError> {
         self.overwrite(self.header.segment, self.end, closing)?;
-        self.write_parity(&segment::name(self.header.segment), closing)?;
+        self.write_parity(&SEGMENT.name(self.header.segment), closing)?;
         self.sync()
     }
 

@@ -176,6 +176,8 @@ class Member:
     ) -> None:
         self.lab, self.name, self.port = lab, f"m{next(lab.numbers)}", next(PORTS)
         self.folder = lab.folder / self.name
+        self.files = self.folder / ("laconic" if store == "laconic" else "member")
+        """The subfolder that the member owns."""
         self.address, self.metrics = f"{host}:{self.port}", f"{host}:{self.port + 2}"
         self.url, self.peer_url = f"{scheme}://{self.address}", f"{scheme}://{host}:{self.port + 1}"
         self.client = lab.connect(self.address)
@@ -255,7 +257,7 @@ def folder_bytes(member: Member) -> int:
     """Counts again if the member removes a file meanwhile."""
     while True:
         try:
-            return sum(file.stat().st_size for file in member.folder.iterdir())
+            return sum(file.stat().st_size for file in member.files.iterdir())
         except FileNotFoundError:
             continue
 

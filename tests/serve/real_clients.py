@@ -78,7 +78,8 @@ class Cluster:
         self.crash(name)
         until(lambda: self.members[leader].call("MemberAdd", peerURLs=[f"https://{name}:2380"]))
         joins = f"echo ETCD_INITIAL_CLUSTER_STATE=existing >>/etc/default/{self.unit}"
-        self.machines.ssh(name, f"rm -r /var/lib/etcd/default/* && {joins}")
+        folder = "/var/lib/laconic" if self.unit == "laconic" else "/var/lib/etcd/default"
+        self.machines.ssh(name, f"rm -r {folder}/* && {joins}")
         self.start(name)
         assert self.members[name].call("Status").header.member_id != old
 

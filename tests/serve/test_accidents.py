@@ -1,10 +1,8 @@
 """Bad pages, old folders and outdated figures lose no write (rules R78 to R83)."""
 
-import gzip
 import os
 import shutil
 import signal
-import time
 from functools import partial
 from pathlib import Path
 
@@ -25,7 +23,6 @@ from members import (
     until,
 )
 from rpc import ALL, PATIENCE, fails, put
-from snapshots import restored
 
 KEYS = 60
 MIB = 1 << 20
@@ -64,8 +61,8 @@ def with_state_file(member: Member) -> Path:
         member.client.put(b"filler", bytes(600_000))
     member.client.call("Defragment")
     stop(member)
-    assert any(member.folder.glob("snapshot-*"))
-    return max(member.folder.glob("state-*"))
+    assert any(member.files.glob("snapshot-*"))
+    return max(member.files.glob("state-*"))
 
 
 def move_leader_to(members: list[Member], target: Member) -> bool:
@@ -78,7 +75,7 @@ def test_r78_the_last_page_of_the_only_running_copy_is_restored(lab: Lab) -> Non
     stop(behind)
     write(victim)
     stop(victim, keeper)
-    log = max(victim.folder.glob("log-*"))
+    log = max(victim.files.glob("log-*"))
     zero(log, used_bytes(log) - 1)
     victim.start()
     behind.start()
@@ -176,7 +173,7 @@ def test_r82_giving_up_entries_says_how_many_and_keeps_the_files(lab: Lab) -> No
     member = lab.single()
     write(member)
     stop(member)
-    log = member.folder / "log-00000001"
+    log = member.files / "log-00000001"
     zero(log, 5 * PAGE, pages=2)
     values = log.read_bytes().count(b"v" * 300)
     refusal = run(*member.command, status=4)
@@ -185,14 +182,14 @@ def test_r82_giving_up_entries_says_how_many_and_keeps_the_files(lab: Lab) -> No
     assert f"gives up {KEYS - left} entries" in refusal and f"the {left} keys" in refusal
     member.client.call("Defragment")
     member.restart()
-    assert (member.folder / "aside-1" / log.name).read_bytes().count(b"v" * 300) == values
+    assert (member.files / "aside-1" / log.name).read_bytes().count(b"v" * 300) == values
 
 
 def test_r82_no_advice_puts_an_empty_store_in_place_of_a_damaged_one(lab: Lab) -> None:
     member = lab.single()
     write(member)
     with_state_file(member).unlink()
-    before = {file: file.read_bytes().count(b"v" * 300) for file in member.folder.iterdir()}
+    before = {file: file.read_bytes().count(b"v" * 300) for file in member.files.iterdir()}
     assert sum(before.values()) >= KEYS
     assert "--force-new-cluster" not in run(*member.command, status=4)
     assert "--restore" in run(*member.command, "--force-new-cluster", status=4)
@@ -209,7 +206,7 @@ def test_r67_the_founder_of_a_grown_cluster_still_knows_the_others(lab: Lab) -> 
         member.process.wait_for("ready to serve")
     write(founder)
     with_state_file(founder)
-    for file in founder.folder.iterdir():
+    for file in founder.files.iterdir():
         if file.name != "identity":
             file.unlink()
     founder.start()
@@ -256,85 +253,3 @@ def test_r83_a_clean_up_uses_the_room_that_it_really_has(lab: Lab, disk: str) ->
     member.client.call("Compact", revision=member.client.call("DeleteRange", **ALL).header.revision)
     member.client.call("Defragment")
     assert folder_bytes(member) < before - 15 * MIB
-
-
-def empty_folder(member: Member, spared: str = "") -> None:
-    # The folder's log goes last, so that its repair cannot begin before the rest is gone.
-    for file in sorted(member.folder.iterdir(), key=lambda file: file.name.startswith("log-")):
-        if file.name != spared:
-            file.unlink()
-
-
-@pytest.mark.parametrize("spared", ["nothing", "identity", "term"])
-def test_r82_only_a_folder_that_was_wholly_emptied_is_left_empty(lab: Lab, spared: str) -> None:
-    member = lab.single()
-    write(member)
-    empty_folder(member, spared)
-    member.client.put(b"begins a segment", bytes(MIB))
-    member.client.call("Defragment")
-    member.process.wait_for("saved a snapshot")
-    (member.folder / "snapshot-1.db").write_text("a backup")
-    stop(member, how=signal.SIGTERM)
-    if spared == "nothing":
-        assert os.listdir(member.folder) == ["snapshot-1.db"]
-    else:
-        assert any(member.folder.glob("state-*")) and any(member.folder.glob("log-*"))
-
-
-def test_r82_a_member_does_not_repair_a_folder_that_was_emptied(lab: Lab) -> None:
-    member = lab.single()
-    write(member)
-    member.process.signal(signal.SIGSTOP)
-    empty_folder(member)
-    member.process.signal(signal.SIGCONT)
-    member.process.wait_for("the data folder was deleted")
-    write(member)
-    stop(member)
-    assert "repairing it" not in member.process.log()
-    assert not any(member.folder.glob("*-0*"))
-
-
-def test_r82_a_repair_that_has_begun_writes_nothing_into_an_emptied_folder(lab: Lab) -> None:
-    member = lab.single()
-    write(member)
-    (member.folder / "log-00000001").unlink()
-    member.process.wait_for("repairing it")
-    empty_folder(member)
-    member.process.wait_for("the data folder was deleted")
-    # An ordinary repair would be over after this.
-    time.sleep(2)
-    member.client.put(b"still serves")
-    stop(member)
-    assert "saved a snapshot" not in member.process.log()
-    assert not any(member.folder.glob("*-0*"))
-
-
-def test_r82_a_backup_in_an_emptied_folder_outlasts_the_stop(lab: Lab) -> None:
-    member = lab.single()
-    member.client.put(b"a", b"kept")
-    empty_folder(member)
-    member.client.put(b"b")
-    member.process.wait_for("the data folder was deleted")
-    backup = member.folder / "snapshot-20261229"
-    member.etcdctl("snapshot", "save", backup)
-    (member.folder / "snapshot-1").write_text("in another format")
-    (member.folder / "snapshot-20261230").write_bytes(gzip.compress(backup.read_bytes()))
-    stop(member, how=signal.SIGTERM)
-    assert restored(lab, "laconic", backup).client.get(b"a") == b"kept"
-    assert (member.folder / "snapshot-1").exists()
-    assert (member.folder / "snapshot-20261230").exists()
-
-
-def test_r82_files_whose_names_only_resemble_a_members_are_kept(lab: Lab) -> None:
-    member = lab.single("--snapshot-count=10")
-    names = "snapshot-1", "state-1", "state-monday.gz", "state-monday.new", "log-1", "values-1"
-    for name in names:
-        (member.folder / name).write_text(name)
-    for key in range(KEYS):
-        member.client.put(b"%d" % key, bytes(100_000))
-    member.client.call("Defragment")
-    stop(member, how=signal.SIGTERM)
-    member.start()
-    member.wait_until_ready()
-    assert member.client.get(b"0") == bytes(100_000)
-    assert all((member.folder / name).read_text() == name for name in names)

@@ -49,8 +49,7 @@ def test_a_backup_in_the_data_folder_is_not_taken_for_a_damaged_file(lab: Lab, n
     member.etcdctl("snapshot", "save", member.folder / name)
     member.restart()
     assert member.client.get(b"a") == b"kept"
-    (backup,) = member.folder.glob(f"*/{name}")
-    assert revision_of(backup, "etcd") == revision
+    assert revision_of(member.folder / name, "etcd") == revision
 
 
 def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:
@@ -60,6 +59,27 @@ def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:
     lab.cleanup.callback(run, "umount", lab.folder / "backups")
     assert "free, and needs" in back_up(member, status=4)
     assert member.metric(METRIC) == 0
+
+
+def test_backups_that_have_filled_their_disk_are_named(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"a", bytes(300_000))
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=900k", "disk", lab.folder / "backups")
+    lab.cleanup.callback(run, "umount", lab.folder / "backups")
+    back_up(member)
+    (oldest,) = (lab.folder / "backups").glob("*.db")
+    assert f"beginning with {oldest}" in back_up(member, status=4)
+    oldest.unlink()
+    back_up(member)
+
+
+def test_a_backup_gives_up_on_a_member_that_hangs_and_tries_another(lab: Lab) -> None:
+    hanging, working = lab.single(), lab.single()
+    working.client.put(b"a")
+    # Its clients' thread still answers pings, so only the silence shows that it hangs.
+    with hanging.process.thread_stopped("laconic"):
+        endpoints = f"--endpoints={hanging.url},{working.url}"
+        assert "1 keys" in run(LACONIC, "backup", lab.folder / "backups", endpoints)
 
 
 def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_restart(lab: Lab) -> None:

@@ -1,12 +1,13 @@
 """A member that cannot reach its leader says so, and allows nothing that may have been revoked."""
 
+import signal
 from typing import Any
 
 import grpc
 import pytest
 
 from load import balanced
-from members import Lab, Member, etcdctl, found, initial_cluster, page, run, until
+from members import LACONIC, Lab, Member, etcdctl, found, initial_cluster, page, run, stop, until
 from network import Network, links
 from rpc import PATIENCE, Client, Watch, fails
 from users import CHEAP, add_user, enable, log_in
@@ -90,19 +91,45 @@ def test_r71_deleted_user_can_do_nothing_at_a_member_that_lags_or_is_cut_off(lab
     behind.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
 
 
-@pytest.mark.parametrize("restarts", [False, True])
-def test_r71_last_survivor_judges_by_its_whole_log(lab: Lab, restarts: bool) -> None:
+def test_r71_refused_connections_make_no_survivor_but_the_operator_does(lab: Lab) -> None:
     survivor, *others = lab.cluster(CHEAP)
     enable(survivor.client).call("UserChangePassword", name="root", password="new")
-    for member in others:
-        member.process.kill()
-    if restarts:
-        survivor.process.kill()
-        survivor.start()
+    # A firewall that rejects calls to members that serve looks exactly like this.
+    stop(*others)
     until(lambda: health(survivor.client) == NOT_SERVING)
+    with fails(*CUT_OFF):
+        lab.connect(survivor.address).call("Authenticate", name="root", password="new")
+    stop(survivor)
+    survivor.start("--last-survivor")
+    until(lambda: health(survivor.client) == NOT_SERVING)
+    # It judges by its whole log.
     save = "snapshot", "save", lab.folder / "backup"
     assert "invalid user ID or password" in survivor.etcdctl("--user=root:ROOT", *save, status=None)
     survivor.etcdctl("--user=root:new", *save)
+
+
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
+def test_the_doctor_names_a_lost_majority_without_a_login(lab: Lab, how: int) -> None:
+    left, *gone = lab.cluster(CHEAP)
+    enable(left.client)
+    doctor = LACONIC, "doctor", f"--endpoints={left.url}"
+    # What everyone may see is too little to call a cluster healthy.
+    assert "needs the role root" in run(*doctor, status=4)
+    for member in gone:
+        member.process.signal(how)
+    until(lambda: "majority is lost" in run(*doctor, "--user=root:ROOT", status=None))
+    answer = " ".join(run(*doctor, status=1).split())
+    assert "majority is lost" in answer and "cannot check a login" in answer
+
+
+def test_r71_a_last_survivor_gives_a_backup_at_the_first_login_of_all(lab: Lab) -> None:
+    survivor, *_ = members = lab.cluster(CHEAP)
+    add_user(survivor.client, "root")
+    survivor.client.call("AuthEnable")
+    stop(*members)
+    survivor.start("--last-survivor")
+    until(lambda: health(survivor.client) == NOT_SERVING)
+    survivor.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
 
 
 def test_r63_first_user_does_not_wait_for_a_founder_that_has_never_run(lab: Lab) -> None:

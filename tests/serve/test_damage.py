@@ -78,12 +78,14 @@ class Writers:
 
 
 def files_of(member: Member, kind: str) -> list[Path]:
-    if "segment" not in kind:
+    if kind == "member":
         return sorted(member.folder.glob(kind))
-    segments = sorted(member.folder.glob("log-*"))
+    if "segment" not in kind:
+        return sorted(member.files.glob(kind))
+    segments = sorted(member.files.glob("log-*"))
     if kind == "newest segment":
         return segments[-1:]
-    first = max((int(file.name[-8:]) for file in member.folder.glob("snapshot-*")), default=0)
+    first = max((int(file.name[-8:]) for file in member.files.glob("snapshot-*")), default=0)
     is_in_log = kind == "segment of the log"
     return [file for file in segments if (int(file.name[-8:]) >= first) == is_in_log]
 
@@ -114,7 +116,7 @@ def harm_one(member: Member, kind: str, how: str, draw: random.Random) -> str | 
 
 
 def aside_bytes(member: Member) -> int:
-    return sum(file.stat().st_size for file in member.folder.glob("damaged-*"))
+    return sum(file.stat().st_size for file in member.files.glob("damaged-*"))
 
 
 def make_file(member: Member, kind: str, writers: Writers) -> bool:
@@ -188,7 +190,7 @@ def assert_filled(member: Member, count: int) -> None:
 
 def overwrite_value(member: Member, number: int) -> None:
     """Destroys more of an entry than a member can correct by itself."""
-    log = member.folder / "log-00000001"
+    log = member.files / "log-00000001"
     value = value_of(number, VALUE_BYTES)
     assert value in log.read_bytes()
     log.write_bytes(log.read_bytes().replace(value, b"?" * len(value)))
@@ -205,7 +207,7 @@ def test_r67_three_members_with_damage_in_different_places_restart_at_once(lab: 
     for member in members:
         assert_filled(member, 30)
         member.process.wait_for("recovered the lost entries")
-        assert b"?" * VALUE_BYTES in (member.folder / "damaged-log-00000001").read_bytes()
+        assert b"?" * VALUE_BYTES in (member.files / "damaged-log-00000001").read_bytes()
         assert member.metric("laconic_repairs_total", "log") == 1
 
 
@@ -214,7 +216,7 @@ def test_r67_follower_with_only_its_identity_left_recovers_without_an_election(l
     fill(leader, 10)
     term = leader.client.call("Status").raftTerm
     stop(victim)
-    for file in victim.folder.iterdir():
+    for file in victim.files.iterdir():
         if file.name != "identity":
             file.unlink()
     victim.start()
@@ -264,7 +266,7 @@ def test_r67_lone_member_without_a_copy_changes_nothing_and_names_the_way_out(la
     fill(member, 10)
     stop(member)
     overwrite_value(member, 5)
-    before = {file: file.read_bytes() for file in member.folder.iterdir()}
+    before = {file: file.read_bytes() for file in member.files.iterdir()}
     refusal = run(*member.command, status=4).splitlines()[-1]
     assert "log-00000001: damaged at byte" in refusal and "--force-new-cluster" in refusal
     assert {file: file.read_bytes() for file in before} == before

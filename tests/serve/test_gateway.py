@@ -172,6 +172,14 @@ def test_wrong_path_or_method_gets_an_error_in_json(lab: Lab, store: Store) -> N
     assert (answer["code"], answer["message"]) == (12, "Method Not Allowed")
 
 
+def test_a_path_is_decoded_and_a_wrong_timeout_is_refused(lab: Lab, store: Store) -> None:
+    member = lab.single(store=store)
+    status, answer = post(member.address, "kv/put", KEY, {"Grpc-Timeout": "soon"})
+    assert (status, answer["message"]) == (400, "invalid grpc-timeout: soon")
+    assert member.client.get(b"a") is None
+    assert post(member.address, "kv/%70ut", KEY, {"Grpc-Timeout": "30S"})[0] == 200
+
+
 def test_limits_and_accounts_are_those_of_grpc(lab: Lab) -> None:
     member = lab.single("--max-request-bytes=1000", "--max-txn-ops=2")
     assert post(member.address, "kv/put", KEY | {"value": text(bytes(900))})[0] == 200

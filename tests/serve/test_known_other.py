@@ -27,7 +27,7 @@ def test_member_whose_state_differs_is_noticed(lab: Lab) -> None:
     members = [Member(lab) for _ in range(3)]
     for member in found(members, "--restore=wrong"):
         member.process.kill()
-    wrong = next(members[2].folder.glob("state-*"))
+    wrong = next(members[2].files.glob("state-*"))
     content = wrong.read_bytes()
     for member in members:
         shutil.rmtree(member.folder)

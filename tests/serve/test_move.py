@@ -148,7 +148,10 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     moving = Moving(lab)
     machines = moving.machines
     moving.stopped.set()
-    assert "DO NOT PURGE" in moving.run("to-laconic", *NAMES)
+    output = moving.run("to-laconic", *NAMES)
+    assert "the data goes to /var/lib/laconic" in output and "DO NOT PURGE" not in output
+    assert "member" in machines.ssh("m1", "etcd --data-dir /var/lib/etcd/default", status=1)
+    machines.ssh("m1", "rm -r /var/lib/etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
     report = machines.shell("./laconic doctor --json || true").splitlines()[0]
     names = {trouble["name"] for trouble in json.loads(report)["troubles"]}
@@ -162,8 +165,29 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     machines.shell(blocks("move", "Remove etcd"))
     machines.ssh("m1", "systemctl is-active laconic")
     for name in NAMES:
-        machines.ssh(name, "rm -r /var/lib/etcd; userdel etcd; systemctl restart laconic")
+        machines.ssh(name, "rm -rf /var/lib/etcd; userdel etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
+
+
+@pytest.mark.extended
+def test_r77_a_move_keeps_the_disk_and_is_undone_by_a_late_change_of_users(lab: Lab) -> None:
+    moving = Moving(lab)
+    machines = moving.machines
+    machines.ssh("m1", "mount -m -t tmpfs other-disk /var/lib/laconic")
+    machines.ssh("m2", "touch /var/lib/etcd/default/{notes,snapshot-20261229}")
+    # This comes after the last machine has compared the running store.
+    late = "--endpoints=https://m1:2379 user delete app"
+    ca, key, certificate = machines.files()
+    moving.variables["BESIDE"] = f"etcdctl --cacert={ca} --key={key} --cert={certificate} {late}"
+    output = moving.run("to-laconic", "m1", "m3", "m2", fault="compare", status=1)
+    assert "the step swap has failed" in output
+    assert "users that differ from the snapshot: 1 (app)" in output
+    moving.assert_served_by("etcd")
+    output = moving.run("to-laconic", *NAMES)
+    assert "would delete the data in /var/lib/etcd/default" in output
+    moving.assert_served_by("laconic")
+    assert machines.ssh("m1", "ls /var/lib/laconic") == ""
+    machines.ssh("m2", "cd /var/lib/etcd/default; ls notes snapshot-20261229")
 
 
 @contextlib.contextmanager

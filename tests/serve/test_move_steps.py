@@ -9,9 +9,21 @@ import zipfile
 import pytest
 
 from certificates import Authority
-from members import LACONIC, Lab, Member, Store, found, initial_cluster, run, stop, until
+from members import (
+    ETCD_VERSIONS,
+    LACONIC,
+    Lab,
+    Member,
+    Store,
+    found,
+    initial_cluster,
+    run,
+    stop,
+    until,
+)
 from rpc import ALL, fails, put
 from snapshots import each_version, restored, save
+from users import CHEAP, add_user, prefix
 
 
 def move(member: Member, *words: object, status: int = 0) -> str:
@@ -49,6 +61,30 @@ def test_r77_a_closed_store_stays_closed_through_a_move_in_and_back(
         move(member, "open", root)
         member.etcdctl("put", "b", store, root)
         assert "has 1 later revisions" in move(member, "verify", file, root)
+
+
+@pytest.mark.parametrize("version", ["laconic", *ETCD_VERSIONS])
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_r77_a_revocation_after_the_last_snapshot_is_found(
+    lab: Lab, version: Store, is_revoked: bool
+) -> None:
+    member, file = lab.single(CHEAP, store=version), lab.folder / "last.db"
+    add_user(member.client, "app", prefix(b"a"))
+    for words in ["close"], ["open"], ["close"], ["save", file], ["verify", file]:
+        move(member, *words)
+    # Neither of these changes anything.
+    member.client.call("RoleGrantPermission", name="app", perm=prefix(b"a"))
+    with fails("FAILED_PRECONDITION", "already exists"):
+        member.client.call("UserAdd", name="app", password="other")
+    if is_revoked:
+        member.client.call("RoleRevokePermission", role="app", key=b"a", range_end=b"b")
+    stop(member)
+    answer = run(LACONIC, "move", "compare", file, member.folder, status=int(is_revoked))
+    assert ("roles that differ from the snapshot: 1 (app)" in answer) == is_revoked
+    member.start()
+    move(member, "open")
+    stop(member)
+    assert "was open" in run(LACONIC, "move", "compare", file, member.folder, status=1)
 
 
 def test_a_lease_that_has_run_out_in_a_closed_store_expires_once_it_is_open(lab: Lab) -> None:

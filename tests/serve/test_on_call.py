@@ -37,6 +37,12 @@ def scrape_job(lab: Lab) -> object:
     return {"job_name": "node", "static_configs": [target], "metric_relabel_configs": rules}
 
 
+def test_the_cron_job_renews_its_file_also_if_no_member_answers(lab: Lab) -> None:
+    (lab.folder / "laconic").symlink_to(LACONIC)
+    run_cron_job(Member(lab))
+    assert "laconic_doctor_up 0" in (lab.folder / "metrics").read_text()
+
+
 @pytest.mark.extended
 @pytest.mark.usefixtures("undisturbed")
 def test_the_cron_job_raises_each_alert_and_fills_each_panel(lab: Lab) -> None:

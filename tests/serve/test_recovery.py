@@ -109,7 +109,7 @@ def test_flipped_bit_in_the_last_write_is_corrected_and_not_dropped(lab: Lab, ho
     member = lab.single()
     member.client.put(b"a", b"acknowledged" * 1_000)
     stop(member, how=how)
-    log = member.folder / "log-00000001"
+    log = member.files / "log-00000001"
     whole = log.read_bytes()
     log.write_bytes(whole.replace(b"acknowledged", b"acknowledgee", 1))
     shutil.copytree(member.folder, copy := lab.folder / "copy")
@@ -135,7 +135,7 @@ def test_deleted_snapshot_file_is_made_again(lab: Lab) -> None:
     member = lab.single(backup_of(source))
     member.client.put(b"later")
     stop(member)
-    (member.folder / "snapshot-00000001").unlink()
+    (member.files / "snapshot-00000001").unlink()
     member.restart()
     assert "snapshot-00000001: missing" in member.process.log()
     assert count(member) == 2
@@ -148,8 +148,8 @@ def test_data_is_private_in_a_public_folder(lab: Lab) -> None:
     until(lambda: member.client.put(b"a") and "saved a snapshot" in member.process.log())
     for _ in range(2):
         stop(member, how=signal.SIGTERM)
-        files = [file for file in member.folder.iterdir() if file.suffix != ".new"]
+        files = [file for file in member.files.iterdir() if file.suffix != ".new"]
         assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o600}
         for file in files:
-            file.chmod(0o600 if file.name == "member" else 0o644)
+            file.chmod(0o644)
         member.restart()

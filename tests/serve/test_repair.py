@@ -36,7 +36,7 @@ def store_cold(members: list[Member], values: dict[bytes, bytes]) -> None:
 
 
 def files_with(member: Member, value: bytes) -> list[Path]:
-    files = [*member.folder.glob("log-*"), *member.folder.glob("values-*")]
+    files = [*member.files.glob("log-*"), *member.files.glob("values-*")]
     return [file for file in files if value in file.read_bytes()]
 
 
@@ -60,7 +60,7 @@ def fill_disk(member: Member, *, with_reserve: bool = True) -> int:
     member.process.signal(signal.SIGSTOP)
     os.waitpid(member.process.child.pid, os.WUNTRACED)
     if not with_reserve:
-        (member.folder / "reserve").unlink()
+        (member.files / "reserve").unlink()
     free = shutil.disk_usage(member.folder).free
     run("fallocate", "-l", free, member.folder / "other")
     member.process.signal(signal.SIGCONT)
@@ -122,12 +122,12 @@ def test_r61_a_lost_value_is_named_and_a_backup_can_leave_it_out(lab: Lab) -> No
 def test_r61_a_lone_member_replaces_the_log_that_it_writes_to(lab: Lab, how: str) -> None:
     member = lab.single()
     member.client.put(b"before", b"1")
-    (log,) = member.folder.glob("log-*")
+    (log,) = member.files.glob("log-*")
     if how == "delete":
         log.unlink()
     else:
         os.truncate(log, 0)
-    until(lambda: any(member.folder.glob("snapshot-*")))
+    until(lambda: any(member.files.glob("snapshot-*")))
     member.client.put(b"after", b"2")
     member.restart()
     assert (member.client.get(b"before"), member.client.get(b"after")) == (b"1", b"2")

@@ -41,15 +41,15 @@ def test_a_restore_deletes_nothing_and_can_be_run_again_after_any_step(lab: Lab)
         headers.append(client.call("Put", key=b"later", value=b"again").header)
         assert headers[-1].revision > headers[-2].revision + 10**9
     assert len({header.cluster_id for header in headers}) == len(headers)
-    machines.ssh("m1", "grep -q only-in-old /var/lib/laconic/restore-*/old/log-*")
+    machines.ssh("m1", "grep -q only-in-old /var/lib/laconic/restore-*/old/laconic/log-*")
     report = json.loads(machines.shell("./laconic doctor --json || true").splitlines()[0])
     assert not {trouble["name"] for trouble in report["troubles"]} & {"restart", "crash"}
 
     for name in NAMES:
         machines.crash(name)
-    machines.ssh("m1", "cd /var/lib/laconic; touch own.db; chown root .")
+    machines.ssh("m1", "cd /var/lib/laconic; touch own.db notes log-20261229; chown root .")
     restore("--only-these", "backup.db", "m1")
-    machines.ssh("m1", "ls /var/lib/laconic/own.db")
+    machines.ssh("m1", "cd /var/lib/laconic; ls own.db notes log-20261229")
     assert len(until(lambda: machines.client("m1").call("MemberList").members)) == 1
 
 

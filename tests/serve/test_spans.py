@@ -9,7 +9,18 @@ import pytest
 from api_server import MAPS, Api, start_api_server
 from budget import observed, trace_syncs
 from collector import Collector, Span
-from members import LACONIC, PORTS, Lab, Member, assert_same_keys, leader_first, run, stop, until
+from members import (
+    LACONIC,
+    PORTS,
+    Lab,
+    Member,
+    assert_same_keys,
+    leader_first,
+    page,
+    run,
+    stop,
+    until,
+)
 from test_damage import assert_filled, fill, overwrite_value
 
 CALLER = "00f067aa0ba902b7"
@@ -56,6 +67,16 @@ def test_a_callers_trace_leads_to_the_follower_whose_disk_was_slow(lab: Lab) -> 
     assert collector.named("receive", kind="forward", cause="replicate", peer=slow.name)
     assert {it.trace for it in collector.spans if it.name != "election"} == {f"{2:032x}"}
     assert "secret" not in repr(collector.spans)
+
+
+def test_hidden_prefixes_are_in_no_span_and_in_no_metric(lab: Lab) -> None:
+    collector = Collector(lab)
+    member = lab.single(*collector.flags, "--hide-prefixes")
+    run(LACONIC, "limit", "/private/", "--bytes=1MB", f"--endpoints={member.url}")
+    member.client.method("Put")({"key": b"/private/name"}, metadata=in_trace(1))
+    until(lambda: collector.named(PUT))
+    assert "private" not in repr(collector.spans) + page(member.metrics, "/metrics")[1]
+    assert member.metric("laconic_limit_max_bytes", "limit 1") == 1_000_000
 
 
 def test_a_batch_is_linked_to_the_requests_that_share_it(lab: Lab) -> None:

@@ -54,7 +54,7 @@ def test_r61_a_damaged_value_fails_its_read_and_can_be_replaced(lab: Lab) -> Non
     for number in range(1, 100):
         member.client.put(b"%05d" % number, value_of(number))
     member.client.call("Defragment")
-    with (member.folder / "log-00000001").open("r+b") as file:
+    with (member.files / "log-00000001").open("r+b") as file:
         os.pwrite(file.fileno(), b"x", VALUE_BYTES // 2)
     member.restart()
     with fails("DATA_LOSS", "cannot read a value"):

@@ -216,7 +216,7 @@ def test_users_and_tokens_survive_restarts_and_reach_a_new_member(lab: Lab) -> N
     assert until(lambda: new.client.using(app.token).get(b"a")) == b"1"
     with fails(*NAMELESS):
         new.client.get(b"a", serializable=True)
-    assert not any(b"APP" in file.read_bytes() for file in members[0].folder.glob("log-*"))
+    assert not any(b"APP" in file.read_bytes() for file in members[0].files.glob("log-*"))
 
 
 def test_member_compacts_and_raises_alarms_without_a_user(lab: Lab) -> None:

@@ -1,13 +1,16 @@
 """A rolling upgrade from each release. The script `upgrade` builds them, and runs this."""
 
+import itertools
 import os
 import shutil
 import signal
 import time
+from pathlib import Path
 
 import grpc
 import pytest
 
+from disks import add_foreign_files
 from load import Load
 from members import (
     HERE,
@@ -20,9 +23,11 @@ from members import (
     initial_cluster,
     leader_first,
     run,
+    stop,
     until,
 )
 from rpc import Client, fails, put
+from snapshots import save
 from users import CHEAP, add_user, enable, log_in, prefix
 
 *EARLIER, LATEST = (HERE / "releases.txt").read_text().split()
@@ -117,6 +122,105 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
         for client in clients:
             check(client)
     assert all("received a snapshot" in member.process.log() for member in members)
+
+
+def flat_member(lab: Lab, release: str) -> tuple[Member, dict[bytes, bytes]]:
+    """A stopped lone member of `release` with files of each kind, and its values."""
+    (member,) = found(members_of(lab, release)[:1], "--snapshot-count=20")
+    values = {b"k%02d" % number: os.urandom(20_000) for number in range(40)}
+    for key, value in values.items():
+        member.client.put(key, value)
+        member.client.put(b"filler", bytes(60_000))
+    member.client.call("Compact", revision=member.client.put(b"filler"), physical=True)
+    member.client.call("Defragment")
+    stop(member, how=signal.SIGTERM)
+    return member, values
+
+
+def assert_serves(member: Member, values: dict[bytes, bytes]) -> None:
+    member.start()
+    member.wait_until_ready()
+    kvs = member.client.call("Range", key=b"k", range_end=b"l").kvs
+    assert {kv.key: kv.value for kv in kvs} == values
+    stop(member)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, release: str) -> None:
+    member, values = flat_member(lab, release)
+    earlier = list(member.command)
+    backup = save(lab.single())
+    assert_unchanged = add_foreign_files(member.folder)
+    own = {"identity", "laconic", "member"}
+    foreign = {"log-20261229", "log-1", "state-00000000000020261229", "values-20261229"}
+    foreign |= {"damaged-copy.tar.gz", "salvage", "outdated", "forked"}
+    foreign |= {"snapshot-20261229", "snapshot-20261230"}
+    member.command[0] = LACONIC
+    assert_serves(member, values)
+    assert_unchanged()
+    assert set(os.listdir(member.folder)) == own | foreign
+    assert "repairing" not in member.process.log()
+    # An earlier version would wait for ever for somebody to write into this pipe.
+    (member.folder / "snapshot-20261230").unlink()
+    for flags in [], ["--initial-cluster-state=existing"], [f"--restore={backup}"]:
+        assert "identity" in run(*earlier, *flags, status=4)
+    assert_serves(member, values)
+
+
+def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> None:
+    member, values = flat_member(lab, LATEST)
+    earlier = list(member.command)
+    member.command[0] = LACONIC
+    flat = Path(shutil.copytree(member.folder, lab.folder / "flat"))
+    data = {file.name for file in flat.iterdir()} - {"identity.copy", "reserve"}
+    assert any(name.startswith("values-") for name in data)
+    # Each step of the conversion ends with the sync of a folder.
+    for syncs in itertools.count(1):
+        shutil.rmtree(member.folder)
+        shutil.copytree(flat, member.folder)
+        kill = "--trace=fsync", f"--inject=fsync:signal=KILL:when={syncs}"
+        run("strace", "--output=/dev/null", *kill, *member.command, status=-signal.SIGKILL)
+        left = set(os.listdir(member.folder))
+        if not data <= left:
+            assert "identity" in run(*earlier, status=4)
+        assert_serves(member, values)
+        if left == {"identity", "laconic", "member"}:
+            break
+    assert syncs > len(data)
+
+
+def test_r88_a_flat_folder_is_read_and_carried_as_it_is(lab: Lab) -> None:
+    member, values = flat_member(lab, LATEST)
+    assert "verdict" in run(LACONIC, "doctor", member.folder, "--json", status=None)
+    assert "Messages" in run(LACONIC, "budget", member.folder, status=None)
+    own = set(os.listdir(member.folder))
+    assert_unchanged = add_foreign_files(member.folder)
+    run(LACONIC, "move", "carry", member.folder, aside := lab.folder / "aside")
+    assert_unchanged()
+    assert set(os.listdir(aside)) == own
+    member.command.append(f"--data-dir={aside}")
+    assert_serves(member, values)
+
+
+def test_r88_a_conversion_follows_links_and_keeps_the_owner(lab: Lab) -> None:
+    member, values = flat_member(lab, LATEST)
+    log = max(member.folder.glob("log-*"))
+    log.rename(lab.folder / "elsewhere")
+    log.symlink_to("../elsewhere")
+    run("chown", "-R", "1234:1234", member.folder)
+    member.command[0] = LACONIC
+    assert_serves(member, values)
+    assert {path.stat().st_uid for path in member.folder.iterdir()} == {1234}
+
+
+def test_r88_two_stores_in_one_folder_are_not_mixed(lab: Lab) -> None:
+    member, _ = flat_member(lab, LATEST)
+    stop(other := lab.single())
+    assert "exists" in run(LACONIC, "move", "carry", member.folder, other.folder, status=2)
+    other.files.rename(member.files)
+    before = sorted(member.folder.rglob("*"))
+    assert "is not empty" in run(LACONIC, *member.command[1:], status=4)
+    assert sorted(member.folder.rglob("*")) == before
 
 
 @pytest.mark.extended

@@ -9,6 +9,7 @@ use humantime::format_duration;
 use laconic_history::counts::Observation;
 use laconic_history::{Detail, Evidence, Period, unix_now};
 use laconic_raft::Micros;
+use laconic_server::for_admin::has_store;
 use laconic_store_budget::{Report, folder};
 use laconic_util::interrupt;
 
@@ -31,7 +32,7 @@ pub fn is_stored(path: &Path) -> bool {
     let is_evidence =
         || File::open(path).is_ok_and(|it| Evidence::decode(BufReader::new(it)).is_ok());
     // A data folder of an earlier version has no history, and its user must learn that.
-    let is_data_folder = path.join("identity").exists() || !data_folders(path).is_empty();
+    let is_data_folder = has_store(path) || !data_folders(path).is_empty();
     folder::find(path).is_some() || is_data_folder || (path.is_file() && is_evidence())
 }
 

@@ -9,9 +9,10 @@ use laconic_admin::Remote;
 use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
+use laconic_server::for_admin::{files_in, has_store};
 use laconic_store_budget::folder;
 
-use super::endpoints::find_first;
+use super::endpoints::{credentials, find_first};
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
 use crate::cli::period::{Moment, PeriodFlags};
@@ -54,6 +55,16 @@ impl Source {
         }
     }
 
+    /// Like [`Source::open`]. If no member lets the user in, it takes what they tell everyone, as
+    /// long as that shows an outage. Without a leader, they cannot check a login.
+    pub fn open_for_doctor(endpoints: &Endpoints, paths: &[PathBuf]) -> Result<Source, Failure> {
+        Source::open(endpoints, paths).or_else(|failure| {
+            let access = credentials(endpoints).ok().filter(|_| paths.is_empty());
+            let outage = access.and_then(|it| Remote::find_outage(&endpoints.endpoints, &it));
+            outage.map(Source::Stored).ok_or(failure)
+        })
+    }
+
     /// The evidence about the period that `flags` ask for, and that period.
     pub fn load(&self, flags: PeriodFlags) -> Result<(Evidence, Period), Failure> {
         match self {
@@ -80,12 +91,17 @@ pub fn fetch(remote: &Remote, period: Period, counter: Option<u8>) -> Result<Evi
     Ok(evidence)
 }
 
-/// The data folders in `path`: itself, or those directly inside it.
+/// The folders with a history in `path`, which is a data folder, or has some directly inside it.
 pub fn data_folders(path: &Path) -> Vec<PathBuf> {
+    let with_history =
+        |folder: &Path| Some(files_in(folder)).filter(|it| it.join(file::NAME).is_file());
+    if has_store(path) {
+        return Vec::from_iter(with_history(path));
+    }
     let inner = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut all = Vec::from_iter(inner.chain([path.to_owned()]));
-    all.retain(|folder| folder.join(file::NAME).is_file());
+    let mut all = Vec::from_iter(inner.chain([path.to_owned()]).filter_map(|it| with_history(&it)));
     all.sort();
+    all.dedup();
     all
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use laconic_doctor::size;
 use laconic_mvcc::state::{Revision, State};
@@ -19,6 +19,8 @@ use crate::client::Client;
 
 /// The folder for a download. The next run deletes what a killed one has left there.
 const UNFINISHED: &str = ".unfinished-backup";
+/// A member that works answers a call within 7 s, if only to say that it has timed out.
+const SILENCE: Duration = Duration::from_secs(10);
 
 /// Fails unless the member has a quorum, and the store has no alarm.
 ///
@@ -48,7 +50,7 @@ pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
     if path.exists() && !path.is_file() {
         return Err(Failure::input(path.display(), "is no plain file"));
     }
-    let (file, _) = from_any(clients, &folder_of(path))?;
+    let (file, _) = from_any(clients, &folder_of(path), &[])?;
     persist(file, path).map_err(|error| Failure::environment(path.display(), error))
 }
 
@@ -70,7 +72,7 @@ pub fn rotate(clients: Vec<Client>, folder: &Path, kept: NonZeroUsize) -> Result
         fs::remove_dir_all(&unfinished).map_err(failed)?;
     }
     fs::create_dir(&unfinished).map_err(failed)?;
-    let (file, state) = from_any(clients, &unfinished)?;
+    let (file, state) = from_any(clients, &unfinished, &backups_in(folder).map_err(failed)?)?;
 
     let new = Name::now(state.keys.revision());
     persist(file, &new.path_in(folder)).map_err(failed)?;
@@ -79,10 +81,17 @@ pub fn rotate(clients: Vec<Client>, folder: &Path, kept: NonZeroUsize) -> Result
     Ok(saved + &delete_old(folder, &new, kept).map_err(failed)?)
 }
 
-fn from_any(clients: Vec<Client>, folder: &Path) -> Result<(NamedTempFile, State), Failure> {
+/// Downloads into `folder`. The disk also has the `earlier` backups.
+fn from_any(
+    clients: Vec<Client>,
+    folder: &Path,
+    earlier: &[PathBuf],
+) -> Result<(NamedTempFile, State), Failure> {
     let mut causes = Vec::new();
     for mut client in clients {
-        match check_room(&mut client, folder).and_then(|()| current_state(&mut client, folder)) {
+        client.set_silence(SILENCE);
+        let has_room = check_room(&mut client, folder, earlier);
+        match has_room.and_then(|()| current_state(&mut client, folder)) {
             Ok(backup) => return Ok(backup),
             Err(failure) => causes.push(failure.to_string()),
         }
@@ -92,16 +101,25 @@ fn from_any(clients: Vec<Client>, folder: &Path) -> Result<(NamedTempFile, State
 }
 
 /// A backup must not fill a disk, which the member may share.
-fn check_room(client: &mut Client, folder: &Path) -> Result<(), Failure> {
+fn check_room(client: &mut Client, folder: &Path, earlier: &[PathBuf]) -> Result<(), Failure> {
     let needed = 2 * status(client)?.db_size.unsigned_abs();
     let room = statvfs(folder).map_err(|error| Failure::environment(folder.display(), error))?;
     let free = room.f_bavail * room.f_frsize;
     let is_known = room.f_blocks > 0;
-    if is_known && free <= needed {
-        let cause = format!("has {} free, and needs {}", size(free), size(needed));
-        return Err(Failure::environment(folder.display(), cause));
+    if !is_known || free > needed {
+        return Ok(());
     }
-    Ok(())
+    let mut cause = format!("has {} free, and needs {}", size(free), size(needed));
+    if let Some(oldest) = earlier.first() {
+        let taken = earlier.iter().filter_map(|path| path.metadata().ok()).map(|it| it.len()).sum();
+        cause += &format!(
+            ". Earlier backups take {}, and are deleted only after a new one is saved. Delete some \
+             of them, beginning with {}, and lower --keep",
+            size(taken),
+            oldest.display()
+        );
+    }
+    Err(Failure::environment(folder.display(), cause))
 }
 
 fn persist(file: NamedTempFile, path: &Path) -> io::Result<()> {
@@ -137,14 +155,24 @@ impl Name {
     }
 }
 
-/// Returns a line for each backup that it deletes or spares.
-fn delete_old(folder: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
+/// The backups in `folder`, oldest first.
+fn names_in(folder: &Path) -> io::Result<Vec<Name>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         names.extend(entry?.file_name().to_str().and_then(Name::parse));
     }
-    names.retain(|name| name != new);
     names.sort();
+    Ok(names)
+}
+
+fn backups_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    Ok(names_in(folder)?.iter().map(|name| name.path_in(folder)).collect())
+}
+
+/// Returns a line for each backup that it deletes or spares.
+fn delete_old(folder: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
+    let mut names = names_in(folder)?;
+    names.retain(|name| name != new);
     // Backups of a store that was wiped must not replace those that have its data.
     let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
     let mut lines = String::new();

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
@@ -13,7 +14,10 @@ use laconic_server::Failure;
 use laconic_server::for_admin::snapshot_contents;
 use tempfile::NamedTempFile;
 
-use crate::client::Client;
+use crate::client::{Client, has_lost_folder};
+
+/// A member reads all its values before it sends the first part of a snapshot.
+const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 
 pub fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
     let request = MemberListRequest { linearizable: true };
@@ -33,10 +37,16 @@ pub fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
 /// A snapshot with every acknowledged write, as a temporary file in `folder`.
 fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure> {
     let failed = |error| Failure::environment(folder.display(), error);
-    alarms(client)?;
+    match alarms(client) {
+        // Such a member writes no entry, but its backup may be the last chance to keep the data.
+        Err(failure) if has_lost_folder(&failure) => {}
+        listed => drop(listed?),
+    }
+    let size = status(client)?.db_size.unsigned_abs();
+    let preparation = Duration::from_secs(size / SLOW_READ_BYTES_PER_SECOND);
     let mut file = NamedTempFile::with_prefix_in("snapshot-", folder).map_err(failed)?;
     let take = |part: SnapshotResponse| file.as_file_mut().write_all(&part.blob);
-    client.stream("Maintenance/Snapshot", take)?.map_err(failed)?;
+    client.stream("Maintenance/Snapshot", preparation, take)?.map_err(failed)?;
     Ok(file)
 }
 

@@ -13,7 +13,7 @@ use tonic::Code;
 use crate::connection::{self, Access, Connection, Credentials, Error, code_of};
 
 /// A member may read its whole store before it answers.
-const SILENCE: Duration = Duration::from_secs(120);
+const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// A client of one member of Laconic or etcd.
@@ -24,14 +24,22 @@ pub struct Client {
     connection: Option<Connection>,
     /// For how long a call is repeated while the member cannot serve it.
     patience: Duration,
+    /// How long the member may say nothing, before it counts as hanging.
+    silence: Duration,
 }
 
 /// Whether a later call may succeed, because the member is starting or has no leader yet.
 fn may_pass(error: &Error) -> bool {
-    matches!(
+    let is_temporary = matches!(
         code_of(error),
         None | Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown)
-    )
+    );
+    is_temporary && !has_lost_folder(error)
+}
+
+/// Whether `error` says that the member has lost its data folder.
+pub(crate) fn has_lost_folder(error: &impl ToString) -> bool {
+    error.to_string().ends_with(&laconic_mvcc::Error::FilesGone.to_string())
 }
 
 impl Client {
@@ -47,7 +55,13 @@ impl Client {
     ) -> Result<Client, Failure> {
         let access = Access::new(credentials)?;
         let url = access.url_of(endpoint)?;
-        Ok(Client { runtime: connection::runtime()?, url, access, connection: None, patience })
+        let runtime = connection::runtime()?;
+        Ok(Client { runtime, url, access, connection: None, patience, silence: LONGEST_SILENCE })
+    }
+
+    /// Gives up on a member that says nothing for this long.
+    pub(crate) const fn set_silence(&mut self, silence: Duration) {
+        self.silence = silence;
     }
 
     pub(crate) const fn url(&self) -> &Url {
@@ -64,8 +78,10 @@ impl Client {
         request: &impl Message,
     ) -> Result<R, Failure> {
         let began = Instant::now();
+        let silence = self.silence;
         loop {
-            let answer = self.connect().and_then(|open| self.wait(open.call(method, request)));
+            let connected = self.connect();
+            let answer = connected.and_then(|open| self.wait(silence, open.call(method, request)));
             match answer {
                 Ok(answer) => return Ok(answer),
                 Err(error) => {
@@ -82,17 +98,22 @@ impl Client {
         }
     }
 
-    /// Calls a `method` that answers with a stream, and passes each response to `take`. The inner
-    /// error is that of `take`.
+    /// Calls a `method` that answers with a stream, and passes each response to `take`. The member
+    /// gets the further time `preparation` for its first response. The inner error is that of
+    /// `take`.
     pub(crate) fn stream<R: Message + Default>(
         &mut self,
         method: &str,
+        preparation: Duration,
         mut take: impl FnMut(R) -> io::Result<()>,
     ) -> Result<io::Result<()>, Failure> {
-        let begun = self.connect().and_then(|open| self.wait(open.stream(method, Vec::new())));
+        let mut silence = LONGEST_SILENCE.min(self.silence + preparation);
+        let connected = self.connect();
+        let begun = connected.and_then(|open| self.wait(silence, open.stream(method, Vec::new())));
         let mut responses = begun.map_err(|error| self.failure(&error))?;
         loop {
-            let next = self.wait(responses.next());
+            let next = self.wait(silence, responses.next());
+            silence = self.silence;
             let Some(response) = next.map_err(|error| self.failure(&error))? else {
                 return Ok(Ok(()));
             };
@@ -125,12 +146,17 @@ impl Client {
         if let Some(open) = &self.connection {
             return Ok(open.clone());
         }
-        let opened = self.wait(self.access.connect(&self.url, None))?;
+        let opened = self.wait(self.silence, self.access.connect(&self.url, None))?;
         self.connection = Some(opened.clone());
         Ok(opened)
     }
 
-    fn wait<T>(&self, step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        self.runtime.block_on(async { timeout(SILENCE, step).await.map_err(|_| "it is silent")? })
+    fn wait<T>(
+        &self,
+        silence: Duration,
+        step: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let answer = self.runtime.block_on(async { timeout(silence, step).await });
+        answer.map_err(|_| format!("it has said nothing for {} s", silence.as_secs()))?
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use laconic_history::counts::{Observation, printable};
-use laconic_history::{Absent, Detail, Evidence, MemberHistory, unix_now};
+use laconic_history::{Absent, Detail, Evidence, MemberHistory, Quorum, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
 use laconic_server::Failure;
-use laconic_server::for_admin::{HISTORY, OBSERVATION, RECORDS, Url};
+use laconic_server::for_admin::{HISTORY, OBSERVATION, QUORUM, RECORDS, Url};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -62,6 +62,24 @@ async fn get(url: Url, access: Access, path: String) -> Result<Answer, String> {
     read.map_err(|error| format!("{url}: {error}"))
 }
 
+/// Makes these requests at the same time.
+fn get_all(
+    runtime: &Runtime,
+    access: &Access,
+    requests: impl Iterator<Item = (Url, String)>,
+) -> Vec<Result<Answer, String>> {
+    runtime.block_on(async {
+        let mut tasks = JoinSet::new();
+        for (place, (url, path)) in requests.enumerate() {
+            let answer = get(url, access.clone(), path);
+            tasks.spawn(async move { (place, answer.await) });
+        }
+        let mut answers = tasks.join_all().await;
+        answers.sort_by_key(|(place, _)| *place);
+        answers.into_iter().map(|(_, answer)| answer).collect()
+    })
+}
+
 fn parse(bytes: &[u8]) -> Result<Observation, String> {
     let parsed = serde_json::from_slice::<Observation>(bytes).ok();
     parsed.filter(|it| !it.cluster.is_empty()).ok_or(FOREIGN.into())
@@ -96,7 +114,8 @@ impl Remote {
             failed: Vec::new(),
             counter: None,
         };
-        let answers = remote.get_all(urls.iter().map(|url| (url.clone(), OBSERVATION.into())));
+        let requests = urls.iter().map(|url| (url.clone(), OBSERVATION.into()));
+        let answers = get_all(&remote.runtime, &remote.access, requests);
         for (url, answer) in urls.into_iter().zip(answers) {
             match answer.map(|answer| parse(&answer.bytes)) {
                 Ok(Ok(observation)) => remote.learn(url, &observation),
@@ -108,6 +127,17 @@ impl Remote {
             return Err(Failure::Environment(summary(&remote.failed)));
         }
         Ok(remote)
+    }
+
+    /// What the members at `endpoints` tell everyone, if that shows an outage. It needs no login.
+    pub fn find_outage(endpoints: &[String], credentials: &Credentials) -> Option<Evidence> {
+        let access = Access::new(&Credentials { login: None, ..credentials.clone() }).ok()?;
+        let runtime = connection::runtime().ok()?;
+        let urls = endpoints.iter().filter_map(|endpoint| access.url_of(endpoint).ok());
+        let answers = get_all(&runtime, &access, urls.map(|url| (url, QUORUM.into())));
+        let parse = |answer: Answer| serde_json::from_slice::<Quorum>(&answer.bytes).ok();
+        let quorums = Vec::from_iter(answers.into_iter().flatten().filter_map(parse));
+        Evidence::of_outage(&quorums, unix_now())
     }
 
     /// For commands that have no way to show a split cluster.
@@ -141,23 +171,6 @@ impl Remote {
         self.members.insert(observation.rank, given);
     }
 
-    /// Makes these requests at the same time.
-    fn get_all(
-        &self,
-        requests: impl Iterator<Item = (Url, String)>,
-    ) -> Vec<Result<Answer, String>> {
-        self.runtime.block_on(async {
-            let mut tasks = JoinSet::new();
-            for (place, (url, path)) in requests.enumerate() {
-                let answer = get(url, self.access.clone(), path);
-                tasks.spawn(async move { (place, answer.await) });
-            }
-            let mut answers = tasks.join_all().await;
-            answers.sort_by_key(|(place, _)| *place);
-            answers.into_iter().map(|(_, answer)| answer).collect()
-        })
-    }
-
     /// Asks each member for its `path`. Returns the answers, and the members without one.
     fn ask<T>(
         &self,
@@ -166,7 +179,7 @@ impl Remote {
     ) -> (Vec<T>, Vec<Absent>) {
         let members = self.members.iter();
         let requests = members.filter_map(|(rank, it)| Some((it.url.clone()?, path(*rank))));
-        let mut answers = self.get_all(requests).into_iter();
+        let mut answers = get_all(&self.runtime, &self.access, requests).into_iter();
         let mut all = Vec::new();
         let mut absent = Vec::new();
         for (&rank, KnownMember { url, .. }) in &self.members {

@@ -6,7 +6,7 @@ use laconic_raft::Micros;
 
 use crate::kind::Kind;
 use crate::phrases::{rejection, time};
-use crate::restarts::{self, advice_after, failed_start, last_words};
+use crate::restarts::{self, advice_after, failed_start, last_words, stalemate};
 use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Resource, Suspect, runs_within, span};
 use crate::thresholds::LONG_PAUSE;
@@ -104,8 +104,12 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
     let latest = link.map(|_| scene.latest_link_to(rank)).unwrap_or_default();
     // What has happened since its last words says more than they do.
     if let Some(failure) = failed_start(scene, rank, suspect.span()) {
-        suspect.words = format!("{name} does not answer, because it cannot start: {failure}.");
-        suspect.advice = advice_after(failure);
+        let (cause, advice) = match stalemate(failure) {
+            Some(both) => both,
+            None => (failure, advice_after(failure)),
+        };
+        suspect.words = format!("{name} does not answer, because it cannot start: {cause}.");
+        suspect.advice = advice;
         return;
     }
     if latest.rejections > latest.refusals + latest.timeouts + latest.unanswered {

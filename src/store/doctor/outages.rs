@@ -7,6 +7,7 @@ use laconic_history::Period;
 
 use crate::kind::Kind;
 use crate::phrases::{list, time};
+use crate::restarts::{failed_start, stalemate};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Severity, Sighting, Suspect};
 
@@ -32,10 +33,15 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
         );
         let all = list(missing.iter().map(|rank| scene.name(*rank)));
-        suspect.advice = format!(
-            "Start {all} with the same data folder. If that is lost for good, follow \
-             docs/recover.md, and delete no folder."
-        );
+        let mut failures =
+            missing.iter().filter_map(|rank| failed_start(scene, *rank, scene.period));
+        suspect.advice = match failures.find_map(stalemate) {
+            Some((_, advice)) => advice,
+            None => format!(
+                "Start {all} with the same data folder. If that is lost for good, follow \
+                 docs/recover.md, and delete no folder."
+            ),
+        };
         suspect.members = missing;
         suspect
     } else if causes.is_empty() {

@@ -150,6 +150,13 @@ pub fn restarts(
     found
 }
 
+/// The cause and the advice in `failure`, if it says that members wait for each other's terms. Only
+/// they know whose log is the most complete, so the doctor repeats their advice.
+pub fn stalemate(failure: &str) -> Option<(&str, String)> {
+    let (cause, advice) = failure.split_once(". ")?;
+    (Sign::of(failure) == Some(Sign::Stalemate)).then(|| (cause, format!("{advice}.")))
+}
+
 fn remedy(failure: &str) -> &'static str {
     match Sign::of(failure) {
         Some(Sign::NoInode) => {

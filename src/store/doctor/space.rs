@@ -237,12 +237,15 @@ fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
     let mut suspect = Suspect::warning(Kind::LostFolder, member.state.name(), period);
     suspect.members = vec![member.state.rank];
+    suspect.errors = &[ErrorKind::Unavailable];
     suspect.words = format!(
-        "The data folder of {} was deleted or moved, so the member loses its data when it stops.",
+        "The data folder of {} was deleted or moved, so the member takes no writes, and loses its \
+         data when it stops.",
         suspect.culprit
     );
-    suspect.advice = "Stop no member, and run `etcdctl snapshot save FILE` now. Then replace that \
-                      member, or restore all as in docs/recover.md."
+    suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
+                      `etcdctl snapshot save FILE` now. Then replace that member, or restore all \
+                      as in docs/recover.md."
         .into();
     Some(suspect)
 }

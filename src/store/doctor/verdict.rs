@@ -90,6 +90,11 @@ fn lead(scene: &Scene, status: Status, troubles: &[Trouble], failed: u64) -> &'s
 
 /// What the requests in `sum` have suffered.
 fn figures(scene: &Scene, sum: &Slice) -> String {
+    // A member that only tells whom it reaches has no history, and may have had any requests.
+    let has_history = scene.members().any(|member| !member.version.is_empty());
+    if !has_history && sum.total.requests == 0 {
+        return String::new();
+    }
     let refused = refused_connections(sum.errors.iter());
     let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
     // Logins and large requests may take longer before they count as slow.

@@ -67,7 +67,7 @@ impl ErrorKind {
         use Error::*;
         match error {
             Timeout => ErrorKind::TimedOut,
-            NoLeader | CutOff | Stopped => ErrorKind::Unavailable,
+            NoLeader | CutOff | FilesGone | Stopped => ErrorKind::Unavailable,
             TooManyRequests => ErrorKind::Overloaded,
             NoSpace => ErrorKind::NoSpace,
             PrefixFull | PrefixTooFast => ErrorKind::Limited,

@@ -10,6 +10,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use laconic_mvcc::disk::names;
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -18,9 +19,8 @@ use crate::memory::{Packed, deflate, inflate};
 use crate::slice::Slice;
 
 /// The file's name.
-pub const NAME: &str = "history";
-const NEW_NAME: &str = "history.new";
-const STATE: &[u8; 4] = b"LHm1";
+pub const NAME: &str = names::HISTORY;
+const STATE: &[u8; 4] = names::HISTORY_MAGIC;
 const SLICE: &[u8; 4] = b"LHs1";
 /// No member writes a file of this size.
 const MAX_BYTES: u64 = 20 << 20;
@@ -113,7 +113,7 @@ pub fn append(folder: &Path, records: &[u8]) -> io::Result<u64> {
 /// # Errors
 /// If it cannot be written. The old file then stays.
 pub fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
-    let new = folder.join(NEW_NAME);
+    let new = folder.join(format!("{NAME}{}", names::UNFINISHED));
     let replaced = File::create(&new).and_then(|mut file| {
         file.write_all(records)?;
         // Otherwise a power loss could take the whole week.

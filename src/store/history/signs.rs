@@ -8,6 +8,8 @@
 pub enum Sign {
     /// The two ends of a call are in different clusters.
     Split,
+    /// Several members have lost their terms. The text says what ends their wait.
+    Stalemate,
     /// A request had no user.
     NoUser,
     /// A transaction had too many operations.
@@ -38,10 +40,11 @@ pub enum Sign {
 
 /// The first phrase that a text contains decides. Members of all versions refuse each other with
 /// the phrases of a split, so those must not change.
-const PHRASES: [(&str, Sign); 22] = [
+const PHRASES: [(&str, Sign); 23] = [
     ("called one of cluster", Sign::Split),
     ("has separated these", Sign::Split),
     ("started from different states", Sign::Split),
+    ("have lost their terms, and wait for each other", Sign::Stalemate),
     ("user name is empty", Sign::NoUser),
     ("too many operations", Sign::TooManyOperations),
     ("certificate expired", Sign::ExpiredCertificate),

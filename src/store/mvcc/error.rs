@@ -210,6 +210,8 @@ pub enum Error {
     AuthTurnedOn,
     #[error("etcdserver: this member is cut off from its leader, and has not started the request")]
     CutOff,
+    #[error("etcdserver: this member has lost its data folder, and has not started the request")]
+    FilesGone,
     #[error("RangeStream does not support custom sort orders")]
     StreamIsSorted,
     #[error("RangeStream does not support revision filters")]

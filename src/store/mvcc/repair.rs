@@ -1,7 +1,6 @@
 //! The parts of a repair that read the disk, and so run on a thread of their own (rule R61).
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 
 use laconic_raft::Member;
 
@@ -102,14 +101,6 @@ impl RepairJob {
         }
     }
 
-    /// Whether the job begins the repair of a file that was deleted.
-    pub fn lacks_a_file(&self) -> bool {
-        let Task::Check(damaged) = &self.task else { return false };
-        let volume = self.state.keys.files().expect("a member's state has files").volume();
-        let mut errors = damaged.iter().filter_map(|file| volume.size(&file.name()).err());
-        errors.any(|error| error.kind() == ErrorKind::NotFound)
-    }
-
     /// Does the job. It writes nothing.
     pub fn run(self) -> RepairResult {
         let keys = &self.state.keys;
@@ -117,9 +108,8 @@ impl RepairJob {
         RepairResult(match &self.task {
             Task::Serve(member, fetch) => Finished::Served(*member, self.copies_for(fetch)),
             Task::Check(files) => {
-                for (_, version) in versions_in(keys, files) {
-                    storage.check(version);
-                }
+                let versions = versions_in(keys, files).into_iter().map(|(_, version)| version);
+                storage.check_all(versions.collect());
                 Finished::Checked
             }
             Task::Scrub(step) => Finished::Scrubbed(self.scrub(storage, step)),
@@ -151,9 +141,7 @@ impl RepairJob {
                 storage.damage().condemn(file, finding);
             }
         }
-        for version in versions {
-            storage.check(version);
-        }
+        storage.check_all(versions);
         if step.checks_files {
             check_files(storage, self.me);
         }

@@ -3,13 +3,14 @@
 //! A caller needs a member's paths and its rules for TLS. A move must judge settings and snapshots
 //! exactly as the new member will.
 
-pub use crate::api::evidence::{HISTORY, OBSERVATION, RECORDS};
+pub use crate::api::evidence::{HISTORY, OBSERVATION, QUORUM, RECORDS};
 pub use crate::connections::listen::VISIT;
 pub use crate::flags::{
     Environment, Flags, Invocation, Program, Url, environment, merged_variables,
     read as read_flags, variables_of,
 };
-pub use crate::lifecycle::bootstrap::restore_only;
+pub use crate::lifecycle::bootstrap::{restore_only, stopped_state};
+pub use crate::lifecycle::data_folder::{carry, files_in, has_store};
 pub use crate::lifecycle::founding::listed as listed_members;
 pub use crate::lifecycle::preflight::problems as problems_of_settings;
 pub use crate::lifecycle::restore::{contents as snapshot_contents, describe};

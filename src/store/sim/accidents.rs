@@ -8,7 +8,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_campaign::{Disk, SharedFiles};
 use laconic_mvcc::api::{Member, PutRequest};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::node::Settings;
+use laconic_mvcc::node::{Node, Settings};
 use laconic_raft::Micros;
 use laconic_wal::PAGE_BYTES;
 
@@ -234,6 +234,45 @@ impl Cluster {
         self.count("old folders");
     }
 
+    /// All stop, and the victim's next start moves its files out of a folder that it has shared.
+    fn upgrade(&mut self, cast: &Cast) {
+        self.write_last(cast);
+        let names = self.files_of_start(cast.victim);
+        let log_free_at = self.process(cast.victim).log_free_at;
+        let is_writing = self.now <= log_free_at;
+        self.switch_off(&self.running());
+        // A power loss during a write may have ruined a page already.
+        if !is_writing && self.one_in(2) {
+            let name = self.random.pick(&names).expect("a member has files");
+            self.spoil_page(cast.victim, name, 0);
+        }
+        self.convert_folder(cast.victim);
+        self.boot(cast, AT_ANY_TIME);
+    }
+
+    /// The victim's folder is moved away while it runs, and comes back for its next start.
+    fn lost_folder(&mut self, cast: &Cast) {
+        let victim = cast.victim;
+        self.write_some();
+        self.run_for(SECOND);
+        let log_end = self.process(victim).synced.index;
+        self.input(victim, Node::on_folder_lost);
+        let refusal = self.input(victim, |node, now| node.write(now, Write::Compact(1)));
+        assert!(self.node(victim).waiting_requests() == 0, "request {refusal} is not refused");
+        let is_alone = self.hosts.len() == 1;
+        if !is_alone {
+            self.ask(cast.behind[0], put());
+            let has_other_leader = |it: &Cluster| it.leader().is_some_and(|host| host != victim);
+            assert!(self.run_until(Micros::from_seconds(20), has_other_leader), "it keeps leading");
+            self.write_some();
+        }
+        assert!(self.process(victim).synced.index == log_end, "a lost folder takes a write");
+        // The others must have everything, also if the victim was in the bare majority before.
+        self.switch_off(&self.running());
+        self.boot(cast, TOGETHER);
+        self.count("lost folders");
+    }
+
     /// Destroys a file of a lone member, whose operator then follows its advice.
     fn worse_than_a_page(&mut self) {
         self.write_some();
@@ -252,14 +291,16 @@ impl Cluster {
             self.grow();
         }
         let is_alone = self.hosts.len() == 1;
-        let accidents: [fn(&mut Cluster, &Cast); 5] = [
+        let accidents: [fn(&mut Cluster, &Cast); 7] = [
+            Cluster::upgrade,
+            Cluster::lost_folder,
             Cluster::bad_pages,
             Cluster::power_loss_during_write,
             Cluster::bad_end,
             Cluster::lost_writes,
             Cluster::old_folder,
         ];
-        let survivable = if is_alone { &accidents[..2] } else { &accidents[..] };
+        let survivable = if is_alone { &accidents[..4] } else { &accidents[..] };
         for _ in 0..2 {
             let cast = self.cast();
             let accident = self.random.pick(survivable).expect("there are some");

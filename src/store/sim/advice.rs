@@ -2,10 +2,11 @@
 //! advice, the operator follows it (rules R67, R80 and R82).
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Restart, Unusable};
+use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Restart, Step, Unusable};
 use laconic_mvcc::recovery;
 use laconic_raft::Micros;
-use laconic_wal::{Files, Flag, TERM_FILE};
+use laconic_wal::names::{DAMAGED, TERM};
+use laconic_wal::{Files, Flag};
 
 use crate::cluster::Cluster;
 use crate::process::{RESTART_AFTER, value_files};
@@ -21,7 +22,7 @@ impl Cluster {
     ) -> Option<Result<(Disk<SharedFiles>, Recovered), laconic_wal::StoreError>> {
         let own = &self.hosts[host];
         // The server knows this from its identity file.
-        let has_run = self.damaged_host == Some(host) || !own.files.list(TERM_FILE).is_empty();
+        let has_run = self.damaged_host == Some(host) || !own.files.list(TERM).is_empty();
         if !has_run {
             return Some(self.open(host));
         }
@@ -34,7 +35,21 @@ impl Cluster {
             accepts_loss: false,
         };
         let values = value_files(&own.files);
-        match Disk::open_repairing(|| Ok(own.files.clone()), &values, restart) {
+        let (files, id) = (own.files.clone(), own.id);
+        let handle = || Ok(files.clone());
+        let mut opened = Disk::open_repairing(handle, &values, restart);
+        if let Err(cause) = &opened
+            && cause.next_step(restart) == Step::AskOthers
+        {
+            assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
+            let Some(all) = self.recollection_of(host) else {
+                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
+                return None;
+            };
+            opened = Disk::open_with_term(handle, &values, restart, cause, all, id);
+            self.count("terms recollected");
+        }
+        match opened {
             Ok((disk, recovered)) => {
                 if !recovered.repairs.is_empty() {
                     let repairs = &recovered.repairs;
@@ -46,8 +61,8 @@ impl Cluster {
             Err(Unusable::Failed(error)) => {
                 // A correction whose sync has failed may exist only in the cache, and its damage
                 // would return at some power loss. The checks expect none then, so that comes now.
-                if !own.files.list("damaged-").is_empty() {
-                    own.files.disk().crash();
+                if !files.list(DAMAGED).is_empty() {
+                    files.disk().crash();
                 }
                 Some(Err(error))
             }
@@ -57,18 +72,7 @@ impl Cluster {
                 self.retire(host);
                 None
             }
-            Err(Unusable::NoCopy { cause, .. }) => panic!("a lone member gives up: {cause}"),
-            Err(cause @ (Unusable::TermLost(_) | Unusable::Outdated)) => {
-                assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
-                if let Some(all) = self.recollection_of(host) {
-                    if let Err(error) = all.store(&values, restart, own.id) {
-                        return Some(Err(error));
-                    }
-                    self.count("terms recollected");
-                }
-                self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
-                None
-            }
+            Err(cause) => panic!("a member gives up: {cause:?}"),
         }
     }
 

@@ -5,7 +5,8 @@ use laconic_campaign::{BadPage, SharedFiles};
 use laconic_mvcc::api::PutRequest;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
-use laconic_wal::{Files, TERM_FILE};
+use laconic_wal::Files;
+use laconic_wal::names::TERM;
 
 use crate::cluster::Cluster;
 
@@ -48,7 +49,7 @@ impl Cluster {
         let (first, last) = self.process(host).disk.segments();
         let files = &self.hosts[host].files;
         let mut names = Vec::from_iter((first..=last).map(|number| format!("log-{number:08}")));
-        names.extend(["snapshot-", "state-", TERM_FILE].iter().flat_map(|kind| files.list(kind)));
+        names.extend(["snapshot-", "state-", TERM].iter().flat_map(|kind| files.list(kind)));
         names
     }
 

@@ -14,6 +14,7 @@
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
 //!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
 //! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
+//!   `conversion` upgrades a folder that has other people's files, and is interrupted.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `budgets` gives some runs a budget, and ends them with a new cluster under a changing load.
 //!   `floods` ends others with a greedy client beside a quiet one.
@@ -30,6 +31,7 @@ mod cases;
 mod checks;
 mod cluster;
 mod conditions;
+mod conversion;
 mod crowd;
 mod damage;
 mod diagnosis;

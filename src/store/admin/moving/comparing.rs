@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::printable;
-use laconic_mvcc::state::{Keys, Revision, State};
+use laconic_mvcc::state::{Auth, Keys, Revision, State};
 use laconic_server::for_admin::describe;
 
 use super::report::Report;
@@ -17,7 +17,7 @@ const EXAMPLES: usize = 3;
 /// Adds to `report` how the state that is `running` at `member` differs from the `saved` one.
 pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report) {
     let mut problems = Vec::from_iter(of_keys(saved, running));
-    problems.extend(of_users(saved, running));
+    problems.extend(of_users(&saved.auth, &running.auth));
     let leases = |state: &State| BTreeMap::from_iter(state.leases.iter().map(|it| (it.id, it.ttl)));
     let other_leases = differing(&leases(saved), &leases(running));
     if let Some(line) = summary("leases", other_leases.iter().map(|id| format!("{id:x}"))) {
@@ -39,6 +39,17 @@ pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report
     }
 }
 
+/// Adds to `report` how the `last` users and roles in `folder` differ from the `saved` ones.
+pub fn compare_users(folder: &str, saved: &Auth, last: &Auth, report: &mut Report) {
+    let problems = of_users(saved, last);
+    if problems.is_empty() {
+        report.good(format!("{folder} has the users and roles of the snapshot"));
+    }
+    for problem in problems {
+        report.problem(format!("{folder}: {problem}"));
+    }
+}
+
 fn of_keys(saved: &State, running: &State) -> Option<String> {
     let revision = saved.keys.revision();
     let current = running.keys.revision();
@@ -57,17 +68,17 @@ fn digests(keys: &Keys, revision: Revision) -> BTreeMap<&[u8], u64> {
     keys.range(b"\0", b"\0", revision).map(|version| (version.key(), version.digest())).collect()
 }
 
-fn of_users(saved: &State, running: &State) -> Vec<String> {
+fn of_users(saved: &Auth, running: &Auth) -> Vec<String> {
     let [users, other_users] = [saved, running]
-        .map(|state| BTreeMap::from_iter(state.auth.users.values().map(|it| (&it.name, it))));
+        .map(|auth| BTreeMap::from_iter(auth.users.values().map(|it| (&it.name, it))));
     let [roles, other_roles] = [saved, running]
-        .map(|state| BTreeMap::from_iter(state.auth.roles.values().map(|it| (&it.name, it))));
+        .map(|auth| BTreeMap::from_iter(auth.roles.values().map(|it| (&it.name, it))));
     let shown = |name: &String| printable(name.as_bytes());
     let mut found = Vec::new();
     found.extend(summary("users", differing(&users, &other_users).into_iter().map(shown)));
     found.extend(summary("roles", differing(&roles, &other_roles).into_iter().map(shown)));
-    if saved.auth.is_enabled != running.auth.is_enabled {
-        let word = if running.auth.is_enabled { "on" } else { "off" };
+    if saved.is_enabled != running.is_enabled {
+        let word = if running.is_enabled { "on" } else { "off" };
         found.push(format!("authentication is {word}, unlike in the snapshot"));
     }
     found

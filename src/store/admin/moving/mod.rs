@@ -6,21 +6,24 @@
 //!
 //! - `checking` finds what would go wrong, before anything stops.
 //! - `comparing` finds the differences between two states.
+//! - `etcd_log` finds what a stopped member of etcd has changed at the last moment.
 //! - `report` collects their findings.
 
 mod checking;
 mod comparing;
+mod etcd_log;
 mod report;
 
 use std::path::Path;
 use std::time::Duration;
 
 use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, Member, alarm_action};
-use laconic_mvcc::state::State;
+use laconic_mvcc::disk::names::ETCD_DATA;
+use laconic_mvcc::state::{Auth, State};
 use laconic_server::Failure;
 use laconic_server::for_admin::{
     Environment, Flags, Invocation, describe, environment, merged_variables, read_flags,
-    restore_only, snapshot_contents, unpack, variables_of,
+    restore_only, snapshot_contents, stopped_state, unpack, variables_of,
 };
 use rustix::fs::Mode;
 use rustix::process::umask;
@@ -28,7 +31,7 @@ use rustix::process::umask;
 use crate::calls::{alarms, current_state, folder_of, members, status};
 use crate::client::Client;
 use crate::connection::Credentials;
-pub use laconic_server::for_admin::Program;
+pub use laconic_server::for_admin::{Program, carry};
 pub use report::Report;
 
 /// Where the settings come from, and how to reach the store.
@@ -241,6 +244,53 @@ impl Move {
         }
         Ok(report)
     }
+}
+
+/// Compares the users and roles of a stopped member with the snapshot at `path`. A closed store
+/// still changes those, so only now are they final. `folder` is the member's data folder, and
+/// `wal_dir` is etcd's flag.
+///
+/// # Errors
+/// If the snapshot or the folder cannot be read.
+pub fn compare_stopped(
+    path: &Path,
+    folder: &Path,
+    wal_dir: Option<&Path>,
+) -> Result<Report, Failure> {
+    let saved = snapshot_contents(path, unpack(path, &folder_of(path))?)?;
+    let name = folder.display().to_string();
+    if !folder.is_dir() {
+        return Err(Failure::input(name, "is no folder"));
+    }
+    let last = if folder.join(ETCD_DATA).is_dir() {
+        let default = folder.join(ETCD_DATA).join("wal");
+        etcds_last_users(&saved.auth, wal_dir.unwrap_or(&default))?
+    } else {
+        let state = stopped_state(folder)?;
+        state.alarms.is_closed().then(|| Auth::clone(&state.auth))
+    };
+    let mut report = Report::default();
+    match last {
+        Some(last) => comparing::compare_users(&name, &saved.auth, &last, &mut report),
+        None => report.problem(format!("{name}: the store was open when this member stopped")),
+    }
+    Ok(report)
+}
+
+/// The `saved` users and roles, after the changes in the `log` of a closed etcd; `None` if that was
+/// open. The snapshot may have the first of those changes already. Repeating them can only show a
+/// difference where there is none, and the next move then succeeds.
+fn etcds_last_users(saved: &Auth, log: &Path) -> Result<Option<Auth>, Failure> {
+    let read = etcd_log::changes_while_closed(log);
+    let Some(changes) = read.map_err(|error| Failure::environment(log.display(), error))? else {
+        return Ok(None);
+    };
+    let mut auth = saved.clone();
+    for change in changes {
+        // etcd has refused an invalid change too.
+        let _ = auth.change(change);
+    }
+    Ok(Some(auth))
 }
 
 fn quoted(value: &str) -> String {

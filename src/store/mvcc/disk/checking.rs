@@ -1,21 +1,26 @@
-//! Checks the files that only a start reads: the state file and the log.
+//! Reads the state file and the log outside a start, and changes neither.
+
+use std::sync::Arc;
 
 use laconic_raft::Member;
-use laconic_wal::checking::check_log;
+use laconic_wal::StoreError;
+use laconic_wal::checking::{check_log, read_log};
+use laconic_wal::names::STATE;
 
-use super::opening::owner_of;
+use super::opening::{handle, owner_of, read_state};
 use super::state_file;
-use crate::state::Keys;
+use crate::apply::replay;
+use crate::state::{Keys, Members, State};
 use crate::values::{Storage, ValueFiles};
 
 /// Why the current state file cannot be read, if it cannot.
 fn state_file_finding(files: &ValueFiles) -> Option<String> {
     let index = files.current().saved_index()?;
-    let name = state_file::name(index);
+    let name = STATE.name(index);
     let error = state_file::check(files, &name).err()?;
     // A save may just have replaced it.
     let names = files.volume().files().and_then(|mut folder| folder.names()).ok()?;
-    let is_replaced = names.iter().any(|other| state_file::index_of(other) > Some(index));
+    let is_replaced = names.iter().any(|other| STATE.number(other) > Some(index));
     (!is_replaced).then(|| format!("{}: {error}", files.volume().path_of(&name)))
 }
 
@@ -23,7 +28,7 @@ fn state_file_finding(files: &ValueFiles) -> Option<String> {
 pub(crate) fn check_files(storage: &Storage, me: Member) {
     let files = storage.files();
     let owner = owner_of(me);
-    let log_finding = || Some(check_log(files.volume(), &owner).err()?.to_string());
+    let log_finding = || Some(check_log(files.device(), &owner).err()?.to_string());
     let Some(finding) = state_file_finding(files).or_else(log_finding) else { return };
     // The memory has all that those files have. A save that replaces the log's last segment
     // replaces them all.
@@ -41,7 +46,7 @@ pub fn check_last_segment(keys: &Keys) {
     let Some(last) = files.current().last_segment() else { return };
     let name = last.file.name();
     let cause = match files.volume().size(&name) {
-        Ok(size) if size >= last.bytes => return files.keep_open(last.file),
+        Ok(size) if size >= last.bytes => return,
         Ok(size) => format!("it has {size} of its {} bytes", last.bytes),
         Err(error) => error.to_string(),
     };
@@ -50,4 +55,27 @@ pub fn check_last_segment(keys: &Keys) {
     if is_still_last {
         storage.damage().condemn(last.file, format!("{}: {cause}", files.volume().path_of(&name)));
     }
+}
+
+/// The state of the stopped member with rank `me` after all entries of its log, committed or not.
+/// `initial` are the members that founded its cluster.
+///
+/// # Errors
+/// If the files are damaged, or cannot be read.
+pub fn read_whole_log(
+    values: &Arc<ValueFiles>,
+    me: Member,
+    initial: &Members,
+) -> Result<State, StoreError> {
+    let state = read_state(&mut handle(values)?, values, initial)?.snapshot.state;
+    let log = read_log(values.volume(), &owner_of(me), |_, _| {})?.log;
+    if state.index < log.cleaned_through() {
+        let file = values.volume().path_of(&STATE.name(log.cleaned_through()));
+        return Err(StoreError::Missing { file });
+    }
+    if log.last_index() <= state.index {
+        return Ok(state);
+    }
+    let entries = log.range(state.index + 1, log.last_index());
+    Ok(replay(state, entries))
 }

@@ -2,9 +2,9 @@
 
 use std::{fmt, io};
 
+use laconic_wal::names::STATE;
 use laconic_wal::{Files, aside};
 
-use super::state_file;
 use crate::values::{FileId, ValueFiles};
 
 /// A member that has recovered keeps damaged files of the size of this many smallest segments.
@@ -52,6 +52,6 @@ pub(super) fn tidy(values: &ValueFiles) -> io::Result<()> {
 
 /// Keeps all files with data until the operator deletes them. Returns the path of their folder.
 pub(crate) fn keep_all(files: &mut dyn Files) -> io::Result<String> {
-    let has_data = |name: &str| FileId::of(name).is_some() || state_file::index_of(name).is_some();
+    let has_data = |name: &str| FileId::of(name).is_some() || STATE.number(name).is_some();
     aside::keep_for_good(files, has_data)
 }

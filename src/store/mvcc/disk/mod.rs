@@ -3,30 +3,35 @@
 //! A state file is synced before the log gives up any entry that it covers (rule R45). A segment
 //! that the log has given up stays as long as it holds values: see [`crate::values`].
 //!
-//! - `opening` reads the files at a start, and `repair` repairs them if that fails. `damaged` has
-//!   what remains of a repair.
+//! - `opening` reads the files at a start, and `repair` repairs them if that fails. `restart`
+//!   decides what follows if that fails too. `damaged` has what remains of a repair.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
 //! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
 //!   it empties.
-//! - `checking` reads the state file and the log again, for the scrub.
+//! - `checking` reads the state file and the log again, for the scrub and for a move.
+//! - [`conversion`] moves the files of an earlier version into the member's subfolder.
 
 mod checking;
 mod cleaning;
+pub mod conversion;
 mod damaged;
 mod opening;
 mod repair;
+mod restart;
 mod saving;
 mod state_file;
 mod writing;
 
 pub(crate) use checking::check_files;
-pub use checking::check_last_segment;
+pub use checking::{check_last_segment, read_whole_log};
 pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
+pub use laconic_wal::names;
 pub use opening::{LogGrowth, Recovered};
-pub(crate) use repair::may_repeat;
-pub use repair::{Recollection, Remains, Restart, Unusable};
+pub use repair::readable_end;
+pub(crate) use restart::may_repeat;
+pub use restart::{Recollection, Remains, Restart, Step, Unusable};
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, Saved, save};
 pub use writing::{Disk, WriteJob};

@@ -8,6 +8,7 @@ use laconic_raft::log::Log;
 use laconic_raft::{Entry, Incarnation, Loss, Member, Stored, Unstored};
 use laconic_records::Membership;
 use laconic_wal::healing::{Healed, heal};
+use laconic_wal::names::STATE;
 use laconic_wal::{Files, Owner, Store, StoreError};
 
 use super::damaged::{self, Repair};
@@ -79,6 +80,12 @@ pub(super) fn owner_of(me: Member) -> Owner {
     Owner::of(&Membership::of_ranks(me, RANKS))
 }
 
+/// A handle for changing the files beside `values`.
+pub(super) fn handle(values: &ValueFiles) -> Result<Box<dyn Files>, StoreError> {
+    let volume = values.volume();
+    volume.files().map_err(|source| StoreError::System { file: volume.path_of(""), source })
+}
+
 /// Applies the log while it is read. So a start needs no memory for the whole log.
 struct Replay {
     state: State,
@@ -123,10 +130,10 @@ pub(super) fn read_state(
     // After a process crash, a state file's name may not be synced yet.
     folder.sync_folder().map_err(|source| failed(folder, "", source))?;
     let names = folder.names().map_err(|source| failed(folder, "", source))?;
-    let newest = names.iter().filter_map(|name| state_file::index_of(name)).max();
+    let newest = STATE.numbers(&names).pop();
     if let Some(index @ 1..) = newest {
         let read = state_file::read(values, index);
-        return read.map_err(|source| failed(folder, &state_file::name(index), source));
+        return read.map_err(|source| failed(folder, &STATE.name(index), source));
     }
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
@@ -136,7 +143,7 @@ pub(super) fn read_state(
 
 /// Writes the state file again unless it has sound parity. Returns the damage, if it had any.
 fn renew_parity(values: &ValueFiles, found: &StateFile) -> Result<Option<Repair>, StoreError> {
-    let file = values.volume().path_of(&state_file::name(found.snapshot.state.index));
+    let file = values.volume().path_of(&STATE.name(found.snapshot.state.index));
     // On a full disk, the next snapshot brings the parity.
     if found.ending != Ending::Parity
         && let Err(source) = state_file::write(values, &found.snapshot)
@@ -222,7 +229,7 @@ impl<F: Files> Disk<F> {
 
         let mut stored = Stored { begun_with: initial.slots.len(), ..opened.stored };
         if state.index < stored.log.cleaned_through() {
-            let file = log.files().path(&state_file::name(stored.log.cleaned_through()));
+            let file = log.files().path(&STATE.name(stored.log.cleaned_through()));
             return Err(StoreError::Missing { file });
         }
         if !stored.log.holds(last) {

@@ -6,159 +6,22 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use laconic_raft::Index;
 use laconic_raft::log::Log;
-use laconic_raft::{Index, Loss, Member, Micros, Raft, Term};
+use laconic_raft::message::Position;
 use laconic_wal::healing::heal;
 use laconic_wal::mending::Locator;
-use laconic_wal::salvage::{Salvage, restore_term_file};
-use laconic_wal::{Files, Flag, Owner, StoreError, aside, is_damage, trailer};
-use prost::Message;
+use laconic_wal::names::STATE;
+use laconic_wal::salvage::Salvage;
+use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
 use super::damaged::{Repair, max_aside_bytes};
-use super::opening::{Recovered, owner_of, read_state};
-use super::state_file::{self, StateFile};
+use super::opening::{Recovered, handle, read_state};
+use super::restart::{Recollection, Remains, Restart, Unusable};
+use super::state_file::StateFile;
 use super::writing::{Disk, failed};
-use crate::apply::replay;
-use crate::state::{Members, Revision, State};
+use crate::state::{Members, State};
 use crate::values::{FileId, ValueFiles};
-
-/// A member may have started this often without reaching another.
-const UNSEEN_STARTS: u32 = 1_024;
-
-/// Whether a member that has joined in the incarnation `since` may have used `incarnation` before.
-/// That needs a [`Recollection`], which misses a start that no other member has stored.
-pub(crate) const fn may_repeat(incarnation: u32, since: u32) -> bool {
-    incarnation > since + UNSEEN_STARTS
-}
-
-/// Why a member cannot start on its files.
-#[derive(Debug)]
-pub enum Unusable {
-    /// For a reason other than damage.
-    Failed(StoreError),
-    /// Entries are lost, and the member is alone in its cluster.
-    NoCopy {
-        /// The damage.
-        cause: StoreError,
-        /// What is left without those entries.
-        remains: Remains,
-    },
-    /// Both the end of the log and the term file are lost. The member may have voted in any term,
-    /// so it needs the [`Recollection`] of all others.
-    TermLost(StoreError),
-    /// Another member has known a later start. This one needs the [`Recollection`] too (rule R80).
-    Outdated,
-    /// The folder is outdated, and may have another history than the cluster.
-    Forked,
-}
-
-/// What a member keeps if it gives up the entries that its log has lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Remains {
-    /// The last index before the damage. 0: nothing is left.
-    pub index: Index,
-    /// The revision at that index.
-    pub revision: Revision,
-    /// The number of keys at that revision.
-    pub keys: usize,
-    /// How many entries it gives up; `None` if the end of the log is unknown.
-    pub lost_entries: Option<u64>,
-}
-
-impl Remains {
-    /// What is left of `state`, the `log` that continues it, and that log's `loss`.
-    pub fn of(state: State, log: &Log, loss: &Loss) -> Remains {
-        let entries = log.range(state.index + 1, log.last_index());
-        let State { index, keys, .. } = replay(state, entries);
-        let end = Some(loss.through.index).filter(|end| *end < Index::MAX);
-        let lost_entries = end.map(|end| end.saturating_sub(index));
-        Remains { index, revision: keys.revision(), keys: keys.count(), lost_entries }
-    }
-}
-
-impl From<StoreError> for Unusable {
-    fn from(error: StoreError) -> Unusable {
-        Unusable::Failed(error)
-    }
-}
-
-/// A member that has run on its files before.
-#[derive(Clone, Copy, Debug)]
-pub struct Restart<'a> {
-    /// Its rank.
-    pub me: Member,
-    /// Its first incarnation.
-    pub since: u32,
-    /// The members that founded the cluster.
-    pub initial: &'a Members,
-    /// Whether it has had other members, and all of them were removed.
-    pub is_last: bool,
-    /// Whether the operator lets it go on alone, with whatever it has left.
-    pub accepts_loss: bool,
-}
-
-impl Restart<'_> {
-    fn owner(&self) -> Owner {
-        owner_of(self.me)
-    }
-}
-
-/// What other members know that bounds the past of one that has lost its term. Every term begins
-/// with a candidate that stores it, so the highest term of all others is at least its own.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Recollection {
-    #[prost(uint64, tag = "1")]
-    term: Term,
-    /// The latest known incarnation of that member.
-    #[prost(uint32, tag = "2")]
-    incarnation: u32,
-    /// The longest promise that they ask for.
-    #[prost(uint64, tag = "3")]
-    promise_us: u64,
-}
-
-impl Recollection {
-    /// What a member assumes that goes on alone. No other member relies on its votes then.
-    pub const ALONE: Recollection = Recollection { term: 1, incarnation: 0, promise_us: 0 };
-
-    /// What `raft` knows about `member`.
-    pub fn of(raft: &Raft, member: Member) -> Recollection {
-        let tuning = raft.tuning();
-        Recollection {
-            term: raft.term(),
-            incarnation: raft.lives().get(member.rank()).map_or(0, |known| known.number),
-            promise_us: tuning.promise().max(tuning.promise_under_load()).0,
-        }
-    }
-
-    /// What two members know together.
-    #[must_use]
-    pub fn joined_with(self, other: Recollection) -> Recollection {
-        Recollection {
-            term: self.term.max(other.term),
-            incarnation: self.incarnation.max(other.incarnation),
-            promise_us: self.promise_us.max(other.promise_us),
-        }
-    }
-
-    /// Replaces the lost term file. This must be what all other members know. `id` is a random
-    /// number.
-    ///
-    /// # Errors
-    /// Any I/O error.
-    pub fn store(
-        self,
-        values: &ValueFiles,
-        restart: Restart<'_>,
-        id: u64,
-    ) -> Result<(), StoreError> {
-        let incarnation = self.incarnation.max(restart.since) + UNSEEN_STARTS;
-        let promised = (self.term, Micros(self.promise_us));
-        let mut files = handle(values)?;
-        restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;
-        Flag::Outdated.lower(&mut files).map_err(|source| failed(&files, "", source))
-    }
-}
 
 /// The part of a state file that a new log needs.
 struct Base {
@@ -197,6 +60,46 @@ impl<F: Files> Disk<F> {
         recovered.add(healed);
         Ok((disk, recovered))
     }
+
+    /// Like [`Disk::open_repairing`], after that has failed with `cause`, and the member has learnt
+    /// what `all` other members know about its term. `id` is a random number.
+    ///
+    /// # Errors
+    /// See [`Disk::open_repairing`].
+    pub fn open_with_term(
+        folder: impl Fn() -> Result<F, StoreError>,
+        values: &Arc<ValueFiles>,
+        restart: Restart<'_>,
+        cause: &Unusable,
+        all: Recollection,
+        id: u64,
+    ) -> Result<(Disk<F>, Recovered), Unusable> {
+        all.store(values, restart, id)?;
+        let (disk, mut recovered) = Disk::open_repairing(folder, values, restart)?;
+        if matches!(cause, Unusable::Outdated) {
+            // Its log is rebuilt like one that has lost its end, but the disk is not to blame.
+            let line = format!("{}: outdated", values.volume().path_of(""));
+            recovered.repairs = vec![Repair::Log(line)];
+        }
+        Ok((disk, recovered))
+    }
+}
+
+/// The last entry that a member which cannot start would keep with `--force-new-cluster`.
+///
+/// # Errors
+/// Any I/O error that is no damage.
+pub fn readable_end(
+    values: &Arc<ValueFiles>,
+    restart: Restart<'_>,
+) -> Result<Position, StoreError> {
+    let mut files = handle(values)?;
+    let rows = read_base(&mut files, values, restart.initial)?.map(|base| base.rows);
+    let rows = rows.unwrap_or_default();
+    Ok(match Salvage::read(&mut files, &restart.owner(), rows.last_index())? {
+        Some(salvage) => salvage.readable_end(rows),
+        None => rows.last(),
+    })
 }
 
 /// Repairs the files, because `open` has failed with `cause`, and opens them.
@@ -208,7 +111,7 @@ fn repair<F>(
 ) -> Result<(Disk<F>, Recovered), Unusable> {
     let volume = values.volume();
     let Some(file) = damaged_file(&cause) else { return Err(cause.into()) };
-    let is_index = file.starts_with(&volume.path_of(state_file::PREFIX));
+    let is_index = file.starts_with(&volume.path_of(STATE.prefix));
     let line = cause.to_string();
     let repair = if is_index { Repair::Index(line) } else { Repair::Log(line) };
     let damaged_segments = rebuild(values, restart, cause)?;
@@ -231,11 +134,6 @@ fn check_flags(files: &mut Box<dyn Files>) -> Result<(), Unusable> {
         }
     }
     Ok(())
-}
-
-fn handle(values: &ValueFiles) -> Result<Box<dyn Files>, StoreError> {
-    let volume = values.volume();
-    volume.files().map_err(|source| StoreError::System { file: volume.path_of(""), source })
 }
 
 /// The path of the file, if `error` is about damage.
@@ -289,7 +187,7 @@ fn rebuild(
     // The new log must not meet a state file that it does not continue.
     if has_bad_state_file {
         for index in state_files(&mut files)? {
-            let name = state_file::name(index);
+            let name = STATE.name(index);
             aside::keep(&mut files, &name).map_err(|source| failed(&files, &name, source))?;
         }
     }
@@ -300,7 +198,7 @@ fn rebuild(
 
 fn state_files(files: &mut impl Files) -> Result<Vec<Index>, StoreError> {
     let names = files.names().map_err(|source| failed(files, "", source))?;
-    Ok(names.iter().filter_map(|name| state_file::index_of(name)).collect())
+    Ok(STATE.numbers(&names))
 }
 
 /// Reads the newest state file, and restores what it can of it. `None` if it stays unusable.
@@ -324,7 +222,7 @@ fn read_base(
     if let Some(base) = read(files)? {
         return Ok(Some(base));
     }
-    let name = state_file::name(state_files(files)?.into_iter().max().unwrap_or(0));
+    let name = STATE.name(state_files(files)?.into_iter().max().unwrap_or(0));
     let found = match files.read_pages(&name) {
         Err(error) if is_damage(&error) => return Ok(None),
         read => read.map_err(|source| failed(files, &name, source))?,

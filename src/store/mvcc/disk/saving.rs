@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 
 use laconic_wal::StoreError;
+use laconic_wal::names::STATE;
 
 use super::cleaning::{Candidates, Purpose};
 use super::state_file;
@@ -93,8 +94,7 @@ fn save_for(snapshot: &Snapshot, purpose: Purpose) -> Result<Saved, StoreError> 
     let copied = copy_values(storage, &snapshot.state.keys, purpose);
     let mut saved = copied.map_err(|source| failed("", source))?;
     let written = state_file::write(files, snapshot);
-    saved.bytes +=
-        written.map_err(|source| failed(&state_file::name(snapshot.state.index), source))?;
+    saved.bytes += written.map_err(|source| failed(&STATE.name(snapshot.state.index), source))?;
     // Retiring would remove the older state files too. But that takes time, which the log's thread
     // does not have.
     state_file::remove_before(files, snapshot.state.index).map_err(|source| failed("", source))?;

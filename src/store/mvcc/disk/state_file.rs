@@ -6,13 +6,15 @@
 //! Then come its digest (8 bytes) and the rest of its key. The file ends with a [`Trailer`],
 //! which only a repair needs. Files of `e561a3a` end with a locator of one damaged byte instead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
+use laconic_wal::claims::start_of;
+use laconic_wal::names::{STATE, UNFINISHED};
 use laconic_wal::trailer::Trailer;
-use laconic_wal::{Files, ReadAt};
+use laconic_wal::{Files, ReadAt, Volume};
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::chunks::{self, Chunks, Magic, invalid};
@@ -21,23 +23,13 @@ use crate::state::Restorer;
 use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
 
 const MAGIC: &Magic = b"laconic index 1\n";
-pub const PREFIX: &str = "state-";
-const UNFINISHED: &str = ".new";
 pub const DAMAGED_PARITY: &str = "its parity is damaged";
+const CUT_OFF: &str = "a version is cut off";
 /// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
 
-pub fn name(index: Index) -> String {
-    format!("{PREFIX}{index:020}")
-}
-
-/// A name such as `state-1` is not ours, and its file must never be deleted.
-pub fn index_of(file: &str) -> Option<Index> {
-    file.strip_prefix(PREFIX)?.parse().ok().filter(|index| name(*index) == file)
-}
-
 pub fn is_unfinished(file: &str) -> bool {
-    file.strip_suffix(UNFINISHED).and_then(index_of).is_some()
+    file.strip_suffix(UNFINISHED).and_then(|name| STATE.number(name)).is_some()
 }
 
 /// The version before the current one.
@@ -113,7 +105,7 @@ impl Last {
 /// Writes and syncs the file, and returns its size. All values must have their places, unless
 /// they are lost.
 pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
-    let name = name(snapshot.state.index);
+    let name = STATE.name(snapshot.state.index);
     let unfinished = format!("{name}{UNFINISHED}");
     let mut folder = values.volume().files()?;
     let written = write_and_rename(&mut *folder, snapshot, &unfinished, &name);
@@ -128,7 +120,7 @@ pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
 pub fn remove_before(values: &ValueFiles, index: Index) -> io::Result<()> {
     let mut folder = values.volume().files()?;
     for name in folder.names()? {
-        if index_of(&name).is_some_and(|other| other < index) {
+        if STATE.number(&name).is_some_and(|other| other < index) {
             let _ = folder.remove(&name);
         }
     }
@@ -189,8 +181,7 @@ struct Reader {
 }
 
 impl Reader {
-    fn open(values: &ValueFiles, name: &str) -> io::Result<Reader> {
-        let volume = values.volume();
+    fn open(volume: &dyn Volume, name: &str) -> io::Result<Reader> {
         let trailer = Trailer::new(volume.files()?.page_bytes());
         Ok(Reader { file: volume.open(name)?, at: 0, size: volume.size(name)?, trailer })
     }
@@ -219,14 +210,39 @@ impl Read for Reader {
 
 /// Reads the state file `name` from the disk itself, and checks its checksums.
 pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
-    let mut reader = Reader::open(values, name)?;
-    reader.file.uncache(0, reader.size);
+    let mut reader = Reader::open(values.device(), name)?;
     let mut chunks = Chunks::open(&mut reader)?;
     if chunks.magic != MAGIC {
         return Err(invalid("not a state file of this version"));
     }
     while chunks.next()?.is_some() {}
     if reader.finish() == Ending::DamagedParity { Err(invalid(DAMAGED_PARITY)) } else { Ok(()) }
+}
+
+/// Whether the file `name` begins as a state file of any version does.
+pub fn has_magic(volume: &dyn Volume, name: &str) -> io::Result<bool> {
+    let start = start_of(volume, name, size_of::<Magic>())?;
+    Ok(start == MAGIC || start == crate::snapshot::MAGIC)
+}
+
+/// The files in which the state file `name` has its values.
+pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet<FileId>> {
+    let mut chunks = Chunks::open(Reader::open(volume, name)?)?;
+    let mut files = BTreeSet::new();
+    // The first version of this file has the values itself.
+    if chunks.magic != MAGIC {
+        return Ok(files);
+    }
+    let _head = chunks.next()?;
+    let mut last = Last::default();
+    while let Some(body) = chunks.next()? {
+        let mut rest = &body[..];
+        while !rest.is_empty() {
+            let version = last.decode(&mut rest).ok_or_else(|| invalid(CUT_OFF))?;
+            files.extend(version.place().map(Place::file));
+        }
+    }
+    Ok(files)
 }
 
 /// What a state file has.
@@ -239,7 +255,7 @@ pub struct StateFile {
 
 /// Reads the state at `index`.
 pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
-    let mut reader = Reader::open(values, &name(index))?;
+    let mut reader = Reader::open(values.volume(), &STATE.name(index))?;
     let mut chunks = Chunks::open(&mut reader)?;
     if chunks.magic == crate::snapshot::MAGIC {
         migrate(values, chunks)?;
@@ -252,7 +268,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
     let mut lengths = BTreeMap::new();
     let add = |mut body: &[u8], keys: &mut Restorer| {
         while !body.is_empty() {
-            let version = last.decode(&mut body).ok_or_else(|| invalid("a version is cut off"))?;
+            let version = last.decode(&mut body).ok_or_else(|| invalid(CUT_OFF))?;
             if let Some(place) = version.place() {
                 let end = place.offset().saturating_add(version.numbers().value_bytes);
                 let length = lengths.entry(place.file()).or_default();

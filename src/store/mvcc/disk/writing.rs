@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
+use laconic_wal::names::STATE;
 use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
 use super::cleaning::Purpose;
@@ -123,7 +124,7 @@ impl<F: Files> Disk<F> {
         };
         // A crash may have left files that the last snapshot had replaced. No view needs them.
         disk.remove(|name| {
-            let is_replaced = state_file::index_of(name).is_some_and(|index| index != saved_index);
+            let is_replaced = STATE.number(name).is_some_and(|index| index != saved_index);
             is_replaced || state_file::is_unfinished(name)
         })?;
         let unused = disk.unused_files(used)?;
@@ -191,6 +192,7 @@ impl<F: Files> Disk<F> {
         let (_, last) = self.log.segments();
         let bytes = self.log.segment_size() as u64;
         self.values.current().set_last_segment(LastSegment { file: FileId::segment(last), bytes });
+        self.values.keep_open(FileId::segment(last));
     }
 
     fn measure(&mut self) -> Result<(), StoreError> {
@@ -198,8 +200,9 @@ impl<F: Files> Disk<F> {
         let saved_index = self.saved_index;
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
         let measured = self.values.space().measure(|| {
-            let with_values = self.values.list_needed()?.into_iter().map(FileId::name);
-            Ok(with_values.chain([state_file::name(saved_index)]).collect())
+            let with_values = self.values.list_needed()?;
+            with_values.iter().for_each(|file| self.values.keep_open(*file));
+            Ok(with_values.into_iter().map(FileId::name).chain([STATE.name(saved_index)]).collect())
         });
         measured.map_err(|source| failed(self.log.files(), "", source))
     }
@@ -296,7 +299,7 @@ impl<F: Files> Disk<F> {
             storage.damage().on_emptied(saved.rescued.iter().copied());
         }
         let newest = self.saved_index;
-        self.remove(|name| state_file::index_of(name).is_some_and(|index| index < newest))?;
+        self.remove(|name| STATE.number(name).is_some_and(|index| index < newest))?;
         self.measure()?;
         Ok(if has_more { SaveResult::MoreToFree } else { saved.result })
     }

@@ -109,9 +109,12 @@ impl Node {
     }
 
     fn start(&mut self, now: Micros, work: Work) -> RequestId {
+        let is_write = work.is_write();
         let id = self.add_request(now, work);
         if self.raft.has_diverged() {
             self.fail(id, Error::Corrupt);
+        } else if is_write && self.writer.has_lost_folder() {
+            self.fail(id, Error::FilesGone);
         }
         id
     }

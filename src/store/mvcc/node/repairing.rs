@@ -70,8 +70,19 @@ impl Node {
         let is_settled = !expects_more && !self.repairs.is_job_running();
         let has_unsaved = backlog.repaired_bytes > 0 || backlog.has_condemned;
         if (has_unsaved && is_settled) || self.has_many_repaired(backlog) {
-            self.saver.request_clean_up(&self.state.keys);
+            self.saver.request_repair(&self.state.keys);
         }
+    }
+
+    /// Whether a repair is in progress that this member can soon finish without the others. A
+    /// member that stops waits for that, because a deleted file is lost once it is closed.
+    pub fn is_repairing(&self) -> bool {
+        let backlog = self.damage().backlog();
+        let has_work =
+            backlog.has_condemned || backlog.repaired_bytes > 0 || self.saver.is_storing_repair();
+        let needs_others = self.repairs.has_round() || self.raft.loss().is_some();
+        let can_save = !self.writer.has_lost_folder() && !self.saver.is_backing_off(self.now);
+        has_work && can_save && !needs_others
     }
 
     pub(super) fn repair_deadline(&self) -> Micros {
@@ -105,10 +116,12 @@ impl Node {
             bytes += ROUND_OVERHEAD_BYTES;
             has_room
         });
-        // The newest values are still in memory, and a member that is alone has no other copy.
+        // The newest values are still in memory, and the kernel may have cached others before the
+        // device lost them. A member that is alone has no other copy.
         let values = self.state.keys.values();
         let copy_of = |version: &Version| {
-            let value = values.in_memory(version)?;
+            let value =
+                values.in_memory(version).or_else(|| values.storage()?.read_cached(version))?;
             Some(Copy { revision: version.revision(), digest: version.digest(), value })
         };
         let own = Vec::from_iter(versions.iter().filter_map(copy_of));

@@ -49,8 +49,9 @@ impl Node {
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
-        // A save would delete the old files, which may have the last copy of a lost entry.
-        if self.raft.loss().is_some() {
+        // A save would delete the old files, which may have the last copy of a lost entry. In a
+        // folder that is being deleted, it would leave new files behind.
+        if self.raft.loss().is_some() || self.writer.has_lost_folder() {
             return;
         }
         self.saver.check_folder(&self.state);

@@ -64,7 +64,9 @@ impl Node {
             let lost_through = self.raft.loss().map(|loss| loss.through);
             let has_caught_up = self.raft.has_caught_up();
             let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
-            self.outbox.push(Action::Write(Box::new(job)));
+            if !self.writer.has_lost_folder() {
+                self.outbox.push(Action::Write(Box::new(job)));
+            }
         }
     }
 
@@ -101,9 +103,26 @@ impl Node {
         self.raft.is_stored()
     }
 
+    /// The member's folder was deleted or moved, so its next start will not have what it writes
+    /// (rule R89). It refuses its clients' writes from now on. No write of its log ends any more,
+    /// as if its disk had stalled. So a leader hands over only if the others can commit without it.
+    /// If they have lost their folders too, it keeps its role, which a backup needs.
+    pub fn on_folder_lost(&mut self, now: Micros) {
+        self.now = now;
+        self.writer.on_folder_lost();
+    }
+
+    /// Whether [`Node::on_folder_lost`] was called.
+    pub const fn has_lost_folder(&self) -> bool {
+        self.writer.has_lost_folder()
+    }
+
     /// The last [`Action::Write`] is synced.
     pub fn on_written(&mut self, now: Micros, written: Written) {
         self.now = now;
+        if self.writer.has_lost_folder() {
+            return;
+        }
         let (write, released) = self.writer.end_write();
         self.timers.on_synced(now, written.took);
         self.measures.on_synced(now, write.since, written);

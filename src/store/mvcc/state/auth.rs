@@ -176,8 +176,11 @@ impl Auth {
         require(!(self.is_enabled && takes_root_away), Error::InvalidAuthChange)
     }
 
-    /// Makes a change. One that fails changes nothing.
-    pub(super) fn change(&mut self, change: AuthChange) -> Result<(), Error> {
+    /// Makes a change, whoever has asked for it.
+    ///
+    /// # Errors
+    /// If the change is invalid. It then changes nothing.
+    pub fn change(&mut self, change: AuthChange) -> Result<(), Error> {
         match change {
             // As in etcd, these leave the revision as it is.
             AuthChange::Enable(true) => return self.enable(),

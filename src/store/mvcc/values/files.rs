@@ -18,6 +18,8 @@ use crate::lock::locked;
 /// The files with a member's values.
 pub struct ValueFiles {
     volume: Arc<dyn Volume>,
+    /// The same folder, without the kernel's cache.
+    device: Box<dyn Volume>,
     segment_bytes: usize,
     /// The highest number of a file of copies. A number is not used twice in one run.
     last_copies: AtomicU64,
@@ -66,6 +68,7 @@ impl ValueFiles {
         let copies = list(&*volume)?.into_iter().filter(|file| !file.is_segment());
         let last_copies = copies.map(FileId::number).max().unwrap_or(0);
         Ok(Arc::new(ValueFiles {
+            device: volume.uncached()?,
             volume,
             segment_bytes,
             last_copies: AtomicU64::new(last_copies),
@@ -80,6 +83,11 @@ impl ValueFiles {
     /// The member's folder.
     pub fn volume(&self) -> &dyn Volume {
         &*self.volume
+    }
+
+    /// The member's folder, for reads that must show what its device has.
+    pub(crate) fn device(&self) -> &dyn Volume {
+        &*self.device
     }
 
     /// The size of the folder, and the room on its disk.
@@ -157,10 +165,12 @@ impl ValueFiles {
         file.is_some_and(|file| file.read_cached(place.offset(), buffer))
     }
 
-    /// Makes the next read of these `bytes` go to the disk.
-    pub(super) fn uncache(&self, place: Place, bytes: u64) {
-        if let Ok(file) = self.opened(place.file()) {
-            file.uncache(place.offset(), bytes);
+    /// Like [`ValueFiles::read`], but no cache can hide what the device has.
+    pub(super) fn read_device(&self, place: Place, buffer: &mut [u8]) -> io::Result<()> {
+        match self.device.open(&place.file().name()) {
+            Ok(file) => file.read_at(place.offset(), buffer),
+            // The file may be deleted but still open, or the process may lack a descriptor.
+            Err(_) => self.read(place, buffer),
         }
     }
 
@@ -171,7 +181,8 @@ impl ValueFiles {
         file.read_at(place.offset(), buffer)
     }
 
-    /// Opens a file ahead of any read, so that its values can be rescued even after its deletion.
+    /// Opens a file ahead of any read, so that a repair or a backup gets its values even after
+    /// somebody has deleted it.
     pub(crate) fn keep_open(&self, id: FileId) {
         // A read would meet the same error, and report it.
         let _ = self.opened(id);

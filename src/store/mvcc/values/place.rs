@@ -1,6 +1,8 @@
 //! Names a file with values, and a place in it. Each version has a place, so both are packed into
 //! one number. State files store that number, so the packing must never change.
 
+use laconic_wal::names::{Numbered, SEGMENT, VALUES};
+
 /// A segment of the log, or a file of copies. Each kind is numbered from 1.
 ///
 /// The lowest bit has the kind, and the others have the number.
@@ -27,21 +29,14 @@ impl FileId {
     }
 
     pub fn name(self) -> String {
-        let kind = if self.is_segment() { "log" } else { "values" };
-        format!("{kind}-{:08}", self.number())
+        let kind = if self.is_segment() { SEGMENT } else { VALUES };
+        kind.name(self.number())
     }
 
     /// The file with this name; `None` for any other file in the folder.
     pub fn of(name: &str) -> Option<FileId> {
-        let (kind, digits) = name.split_once('-')?;
-        let number = digits.parse().ok().filter(|number| *number <= FileId::MAX_NUMBER)?;
-        let file = match kind {
-            "log" => FileId::segment(number),
-            "values" => FileId::copies(number),
-            _ => return None,
-        };
-        // A name such as `log-1` is not ours, and must never be deleted.
-        (file.name() == name).then_some(file)
+        let number_in = |kind: Numbered| kind.number(name).filter(|it| *it <= FileId::MAX_NUMBER);
+        number_in(SEGMENT).map(FileId::segment).or(number_in(VALUES).map(FileId::copies))
     }
 }
 

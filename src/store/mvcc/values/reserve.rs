@@ -4,8 +4,8 @@
 use std::io;
 
 use laconic_wal::Volume;
+use laconic_wal::names::RESERVE;
 
-pub const NAME: &str = "reserve";
 /// Its size, in multiples of the smallest segment. Half of the largest file of values fits into it,
 /// and so do a few segments and a small state file.
 const SEGMENTS: usize = 12;
@@ -23,21 +23,21 @@ fn free_bytes(volume: &dyn Volume) -> io::Result<u64> {
 /// Makes the reserve, if it is missing and the disk has room.
 pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
     let bytes = SEGMENTS * segment_bytes;
-    let is_whole = volume.size(NAME).is_ok_and(|size| size == bytes as u64);
+    let is_whole = volume.size(RESERVE).is_ok_and(|size| size == bytes as u64);
     if is_whole || free_bytes(volume)? < MIN_FREE_FACTOR * bytes as u64 {
         return Ok(());
     }
-    volume.files()?.create(NAME, bytes)
+    volume.files()?.create(RESERVE, bytes)
 }
 
 /// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
 pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
     let free = free_bytes(volume)?;
-    if free >= needed || volume.size(NAME).is_err() {
+    if free >= needed || volume.size(RESERVE).is_err() {
         return Ok(free);
     }
     let mut folder = volume.files()?;
-    match folder.remove(NAME) {
+    match folder.remove(RESERVE) {
         // Another thread has needed it too.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         removed => removed?,

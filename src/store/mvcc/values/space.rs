@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use laconic_wal::names::RESERVE;
 use laconic_wal::{Room, Volume};
 
 use super::reserve;
@@ -46,7 +47,7 @@ impl Space {
         // never missed.
         let counted = self.folder_bytes();
         let names = list()?;
-        let names = names.iter().map(String::as_str).chain([reserve::NAME]);
+        let names = names.iter().map(String::as_str).chain([RESERVE]);
         self.count_added(names.filter_map(|name| self.volume.size(name).ok()).sum());
         self.folder_bytes.fetch_sub(counted, Ordering::Relaxed);
         Ok(())
@@ -76,9 +77,9 @@ impl Space {
 
     /// Makes the reserve again, if there is room. A member can do without it.
     pub(crate) fn restore_reserve(&self) {
-        let before = self.volume.size(reserve::NAME).unwrap_or(0);
+        let before = self.volume.size(RESERVE).unwrap_or(0);
         let _ = reserve::restore(&*self.volume, self.segment_bytes);
-        let after = self.volume.size(reserve::NAME).unwrap_or(0);
+        let after = self.volume.size(RESERVE).unwrap_or(0);
         self.count_added(after.saturating_sub(before));
     }
 }

@@ -1,6 +1,7 @@
 //! A state's way to its values on disk. Every value from there is checked (rule R61).
 
 use std::fmt::Display;
+use std::io;
 use std::sync::Arc;
 
 use super::damage::{Damage, Unavailable, Urgency};
@@ -10,6 +11,9 @@ use super::positions::LogPositions;
 use super::retention::Generation;
 use super::version::Version;
 use crate::api::Bytes;
+
+/// A way to fill a buffer from a place: through the kernel's cache, or from the device.
+type Read = fn(&ValueFiles, Place, &mut [u8]) -> io::Result<()>;
 
 /// One read of several values takes at most this much.
 const MAX_RUN_BYTES: u64 = 64 << 10;
@@ -90,20 +94,24 @@ impl Storage {
 
     /// The value of `version`, for someone who waits for it. A failure starts its repair.
     pub fn read(&self, version: &Version) -> Result<Bytes, Unavailable> {
-        self.read_checked(version)
+        self.read_checked(version, ValueFiles::read)
             .or_else(|finding| self.damage.report(version, finding, Urgency::Awaited))
     }
 
     /// The values of the first few `versions`, if one read gets several. Keys that were written in
     /// order are like that. It stops at any failure, which [`Storage::read`] then finds again.
     pub fn read_run(&self, versions: &[&Version]) -> Vec<Bytes> {
+        self.read_run_with(versions, ValueFiles::read)
+    }
+
+    fn read_run_with(&self, versions: &[&Version], read: Read) -> Vec<Bytes> {
         let Some(start) = versions.first().and_then(|it| it.place()) else { return Vec::new() };
         let (count, bytes) = run_at(start, versions);
         if count < 2 {
             return Vec::new();
         }
         let mut run = vec![0; bytes as usize];
-        if self.files.read(start, &mut run).is_err() {
+        if read(&self.files, start, &mut run).is_err() {
             return Vec::new();
         }
         let run = Bytes::from(run);
@@ -123,11 +131,27 @@ impl Storage {
         (is_read && version.has_value(&value)).then(|| value.into())
     }
 
-    /// Reads `version` from the disk itself, and starts its repair if that fails.
-    pub fn check(&self, version: &Version) {
-        let Some(place) = version.place() else { return };
-        self.files.uncache(place, version.numbers().value_bytes);
-        match self.read_checked(version) {
+    /// Reads `versions` from the device, and starts the repair of each that fails. A read of the
+    /// device is slow, so neighbours share one.
+    pub fn check_all(&self, mut versions: Vec<&Version>) {
+        // A save may move a value at any time, so each place is looked up only once.
+        versions.sort_by_cached_key(|version| version.place());
+        let mut rest = &versions[..];
+        while let Some(first) = rest.first() {
+            let sound = self.read_run_with(rest, ValueFiles::read_device).len();
+            rest[..sound].iter().for_each(|version| self.damage.on_sound(version));
+            if sound == 0 {
+                self.check(first);
+            }
+            rest = &rest[sound.max(1)..];
+        }
+    }
+
+    fn check(&self, version: &Version) {
+        if version.place().is_none() {
+            return;
+        }
+        match self.read_checked(version, ValueFiles::read_device) {
             Ok(_) => self.damage.on_sound(version),
             Err(finding) => self.report(version, finding),
         }
@@ -146,11 +170,15 @@ impl Storage {
     }
 
     /// The error is `None` if no file has the value.
-    fn read_checked(&self, version: &Version) -> Result<Bytes, Option<(FileId, String)>> {
+    fn read_checked(
+        &self,
+        version: &Version,
+        read: Read,
+    ) -> Result<Bytes, Option<(FileId, String)>> {
         let mut value = vec![0; version.numbers().value_bytes as usize];
         loop {
             let place = version.place().ok_or(None)?;
-            let error = match self.files.read(place, &mut value) {
+            let error = match read(&self.files, place, &mut value) {
                 Ok(()) if version.has_value(&value) => return Ok(value.into()),
                 Ok(()) => "it is damaged".to_owned(),
                 Err(error) => error.to_string(),

@@ -341,6 +341,9 @@ impl Session {
         if may_read_keys && evidence::PATHS.contains(&path) {
             return self.explain(&request).await;
         }
+        if may_read_keys && path == evidence::QUORUM {
+            return evidence::quorum(api);
+        }
         let has_gateway = has_grpc && api.flags.enable_grpc_gateway;
         if !has_gateway || !gateway::owns(path) {
             return pages::answer(api, request.uri(), request.headers()).await;

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
-use laconic_history::counts::{Observation, Storage};
-use laconic_history::{Detail, MemberHistory, Packed, unix_now};
+use laconic_history::counts::{Observation, Peer, Storage};
+use laconic_history::{Detail, MemberHistory, Packed, Quorum, unix_now};
 use laconic_mvcc::Error;
+use laconic_mvcc::api::Member;
 use laconic_raft::Micros;
 use laconic_records::frame;
 use laconic_store_budget::folder;
@@ -27,6 +28,8 @@ pub const RECORDS: &str = "/laconic/records";
 /// The path of a member's history, as JSON.
 pub const HISTORY: &str = "/laconic/history";
 pub const PATHS: [&str; 3] = [OBSERVATION, RECORDS, HISTORY];
+/// The path of what a member knows about its quorum, as JSON. It needs no user.
+pub const QUORUM: &str = "/laconic/quorum";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
@@ -100,6 +103,28 @@ pub async fn answer(api: &Api, uri: &Uri) -> Response<Body> {
     let mut response = Response::new(Body::new(body));
     *response.status_mut() = status;
     response
+}
+
+/// Answers a request for [`QUORUM`]. `/status` and `/metrics` show the same to everyone.
+pub fn quorum(api: &Api) -> Response<Body> {
+    let view = api.node.view();
+    let identity = &api.node.identity;
+    // After a restart without a quorum, the identity may know more members than the state does.
+    let members = if view.is_ready { &*view.state.members } else { &identity.known };
+    let peer = |member: &Member| Peer {
+        id: member.id,
+        name: member.name.clone(),
+        is_learner: member.is_learner,
+        ..Peer::default()
+    };
+    let quorum = Quorum {
+        cluster: format!("{:x}", identity.cluster_id),
+        rank: identity.me().0,
+        members: members.current().map(|(rank, member)| (rank.0, peer(member))).collect(),
+        connected: view.connected.iter().map(|rank| rank.0).collect(),
+        has_leader: view.leader.is_some(),
+    };
+    Response::new(Body::new(serde_json::to_string(&quorum).unwrap_or_default()))
 }
 
 /// Whether a saved observation says what fills the quota. Counting that takes long.

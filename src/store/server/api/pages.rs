@@ -13,7 +13,7 @@ use super::context::Api;
 use super::scrape;
 use crate::flags::{ETCD_MINOR_VERSION, ETCD_VERSION};
 use crate::member::events::DriverEvent;
-use crate::telemetry::metrics::{SERIES, families};
+use crate::telemetry::metrics::{DiskFigures, SERIES, families};
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -154,6 +154,8 @@ impl Check {
 async fn why_not_serving(api: &Api) -> Option<&'static str> {
     if api.stopping.is_cancelled() {
         Some("STOPPING")
+    } else if DiskFigures::get().lacks_folder {
+        Some("DATA FOLDER LOST")
     } else if api.node.view().leader.is_none() {
         Some("RAFT NO LEADER")
     } else if !api.node.view().is_ready {

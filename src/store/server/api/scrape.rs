@@ -78,8 +78,10 @@ fn set_members(api: &Api) {
 
 /// Adds the series of the limits by prefix. A limit can be removed, so no recorder keeps them.
 fn add_limits(api: &Api, page: &mut Page) {
-    for limit in api.node.view().state.limits.all().iter().map(PrefixLimit::from) {
-        let label = ("prefix", limit.prefix.as_str());
+    let view = api.node.view();
+    for (number, limit) in (1..).zip(view.state.limits.all().iter().map(PrefixLimit::from)) {
+        let name = if api.flags.hide_prefixes { format!("limit {number}") } else { limit.prefix };
+        let label = ("prefix", name.as_str());
         for (family, help, value) in [
             (LIMIT_BYTES, "What a limited prefix holds.", limit.bytes),
             (LIMIT_MAX_BYTES, "What it may hold, or 0.", limit.max_bytes),

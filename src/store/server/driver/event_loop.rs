@@ -48,6 +48,8 @@ const RECENT_RECORDS: usize = 1 << 15;
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it waits for a repair. Kubernetes kills a pod 30 s after it has asked it to stop.
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
 const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
 
 /// Why a member has stopped without a failure.
@@ -56,8 +58,8 @@ pub enum Exit {
     Stopped,
     /// It is no longer part of the cluster.
     Removed,
-    /// Its folder is outdated. It must start again to catch up (rule R80).
-    Outdated,
+    /// It must start again: its folder is outdated (rule R80), or was away and is back (rule R89).
+    StartAgain,
 }
 
 /// The parts that a driver works with. It gives each of its own threads only some of them.
@@ -89,8 +91,8 @@ pub struct Driver {
     recent: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
     own_results: Vec<DriverEvent>,
-    /// Whether it was asked to stop. It does so after the events that have arrived with that one.
-    is_stopping: bool,
+    /// How it was asked to end. It does so after the events that have arrived with that one.
+    exit: Option<Exit>,
     /// When it exits, if this member was removed.
     leave_at: Option<Micros>,
     /// When this thread last ran, or when it has asked to be woken.
@@ -118,7 +120,7 @@ impl Driver {
             node,
             clock,
             events: channels.events,
-            workers: Workers::start(disk, flags.folder(), &handle, &telemetry)?,
+            workers: Workers::start(disk, flags.subfolder(), &handle, &telemetry)?,
             instruments,
             publisher: Publisher::new(
                 channels.views,
@@ -135,7 +137,7 @@ impl Driver {
             waiting,
             recent: VecDeque::with_capacity(RECENT_RECORDS),
             own_results: Vec::new(),
-            is_stopping: false,
+            exit: None,
             leave_at: None,
             awake_at: clock.now(),
             read_at: Micros(0),
@@ -148,7 +150,11 @@ impl Driver {
         let mut arrived = Vec::new();
         // What the start has written must not count for the first window of a budget.
         self.node.on_disk_counted(kernel::disk_meter());
-        while !self.is_stopping {
+        loop {
+            if let Some(exit) = self.exit.take() {
+                self.flush().await?;
+                return Ok(exit);
+            }
             self.check_pause();
             self.turn();
             if let Some(flag) = self.node.objection() {
@@ -158,14 +164,16 @@ impl Driver {
                 tracing::warn!("this member was removed from the cluster");
                 return Ok(Exit::Removed);
             }
-            self.receive(&mut arrived).await;
-            self.check_pause();
-            for event in arrived.drain(..) {
-                self.handle(event)?;
-            }
+            self.handle_next(&mut arrived).await?;
         }
-        self.flush().await?;
-        Ok(Exit::Stopped)
+    }
+
+    /// Waits for the next events or the next timer, and handles those events. `arrived` is a
+    /// buffer.
+    async fn handle_next(&mut self, arrived: &mut Vec<DriverEvent>) -> Result<(), Failure> {
+        self.receive(arrived).await;
+        self.check_pause();
+        arrived.drain(..).try_for_each(|event| self.handle(event))
     }
 
     /// Makes the folder remember that another member knows a later state of it.
@@ -176,7 +184,7 @@ impl Driver {
         if flag == Flag::Forked {
             return Err(self.failure(format!("{FORKED}: {REPLACE}")));
         }
-        Ok(Exit::Outdated)
+        Ok(Exit::StartAgain)
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {
@@ -275,12 +283,31 @@ impl Driver {
         reading
     }
 
-    /// Syncs what this member has served but not synced yet (rule R47), and seals its log.
+    /// Finishes a repair, syncs what this member has served but not synced yet (rule R47), and
+    /// seals its log.
     async fn flush(&mut self) -> Result<(), Failure> {
+        let checked = timeout(FLUSH_TIMEOUT, self.workers.check_files(&self.handle)).await;
+        let has_folder = checked.map_err(|_| self.failure(STALLED))?;
+        if !has_folder {
+            return Ok(());
+        }
+        match timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await {
+            Ok(repaired) => repaired?,
+            Err(_) => tracing::error!("stopping before a repair has ended"),
+        }
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
         synced.map_err(|_| self.failure(STALLED))??;
         let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal(self.node.raft().commit())).await;
         Ok(sealed.map_err(|_| self.failure(STALLED))??)
+    }
+
+    async fn run_until_repaired(&mut self) -> Result<(), Failure> {
+        let mut arrived = Vec::new();
+        while self.node.is_repairing() {
+            self.turn();
+            self.handle_next(&mut arrived).await?;
+        }
+        Ok(())
     }
 
     async fn run_until_synced(&mut self) -> Result<(), Failure> {
@@ -337,7 +364,11 @@ impl Driver {
                 reply.send(Ok(status));
             }
             DriverEvent::Recent(reply) => reply.send(Ok(self.recent.iter().copied().collect())),
-            DriverEvent::Stop(Ok(())) => self.is_stopping = true,
+            DriverEvent::FolderReturned => {
+                tracing::warn!("the data folder is back, so this member starts again");
+                self.exit.get_or_insert(Exit::StartAgain);
+            }
+            DriverEvent::Stop(Ok(())) => self.exit = Some(Exit::Stopped),
             DriverEvent::Stop(Err(failure)) => return Err(failure),
         }
         Ok(())

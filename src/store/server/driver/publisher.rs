@@ -174,7 +174,7 @@ fn wake_streams(
 
 fn log_new_standing(old: Standing, new: Standing) {
     match (old, new) {
-        (Standing::InContact | Standing::LastSurvivor, Standing::CutOff) => {
+        (Standing::InContact | Standing::Refused | Standing::LastSurvivor, Standing::CutOff) => {
             tracing::warn!("no leader answers this member, so it sends its clients elsewhere");
         }
         (Standing::CutOff, Standing::InContact) => tracing::info!("a leader answers again"),

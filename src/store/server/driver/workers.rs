@@ -1,6 +1,6 @@
 //! The threads that use the disk and apply entries, so that neither delays the core.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
-use laconic_mvcc::node::{Applied, ApplyJob};
+use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::state::Members;
 use laconic_mvcc::values::{Removal, ValueFiles};
@@ -20,9 +20,10 @@ use tokio::sync::oneshot;
 
 use crate::failure::Failure;
 use crate::member::events::DriverEvent;
+use crate::member::folder::OwnFolder;
 use crate::member::handle::Handle;
-use crate::member::identity::{self, Identity};
-use crate::tasks::locked;
+use crate::member::identity::Identity;
+use crate::tasks::{self, locked};
 use crate::telemetry::metrics::{DiskFigures, SERIES};
 use crate::telemetry::sensors::kernel;
 use crate::telemetry::spans::{Parent, span_below};
@@ -36,10 +37,6 @@ const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// A save waits this long for the views that keep its unused files, and looks that often.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
 const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
-/// `kubeadm reset` has emptied a folder within the first time, and killed its member within the
-/// second.
-const DELETION_TIME: Duration = Duration::from_secs(1);
-const RESET_TIME: Duration = Duration::from_secs(60);
 /// The free space is checked after this many bytes.
 const CHECKED_BYTES: usize = 256 << 10;
 /// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
@@ -60,6 +57,7 @@ pub struct Workers {
     save: Sender<Box<SaveJob>>,
     repair: Sender<Box<RepairJob>>,
     apply: Sender<Box<ApplyJob>>,
+    folder: Arc<OwnFolder>,
 }
 
 fn spawn<J: Send + 'static>(
@@ -137,42 +135,44 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
 }
 
+/// Whether the member's folder is lost. The first thread to see that tells the driver (rule R89).
+fn is_lost(folder: &OwnFolder, handle: &Handle) -> bool {
+    folder.is_lost(|| {
+        handle.inbox.blocking_send(DriverEvent::call(Node::on_folder_lost));
+        DiskFigures::set_lacks_folder();
+        tracing::error!("{}", damage::NO_FOLDER);
+    })
+}
+
+/// Does the log's jobs, until one fails or the folder is lost.
 fn keep_log(
     mut disk: Disk<Folder>,
     jobs: Receiver<LogJob>,
     handle: &Handle,
     telemetry: &Telemetry,
-) {
+    folder: &OwnFolder,
+) -> Result<(), StoreError> {
     kernel::mark_log_thread();
     let mut unchecked = 0;
     for job in jobs {
         match job {
             LogJob::Write(job) => {
-                match timed(telemetry.profiler.clock, &telemetry.meters.syncs, || {
-                    write(&mut disk, &job)
-                }) {
-                    Ok(written) => {
-                        let event =
-                            DriverEvent::call(move |node, now| node.on_written(now, written));
-                        handle.inbox.blocking_send(event);
-                        unchecked += written.bytes;
-                    }
-                    // After a failed write the disk's content is unknown, so the member must stop.
-                    Err(error) => {
-                        handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
-                        return;
-                    }
+                let syncs = &telemetry.meters.syncs;
+                let written = timed(telemetry.profiler.clock, syncs, || write(&mut disk, &job))?;
+                // A write to a deleted file succeeds, but must not be acknowledged.
+                if is_lost(folder, handle) {
+                    break;
                 }
+                let event = DriverEvent::call(move |node, now| node.on_written(now, written));
+                handle.inbox.blocking_send(event);
+                unchecked += written.bytes;
             }
             LogJob::Seal(commit, done) => {
                 // This fails if the driver has given up waiting.
                 let _ = done.send(disk.seal(commit));
             }
             LogJob::Retire(job, mut saved, done) => {
-                if let Err(error) = disk.leave_bad_segment(&mut saved) {
-                    handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
-                    return;
-                }
+                disk.leave_bad_segment(&mut saved)?;
                 let retired = disk.retire(&job.snapshot, &saved);
                 // Freeing a large state takes time, so the other thread must hold it last.
                 drop(job);
@@ -184,6 +184,7 @@ fn keep_log(
             check_room(disk.files(), handle);
         }
     }
+    Ok(())
 }
 
 fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
@@ -191,7 +192,7 @@ fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreErro
     let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
-    // Only the log's thread changes the log's files. If it has stopped, so does the member.
+    // Only the log's thread changes the log's files. If it has stopped, the save fails.
     let (done, retired) = channel();
     let _ = log.send(LogJob::Retire(job.clone(), saved, done));
     let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
@@ -216,16 +217,14 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
     }
 }
 
-/// A member without a folder goes on, because its open files may be the last copy of the store.
-fn check_folder(folder: &Path, handle: &Handle) {
-    let is_gone = identity::is_gone(folder);
-    if DiskFigures::set_lacks_folder(is_gone) && is_gone {
-        tracing::error!("{}", damage::NO_FOLDER);
+/// Looks for a folder or a last segment that was deleted. Returns whether the folder is still
+/// there.
+fn check_files(folder: &OwnFolder, handle: &Handle) -> bool {
+    if is_lost(folder, handle) {
+        return false;
     }
-    // No start could use a repair there, and its files would outlast `kubeadm reset`.
-    if !is_gone {
-        check_last_segment(&handle.view().state.keys);
-    }
+    check_last_segment(&handle.view().state.keys);
+    true
 }
 
 /// Stores the current members in the identity. A member that loses its state then still knows who
@@ -247,16 +246,21 @@ fn keep_snapshots(
     jobs: &Receiver<Box<SaveJob>>,
     log: &Sender<LogJob>,
     handle: &Handle,
-    folder: &Path,
+    folder: &OwnFolder,
 ) {
     let values = handle.value_files().expect("a member's state has files");
     let mut identity = handle.identity.clone();
     loop {
-        check_folder(folder, handle);
+        let has_folder = check_files(folder, handle);
+        if !has_folder && folder.has_returned() {
+            handle.inbox.blocking_send(DriverEvent::FolderReturned);
+        }
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
-        remember_members(&mut identity, handle, &values);
+        if has_folder {
+            remember_members(&mut identity, handle, &values);
+        }
         let job = match next {
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {
@@ -279,22 +283,8 @@ fn keep_snapshots(
     }
 }
 
-/// `kubeadm reset` deletes the files one by one, and then kills the member. The files of a repair
-/// would outlast that, and block the next `kubeadm init`.
-fn wait_out_a_reset(folder: &Path) {
-    let until = Instant::now() + RESET_TIME;
-    thread::sleep(DELETION_TIME);
-    while identity::is_gone(folder) && Instant::now() < until {
-        thread::sleep(DELETION_TIME);
-    }
-}
-
-fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle, folder: &Path) {
+fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     for job in jobs {
-        // Whoever has missed the file, the save that replaces it follows this job.
-        if job.lacks_a_file() {
-            wait_out_a_reset(folder);
-        }
         let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
         drop(span);
@@ -312,8 +302,8 @@ fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle, telemetry: &Tel
     }
 }
 
-/// Queues a job. A thread ends only after it has told the driver to stop, so a job that it no
-/// longer takes is not missed.
+/// Queues a job. A thread ends only after it has told the driver why, so a job that it no longer
+/// takes is not missed.
 fn queue<J>(thread: &Sender<J>, job: J) {
     let _ = thread.send(job);
 }
@@ -326,19 +316,31 @@ impl Workers {
         handle: &Arc<Handle>,
         telemetry: &Telemetry,
     ) -> Result<Workers, Failure> {
-        let own = handle.clone();
-        let timing = telemetry.clone();
-        let log = spawn("log", move |jobs| keep_log(disk, jobs, &own, &timing))?;
-        let own = handle.clone();
-        let retire = log.clone();
-        let path = folder.clone();
-        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &path))?;
-        let own = handle.clone();
-        let timing = telemetry.clone();
+        let opened = OwnFolder::at(folder.clone());
+        let folder = Arc::new(opened.map_err(|it| Failure::environment(folder.display(), it))?);
+        let (own, timing, watched) = (handle.clone(), telemetry.clone(), folder.clone());
+        let log = spawn("log", move |jobs| {
+            // After a failed write the disk's content is unknown, so the member must stop. Without
+            // its folder it goes on, because its open files may be the last copy of the store.
+            if let Err(error) = keep_log(disk, jobs, &own, &timing, &watched)
+                && !is_lost(&watched, &own)
+            {
+                own.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
+            }
+        })?;
+        let (own, retire, watched) = (handle.clone(), log.clone(), folder.clone());
+        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &watched))?;
+        let (own, timing) = (handle.clone(), telemetry.clone());
         let apply = spawn("apply", move |jobs| keep_applying(jobs, &own, &timing))?;
         let own = handle.clone();
-        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own, &folder))?;
-        Ok(Workers { log, save, repair, apply })
+        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
+        Ok(Workers { log, save, repair, apply, folder })
+    }
+
+    /// Looks for deleted files at once. Returns whether the folder is still there.
+    pub async fn check_files(&self, handle: &Arc<Handle>) -> bool {
+        let (folder, handle) = (self.folder.clone(), handle.clone());
+        tasks::blocking(move || check_files(&folder, &handle)).await.unwrap_or(true)
     }
 
     pub fn write(&self, job: Box<WriteJob>) {

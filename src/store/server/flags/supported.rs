@@ -293,6 +293,10 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Laconic only")]
     #[arg(value_parser = value_parser!(u8).range(..=100))]
     pub metrics_names: u8,
+    /// Name no key prefix in spans, and number the limited prefixes in /metrics
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub hide_prefixes: bool,
     /// Allow http URLs on addresses other than loopback
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
@@ -425,6 +429,11 @@ impl Flags {
     /// The data folder.
     pub fn folder(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
+    }
+
+    /// The folder inside it that has the member's files.
+    pub fn subfolder(&self) -> PathBuf {
+        self.folder().join(laconic_wal::names::SUBFOLDER)
     }
 
     /// The quota in bytes. A negative flag disables it.

@@ -63,7 +63,7 @@ pub struct Past {
 impl Past {
     /// Reads the file, records this start, and makes that the news for the other members.
     pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
-        let stored = file::read(&flags.folder()).unwrap_or_default();
+        let stored = file::read(&flags.subfolder()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
         // A folder can be restored into another cluster, whose ranks mean other members.
         let last = stored.state.filter(|last| last.state.cluster == cluster);
@@ -124,7 +124,7 @@ struct Sampler {
 /// Starts the threads. They run until the member asks for its last save.
 pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result<()> {
     let meters = sources.telemetry.meters.clone();
-    let keeper = Keeper::start(sources.flags.folder(), meters, sources.tls.clone())?;
+    let keeper = Keeper::start(sources.flags.subfolder(), meters, sources.tls.clone())?;
     count_disk_writes(&mut Default::default());
     let thread = std::thread::Builder::new().name("history".into());
     thread.spawn(move || Sampler::new(sources, keeper).run(&requests)).map(drop)

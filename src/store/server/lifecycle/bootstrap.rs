@@ -1,52 +1,63 @@
 //! Opens a member's data folder, and carries out `--restore` and `--force-new-cluster`.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::sync::Arc;
 
 use laconic_mvcc::disk::{self, Disk, Recovered, Remains};
 use laconic_mvcc::recovery;
-use laconic_mvcc::state::{Members, Slot, State};
+use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::values::ValueFiles;
+use laconic_wal::names::{IDENTITY, SEGMENT};
 use laconic_wal::{Files, Folder};
-use rustix::fs::{Access, AtFlags, CWD, accessat};
-use rustix::io::Errno;
 
+use super::data_folder::{self, DataFolder};
 use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
 use super::{marker, rebuild, restore};
 use crate::failure::{Failure, REPLACE};
 use crate::flags::{Flags, sorted};
-use crate::member::identity::{self, Identity, Origin, random};
-use crate::peers::{Dialled, Hello, dial};
+use crate::member::identity::{Identity, Origin, random};
 use crate::security::tls::Tls;
 
 const SEGMENT_BYTES: usize = 1 << 20;
 /// `--force-new-cluster` skips this many terms, which clients may have seen at the lost members.
 const UNSEEN_TERMS: u64 = 1_000;
 
+/// A member's files, after its start has opened them.
+pub struct Opened {
+    /// It keeps other processes out for as long as it exists.
+    pub lock: DataFolder,
+    pub identity: Identity,
+    pub disk: Disk<Folder>,
+    pub recovered: Recovered,
+}
+
 /// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
 /// member's identity.
-pub async fn open(
-    flags: &Flags,
-    tls: Option<&Tls>,
-) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
-    let mut folder = Folder::take(&path)?;
-    // With writable files, the member would serve until it needs a new one.
-    if accessat(CWD, &path, Access::WRITE_OK, AtFlags::EACCESS) == Err(Errno::ACCESS) {
-        return Err(failed(Errno::ACCESS.into()));
+    let mut lock = DataFolder::take(&path)?;
+    if !data_folder::has_store(&path) {
+        etcd_data::check_first_start(flags)?;
+        marker::check_first_start(flags)?;
     }
-    etcd_data::put_backups_aside(&mut folder, &path).map_err(failed)?;
+    let mut folder = lock.open_subfolder()?;
     let mut repairs = Vec::new();
     let known = Identity::read(&mut folder, &mut repairs)?;
     let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
-    let Some(mut identity) = known else { return first_start(flags, tls, folder, &values).await };
+    let Some(mut identity) = known else {
+        let backup = restore::first_state(flags, Some(&values))?;
+        let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
+        return store_first(flags, lock, folder, &values, identity, backup);
+    };
 
     check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
-    keep_etcd_out(&mut folder, &path).map_err(failed)?;
-    let (mut disk, mut recovered) = rebuild::open(flags, tls, &identity, &folder, &values).await?;
+    keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
+    let rebuild::Opened { mut disk, mut recovered, has_own_term } =
+        rebuild::open(flags, tls, &identity, &folder, &values).await?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
@@ -59,9 +70,9 @@ pub async fn open(
     recovered.repairs.append(&mut repairs);
     rebuild::report_repairs(&recovered.repairs);
     if flags.force_new_cluster {
-        force_new_cluster(&mut identity, &mut disk, &mut recovered, tls).await?;
+        force_new_cluster(&mut identity, &mut disk, &mut recovered, has_own_term, tls).await?;
     }
-    Ok((identity, disk, recovered))
+    Ok(Opened { lock, identity, disk, recovered })
 }
 
 /// Refuses a copy of another member's folder. It would run under that member's ID, and make the
@@ -97,49 +108,51 @@ fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failu
     Ok(())
 }
 
-/// Starts on a folder without an identity.
-async fn first_start(
-    flags: &Flags,
-    tls: Option<&Tls>,
-    folder: Folder,
-    values: &Arc<ValueFiles>,
-) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
-    etcd_data::check_first_start(flags)?;
-    marker::check_first_start(flags)?;
-    let backup = restore::first_state(flags, Some(values))?;
-    let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
-    store_first(flags, folder, values, identity, backup)
-}
-
 /// Makes the folder of a founder from `--restore`, without starting it or asking the others.
 /// Returns its state.
 pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
-    let mut folder = Folder::take(&path)?;
-    if !folder.names().map_err(failed)?.is_empty() {
+    let lock = DataFolder::take(&path)?;
+    if path.read_dir().map_err(failed)?.next().is_some() {
         return Err(Failure::input(path.display(), "is not empty"));
     }
+    let folder = lock.open_subfolder()?;
     let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let backup = restore::first_state(flags, Some(&values))?;
     let identity = founder(flags, origin_of(backup.as_ref()))?;
-    let (_, _, recovered) = store_first(flags, folder, &values, identity, backup)?;
-    Ok(recovered.state)
+    Ok(store_first(flags, lock, folder, &values, identity, backup)?.recovered.state)
+}
+
+/// The state of the stopped member with the data folder `path`, after all entries of its log. The
+/// folder stays as it is, so an earlier version can still start there.
+///
+/// # Errors
+/// If the member runs, or its files are damaged.
+pub fn stopped_state(path: &Path) -> Result<State, Failure> {
+    let files = data_folder::files_in(path);
+    let mut folder = Folder::take_shared(&files)?;
+    let identity = Identity::look_up(&mut folder)?;
+    let identity = identity.ok_or_else(|| Failure::input(path.display(), "is no data folder"))?;
+    let values = ValueFiles::open(folder, SEGMENT_BYTES);
+    let values = values.map_err(|error| Failure::environment(files.display(), error))?;
+    Ok(disk::read_whole_log(&values, identity.me(), &identity.initial)?)
 }
 
 /// Stores a new member's first state and its identity. A folder with a used log is refused, because
 /// nothing shows which cluster that belongs to.
 fn store_first(
     flags: &Flags,
+    mut lock: DataFolder,
     mut folder: Folder,
     values: &Arc<ValueFiles>,
     identity: Identity,
     backup: Option<State>,
-) -> Result<(Identity, Disk<Folder>, Recovered), Failure> {
+) -> Result<Opened, Failure> {
     let path = flags.folder();
     let failed = |error| Failure::environment(path.display(), error);
-    let has_log = folder.names().map_err(failed)?.iter().any(|name| name.starts_with("log-"));
-    keep_etcd_out(&mut folder, &path).map_err(failed)?;
+    let has_log = !SEGMENT.numbers(&folder.names().map_err(failed)?).is_empty();
+    keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::restored(state, &identity.initial))?;
     }
@@ -147,11 +160,11 @@ fn store_first(
     let (mut disk, recovered) =
         Disk::open(folder, values, identity.me(), since, initial, random())?;
     if !is_first_start(flags, &identity, &recovered) {
-        let cause = format!("the file {} is missing: {REPLACE}", identity::FILE);
-        return Err(Failure::environment(path.display(), cause));
+        let cause = format!("the file {IDENTITY} is missing: {REPLACE}");
+        return Err(Failure::environment(disk.files().name(), cause));
     }
     identity.write(disk.files()).map_err(failed)?;
-    Ok((identity, disk, recovered))
+    Ok(Opened { lock, identity, disk, recovered })
 }
 
 /// Whether a folder without an identity can be new. An interrupted first start leaves nothing but
@@ -170,26 +183,12 @@ fn origin_of(restored: Option<&State>) -> Origin {
     Origin { state: recovery::origin(restored.unwrap_or(&empty)), forced: 0 }
 }
 
-/// Whether some of the `others` answer, and form a majority together with this member.
-async fn is_majority_running(identity: &Identity, others: &[&Slot], tls: Option<&Tls>) -> bool {
-    let mut voters = 1;
-    let mut running = 1;
-    for other in others.iter().filter(|slot| !slot.member.is_learner) {
-        voters += 1;
-        let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
-        let Ok(Dialled { welcome, .. }) = answer else { continue };
-        if welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin {
-            running += 1;
-        }
-    }
-    running > 1 && 2 * running > voters
-}
-
 /// Makes this member the only one, with everything in its log (rule R57).
 async fn force_new_cluster(
     identity: &mut Identity,
     disk: &mut Disk<Folder>,
     recovered: &mut Recovered,
+    has_own_term: bool,
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
     let refused = |cause: &str| Failure::input("--force-new-cluster", cause);
@@ -214,12 +213,7 @@ async fn force_new_cluster(
         tracing::warn!("--force-new-cluster has nothing to do: remove it before you add members");
         return Ok(());
     }
-    // A flag that was left in a unit file must not split a cluster that works.
-    if is_majority_running(identity, &others, tls).await {
-        return Err(refused(
-            "a majority of the members is running: stop them, or remove this flag",
-        ));
-    }
+    rebuild::check_majority_is_down(identity, &others, has_own_term, tls).await?;
     tracing::warn!(
         "--force-new-cluster removes all other members. This member's log ends at index {}; \
          another may have had more. Remove the flag before you add members",

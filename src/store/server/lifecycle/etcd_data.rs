@@ -4,19 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use laconic_mvcc::etcd_file::is_database;
+use laconic_mvcc::disk::conversion::write_marker;
+use laconic_wal::names::ETCD_DATA;
 use laconic_wal::{Files, Folder};
 
-use super::unpacking::{is_packed, start_of};
 use crate::failure::Failure;
 use crate::flags::{ClusterState, Flags};
-use crate::member::identity::write_file;
 
-/// etcd keeps its data in a folder of this name. It cannot start if a file has the name.
-pub const ETCD_DATA: &str = "member";
-const ETCD_STOPPER: &[u8] =
-    b"This is a data folder of Laconic. etcd would serve an empty store here, \
-and this file stops it.\n";
+const ETCD_STOPPER: &str = "This is a data folder of Laconic. etcd would serve an empty store \
+    here, and this file stops it.\n";
 /// Debian has etcd's data one level below `/var/lib/etcd`, and a move keeps it two levels below.
 const SEARCHED_LEVELS: u32 = 2;
 
@@ -31,7 +27,7 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     }
     // An operator has blocked the folder for etcd, because the store has moved out of it.
     let stopper = path.join(ETCD_DATA);
-    if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_STOPPER) {
+    if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_STOPPER.as_bytes()) {
         let cause = "shows that the data is in another folder: name that in --data-dir";
         return Err(Failure::input(stopper.display(), cause));
     }
@@ -70,51 +66,7 @@ pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
         );
     }
     if !path.join(ETCD_DATA).exists() {
-        write_file(folder, ETCD_DATA, ETCD_STOPPER)?;
+        write_marker(folder, ETCD_DATA, ETCD_STOPPER)?;
     }
     Ok(())
-}
-
-/// Whether the file at `path` is a backup, whatever its name. Any packed file may be one.
-pub fn is_backup(path: &Path) -> io::Result<bool> {
-    let start = start_of(&mut fs::File::open(path)?)?;
-    // A member's own file can have the mark of tar in a key or a value.
-    let is_own = start.starts_with(b"laconic\n") || start.starts_with(b"laconic ");
-    Ok(!is_own && (is_database(&start) || is_packed(&start)))
-}
-
-/// Jobs in a pod save backups in the data folder, under names such as `snapshot-20261229`. A start
-/// would take that for a damaged file of its own, and drop the log before it.
-pub fn put_backups_aside(folder: &mut Folder, path: &Path) -> io::Result<()> {
-    for name in folder.names()? {
-        // A file of values has no header, so it can look like anything.
-        let rest = name.strip_prefix("snapshot-").or(name.strip_prefix("log-"));
-        let number = rest.and_then(|rest| rest.parse::<u64>().ok());
-        if number.is_none() && !name.starts_with("state-") {
-            continue;
-        }
-        if is_backup(&path.join(&name)).unwrap_or(false) {
-            let aside = format!("{}/{name}", folder.make_folder("backup")?);
-            folder.rename(&name, &aside)?;
-            let aside = folder.path(&aside);
-            tracing::warn!("a backup had the name of a member's file; it is now {aside}");
-        }
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_cannot_make_a_members_file_look_like_an_archive() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        for (start, is_tar) in
-            [("laconic\n", false), ("laconic index", false), ("laconic.db", true)]
-        {
-            fs::write(file.path(), format!("{start:256}mustard")).unwrap();
-            assert_eq!(is_backup(file.path()).unwrap(), is_tar, "{start}");
-        }
-    }
 }

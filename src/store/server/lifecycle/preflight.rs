@@ -8,12 +8,11 @@ use laconic_history::unix_now;
 use laconic_raft::Micros;
 use rustix::fs::{Access, access};
 
-use super::{etcd_data, founding, marker, restore};
+use super::{data_folder, etcd_data, founding, marker, restore};
 use crate::connections::listen;
 use crate::driver::compactor::Retention;
 use crate::failure::Failure;
 use crate::flags::Flags;
-use crate::member::identity;
 use crate::security::auth::Tokens;
 use crate::security::tls::{self, Tls};
 use crate::telemetry::logging;
@@ -57,7 +56,8 @@ pub fn of_files(flags: &Flags) -> Vec<Failure> {
     if folder.exists() {
         found.extend(unwritable("--data-dir", &folder));
     }
-    if !folder.join(identity::FILE).exists() {
+    found.extend(data_folder::check_path(&folder).err());
+    if !data_folder::has_store(&folder) {
         found.extend(etcd_data::check_first_start(flags).err());
         found.extend(marker::check_first_start(flags).err());
         found.extend(founding::listed(flags).err());

@@ -1,17 +1,19 @@
 //! The start of a member whose files are damaged, and what it reports until it has recovered (rule
 //! R67).
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Repair, Restart, Unusable};
-use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::disk::{
+    Disk, Recollection, Recovered, Remains, Repair, Restart, Step, Unusable, readable_end,
+};
+use laconic_mvcc::state::Slot;
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Index;
 use laconic_wal::Folder;
 use metrics::counter;
 
+use super::terms;
 use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::handle::Handle;
@@ -30,6 +32,14 @@ pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty
 /// The advice that gives up no file.
 pub const RESTORE: &str = "keep this folder and --restore a backup into an empty one";
 
+/// The files of a member that has run before.
+pub struct Opened {
+    pub disk: Disk<Folder>,
+    pub recovered: Recovered,
+    /// False if it has lost its term, and has not asked the others. It cannot rejoin them then.
+    pub has_own_term: bool,
+}
+
 /// Opens the files of a member that has run before, and repairs them if they are damaged.
 pub async fn open(
     flags: &Flags,
@@ -37,7 +47,7 @@ pub async fn open(
     identity: &Identity,
     folder: &Folder,
     values: &Arc<ValueFiles>,
-) -> Result<(Disk<Folder>, Recovered), Failure> {
+) -> Result<Opened, Failure> {
     let restart = Restart {
         me: identity.me(),
         since: identity.since,
@@ -45,36 +55,74 @@ pub async fn open(
         is_last: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
         accepts_loss: flags.force_new_cluster,
     };
-    let open = || Disk::open_repairing(|| folder.beside(), values, restart);
-    let mut opened = open();
-    let recollection = match &opened {
-        Err(Unusable::TermLost(_)) if flags.force_new_cluster => Some(Recollection::ALONE),
-        Err(Unusable::TermLost(cause)) => {
-            tracing::warn!(
-                "{cause}, and so is this member's term: asking all other members for theirs"
-            );
-            ask_all(identity, tls).await
-        }
-        Err(Unusable::Outdated) => {
-            tracing::warn!(
-                "{}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all other \
-                 members for their terms, to catch up without a vote",
-                folder.name()
-            );
-            ask_all(identity, tls).await
-        }
-        _ => None,
+    let handle = || folder.beside();
+    let cause = match Disk::open_repairing(handle, values, restart) {
+        Ok((disk, recovered)) => return Ok(Opened { disk, recovered, has_own_term: true }),
+        Err(cause) => cause,
     };
-    if let Some(recollection) = recollection {
-        recollection.store(values, restart, random())?;
-        let was_outdated = matches!(opened, Err(Unusable::Outdated));
-        opened = open();
-        if was_outdated && let Ok((_, recovered)) = &mut opened {
-            // Its log is rebuilt like one that has lost its end, but the disk is not to blame.
-            recovered.repairs = vec![Repair::Log(format!("{}: outdated", folder.name()))];
+    let step = cause.next_step(restart);
+    let all = match step {
+        Step::Exit => None,
+        Step::GoOnAlone => {
+            // The assumed term must never reach the disk of a member that stays in its cluster.
+            let slots = identity.known.slots.iter();
+            let is_other =
+                |slot: &&Slot| !slot.is_removed() && slot.member.id != identity.member_id;
+            check_majority_is_down(identity, &Vec::from_iter(slots.filter(is_other)), false, tls)
+                .await?;
+            Some(Recollection::ALONE)
+        }
+        Step::AskOthers => {
+            log_question(&cause, &folder.name());
+            terms::ask_all(flags, tls, identity, readable_end(values, restart)?.into()).await
+        }
+    };
+    let Some(all) = all else { return Err(explain(cause, &folder.name())) };
+    let opened = Disk::open_with_term(handle, values, restart, &cause, all, random());
+    let (disk, recovered) = opened.map_err(|cause| explain(cause, &folder.name()))?;
+    Ok(Opened { disk, recovered, has_own_term: step == Step::AskOthers })
+}
+
+/// Says why the member with this `folder` asks the others for their terms.
+fn log_question(cause: &Unusable, folder: &str) {
+    if let Unusable::TermLost(cause) = cause {
+        tracing::warn!(
+            "{cause}, and so is this member's term: asking all other members for theirs"
+        );
+    } else {
+        tracing::warn!(
+            "{folder}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all other \
+             members for their terms, to catch up without a vote"
+        );
+    }
+}
+
+/// Refuses `--force-new-cluster` if some of the `others` answer, and form a majority. This member
+/// counts towards that if it `has_own_term`. A flag that was left in a unit file must not split a
+/// cluster that works.
+pub async fn check_majority_is_down(
+    identity: &Identity,
+    others: &[&Slot],
+    has_own_term: bool,
+    tls: Option<&Tls>,
+) -> Result<(), Failure> {
+    let mut voters = 1;
+    let mut answering = 0;
+    for other in others.iter().filter(|slot| !slot.member.is_learner) {
+        voters += 1;
+        let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
+        let Ok(Dialled { welcome, .. }) = answer else { continue };
+        if welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin {
+            answering += 1;
         }
     }
-    opened.map_err(|unusable| explain(unusable, &folder.name()))
+    // If all others answer, a member without its term only has to ask them.
+    let can_vote = has_own_term || answering + 1 == voters;
+    if answering == 0 || 2 * (answering + usize::from(can_vote)) <= voters {
+        return Ok(());
+    }
+    let cause = "a majority of the members is running: stop them, or remove this flag";
+    Err(Failure::input("--force-new-cluster", cause))
 }
 
 /// Why the member with this `folder` does not start, and what would start it.
@@ -114,69 +162,6 @@ pub fn report_repairs(repairs: &[Repair]) {
         tracing::error!("{repair}; repairing it");
         DiskFigures::count_damaged_file();
         counter!(families::REPAIRS, "kind" => repair.kind()).increment(1);
-    }
-}
-
-/// The members that have ever run, as far as the answers so far show them.
-#[derive(Default)]
-struct Roster(BTreeMap<u32, Slot>);
-
-impl Roster {
-    /// Takes what is news in `members`. They may be older or newer than those before.
-    fn learn(&mut self, members: &Members) {
-        for (rank, slot) in members.ranked() {
-            let known = self.0.entry(rank.0.into()).or_default();
-            if (slot.since, slot.is_removed()) >= (known.since, known.is_removed()) {
-                known.clone_from(slot);
-            }
-        }
-    }
-
-    /// The current members other than `me`.
-    fn others(&self, me: u32) -> Vec<Slot> {
-        let others = self.0.iter().filter(|(rank, _)| **rank != me).map(|(_, slot)| slot);
-        let running = others.filter(|slot| !slot.is_removed() && slot.member.has_started());
-        running.cloned().collect()
-    }
-}
-
-/// What all other members know. It waits for each, because any of them may be the only one that
-/// knows of this member's last vote. `None` if there is no other member.
-async fn ask_all(identity: &Identity, tls: Option<&Tls>) -> Option<Recollection> {
-    let mut roster = Roster::default();
-    roster.learn(&identity.known);
-    let mut answered = BTreeSet::new();
-    let mut all = None;
-    let mut warn_at = Some(Instant::now() + PATIENCE);
-    loop {
-        // Those that have answered are asked again, because they may remove one that is missing.
-        for Slot { member, .. } in roster.others(identity.rank) {
-            let hello = Hello { rank: identity.rank, ..Hello::default() };
-            let Ok(Dialled { welcome, .. }) = dial(&member.peer_urls, tls, &hello).await else {
-                continue;
-            };
-            let is_expected = welcome.cluster_id == identity.cluster_id
-                && welcome.member_id == member.id
-                && identity.origin.conflict(welcome.origin).is_none();
-            if let Some(recollection) = welcome.recollection.filter(|_| is_expected) {
-                all = Some(recollection.joined_with(all.unwrap_or_default()));
-                answered.insert(member.id);
-                roster.learn(&welcome.members);
-            }
-        }
-        let mut missing = roster.others(identity.rank);
-        missing.retain(|slot| !answered.contains(&slot.member.id));
-        if missing.is_empty() {
-            return all;
-        }
-        if warn_at.take_if(|at| Instant::now() >= *at).is_some() {
-            let names = Vec::from_iter(missing.iter().map(|slot| &*slot.member.name)).join(", ");
-            tracing::error!(
-                "still waiting for {names}: start and upgrade them, or remove those that are gone. \
-                 If they wait in the same way, {REPLACE}"
-            );
-        }
-        tokio::time::sleep(POLL).await;
     }
 }
 

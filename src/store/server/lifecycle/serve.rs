@@ -10,21 +10,19 @@ use laconic_history::Event;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::disk::{Disk, Recovered};
 use laconic_mvcc::node::{Node, Settings};
 use laconic_mvcc::state::{Members, State};
 use laconic_records::MonotonicClock;
 use laconic_store_budget::folder;
 use laconic_util::supervision::Notice;
-use laconic_wal::Folder;
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::emptied::FolderWatch;
-use super::{bootstrap, marker, preflight, rebuild, stop, token_file};
+use super::bootstrap::{self, Opened};
+use super::{data_folder, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
@@ -56,13 +54,13 @@ const RESERVED_FILES: u64 = 2 * OTHER_CONNECTIONS as u64 + 64;
 /// If the member cannot start, or its disk fails.
 pub fn serve(arguments: &[String]) -> Result<(), Failure> {
     let exit = match start(arguments) {
-        Ok(Exit::Outdated) => Err(start_again()),
+        Ok(Exit::StartAgain) => Err(start_again()),
         exit => exit,
     };
     // The supervisor must also learn of flags that cannot be read, so this does not ask `Flags`.
     if arguments.iter().any(|argument| argument == "--supervised") {
         match &exit {
-            Ok(Exit::Stopped | Exit::Outdated) => {}
+            Ok(Exit::Stopped | Exit::StartAgain) => {}
             Ok(Exit::Removed) | Err(Failure::Removed(_)) => Notice::Removed.send(),
             Err(failure) => Notice::Failed(failure.to_string()).send(),
         }
@@ -77,7 +75,7 @@ fn start_again() -> Failure {
         Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
         Err(error) => error,
     };
-    Failure::environment("this folder is outdated: start the member again to catch up", error)
+    Failure::environment("the member must start again, but cannot do so by itself", error)
 }
 
 fn start(arguments: &[String]) -> Result<Exit, Failure> {
@@ -162,7 +160,7 @@ struct Prepared {
     tokens: Tokens,
     client_ports: ClientPorts,
     peer_ports: Vec<Port>,
-    stored: (Identity, Disk<Folder>, Recovered),
+    stored: Opened,
 }
 
 async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<Prepared, Failure> {
@@ -192,13 +190,13 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         report_failed_start(&flags, failure).await;
     }
     let Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored } = prepared?;
-    let (identity, disk, recovered) = stored;
+    let Opened { lock: _lock, identity, disk, recovered } = stored;
     let [client_tls, peer_tls] = tls;
-    let folder_watch = FolderWatch::open(flags.folder());
 
     let me = identity.me();
     log_start(&identity, &flags);
     warn_of_refusals(&recovered.state, &flags);
+    data_folder::warn_if_reserve_is_empty(&flags.subfolder());
     let clock = MonotonicClock::start();
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
     let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
@@ -266,9 +264,6 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     tasks::spawn(stop::on_removal(api.clone()));
     let exit = driver.run().await;
     stop::say_farewell(&api, &peers, exit.as_ref().err()).await;
-    if let (Ok(_), Ok(folder_watch)) = (&exit, folder_watch) {
-        folder_watch.tidy();
-    }
     exit
 }
 

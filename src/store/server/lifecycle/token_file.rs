@@ -4,21 +4,20 @@
 use std::fs;
 use std::sync::Arc;
 
+use laconic_wal::names::{TOKENS, UNFINISHED};
 use tokio::sync::Mutex;
 
 use crate::api::context::Api;
 use crate::security::auth::now;
 use crate::tasks;
 
-const NAME: &str = "tokens";
-const NEW_NAME: &str = "tokens.new";
 /// A crash shortens a token's life by at most the time between two saves.
 const SAVES_PER_TTL: u32 = 5;
 
 /// Reads the file, and keeps it up to date from then on.
 pub fn start(api: Arc<Api>) {
     let Some(simple) = api.tokens.simple() else { return };
-    simple.restore_uses(&fs::read(api.flags.folder().join(NAME)).unwrap_or_default(), now());
+    simple.restore_uses(&fs::read(api.flags.subfolder().join(TOKENS)).unwrap_or_default(), now());
     let pause = simple.ttl() / SAVES_PER_TTL;
     tasks::spawn(async move {
         loop {
@@ -38,9 +37,9 @@ pub async fn save(api: Arc<Api>) {
         if uses == *saved {
             return;
         }
-        let folder = api.flags.folder();
-        let new = folder.join(NEW_NAME);
-        match fs::write(&new, &uses).and_then(|()| fs::rename(&new, folder.join(NAME))) {
+        let folder = api.flags.subfolder();
+        let new = folder.join(format!("{TOKENS}{UNFINISHED}"));
+        match fs::write(&new, &uses).and_then(|()| fs::rename(&new, folder.join(TOKENS))) {
             Ok(()) => *saved = uses,
             Err(error) => tracing::warn!("cannot save which tokens are in use: {error}"),
         }

@@ -37,11 +37,6 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-/// Whether a file with this `start` is compressed, or an archive.
-pub fn is_packed(start: &[u8]) -> bool {
-    start.starts_with(GZIP) || start.starts_with(ZIP) || other_format(start).is_some()
-}
-
 fn other_format(start: &[u8]) -> Option<&'static str> {
     let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
     OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)

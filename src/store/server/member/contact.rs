@@ -24,6 +24,9 @@ pub enum Standing {
     InContact,
     /// It has had no leader that answers for longer than that. The other members may have one.
     CutOff,
+    /// It has no leader, and the machines of a majority refuse its connections. Those members are
+    /// probably down, but a firewall in front of members that serve looks the same.
+    Refused,
     /// It has no leader, and knows that the other members have none either.
     LastSurvivor,
 }
@@ -35,7 +38,7 @@ pub struct Signs {
     heard_at: AtomicU64,
     /// When it last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
-    /// Whether its machine has answered the last call, and no process listened there.
+    /// Whether its machine, or a firewall, has refused the last call.
     is_down: AtomicBool,
 }
 
@@ -134,11 +137,15 @@ impl Contact {
         }
 
         let is_overdue = !leads && now.since(self.good_at) >= limit(node);
-        let is_alone = self.is_declared_survivor || are_others_down(node, links, connected);
-        self.standing = if leader.is_none() && is_alone {
+        let without_quorum = if self.is_declared_survivor {
+            Some(Standing::LastSurvivor)
+        } else {
+            standing_without_quorum(node, links, connected)
+        };
+        self.standing = if let Some(standing) = without_quorum.filter(|_| leader.is_none()) {
             // When the others return, they get the full time for an election.
             self.good_at = now;
-            Standing::LastSurvivor
+            standing
         } else if is_overdue {
             Standing::CutOff
         } else {
@@ -176,14 +183,22 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
     voters.iter().map(heard_at).filter(is_of_majority).max().unwrap_or(now)
 }
 
-/// Whether the other voters surely have no leader. Silence never shows that: they may be serving
-/// behind a broken link.
-fn are_others_down(node: &Node, links: &impl Links, connected: MemberSet) -> bool {
+/// The standing of a member that reaches no majority, and has a sign that the other voters have no
+/// leader. Silence is no such sign: they may be serving behind a broken link.
+fn standing_without_quorum(
+    node: &Node,
+    links: &impl Links,
+    connected: MemberSet,
+) -> Option<Standing> {
     let voters = node.raft().configuration().voters;
     let missing = voters.without(connected);
     let lacks_quorum = !missing.is_empty() && 2 * missing.len() >= voters.len();
+    if !lacks_quorum {
+        return None;
+    }
     // One of two voters can do nothing without the other.
-    let is_one_of_two = voters.len() == 2 && voters.contains(node.raft().member());
-    let are_down = missing.iter().all(|member| links.signs(member).is_down());
-    lacks_quorum && (are_down || is_one_of_two)
+    if voters.len() == 2 && voters.contains(node.raft().member()) {
+        return Some(Standing::LastSurvivor);
+    }
+    missing.iter().all(|member| links.signs(member).is_down()).then_some(Standing::Refused)
 }

@@ -1,27 +1,17 @@
-//! A member's identity, and its two files in the data folder.
+//! A member's identity, and its two files. Each has a magic line, a checksum and a protobuf
+//! message.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
 
 use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
-use laconic_wal::{Files, Folder, TERM_FILE, aside, is_damage, mending};
+use laconic_wal::names::{IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, TERM, UNFINISHED};
+use laconic_wal::{Files, Folder, aside, is_damage, mending};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use crate::failure::{Failure, REPLACE};
-
-/// The file has the magic line, a checksum and a protobuf message.
-pub const FILE: &str = "identity";
-/// No other member can say which cluster a folder belongs to, so the folder has that twice.
-const COPY: &str = "identity.copy";
-const MAGIC: &[u8] = b"laconic member 1\n";
-
-/// Whether `folder` has neither copy. A disk that fails to answer does not count.
-pub fn is_gone(folder: &Path) -> bool {
-    [FILE, COPY].iter().all(|name| matches!(folder.join(name).try_exists(), Ok(false)))
-}
 
 /// An ID from the hash of `bytes`. etcd derives the IDs of a new cluster in this way too.
 pub fn id_of(bytes: &[u8]) -> u64 {
@@ -97,21 +87,21 @@ impl Identity {
     ) -> Result<Option<Identity>, Failure> {
         let path = folder.name();
         let failed = |error| Failure::environment(&path, error);
-        let found = [Found::in_file(folder, FILE)?, Found::in_file(folder, COPY)?];
+        let found = [Found::in_file(folder, IDENTITY)?, Found::in_file(folder, IDENTITY_COPY)?];
         let Some(identity) = found.iter().find_map(Found::identity) else {
             if found.iter().all(|one| matches!(one, Found::Missing)) {
                 return Ok(None);
             }
-            return Err(Failure::environment(folder.path(FILE), format!("damaged: {REPLACE}")));
+            return Err(Failure::environment(folder.path(IDENTITY), format!("damaged: {REPLACE}")));
         };
         // Earlier versions wrote neither the copy nor the term file.
-        let has_had_copy = folder.names().map_err(failed)?.iter().any(|name| name == TERM_FILE);
-        for (name, found) in [FILE, COPY].into_iter().zip(found) {
+        let has_had_copy = folder.names().map_err(failed)?.iter().any(|name| name == TERM);
+        for (name, found) in [IDENTITY, IDENTITY_COPY].into_iter().zip(found) {
             let problem = match found {
                 Found::Whole(stored) if stored == identity => continue,
                 // A crash came between the two writes of a change.
                 Found::Whole(_) => None,
-                Found::Missing => (name == FILE || has_had_copy).then_some("missing"),
+                Found::Missing => (name == IDENTITY || has_had_copy).then_some("missing"),
                 Found::Damaged(content) => {
                     // A readable file may be the only source, so it stays until it is replaced.
                     let kept = if content.is_empty() {
@@ -130,6 +120,12 @@ impl Identity {
         Ok(Some(identity))
     }
 
+    /// The identity that either file in `folder` has. This repairs nothing.
+    pub fn look_up(folder: &mut Folder) -> Result<Option<Identity>, Failure> {
+        let found = [Found::in_file(folder, IDENTITY)?, Found::in_file(folder, IDENTITY_COPY)?];
+        Ok(found.iter().find_map(Found::identity))
+    }
+
     /// Whether [`Identity::known`] says how to reach all these `members`, and no others.
     pub fn knows(&self, members: &Members) -> bool {
         fn contact(slot: &Slot) -> (u64, &[String], bool, bool) {
@@ -139,18 +135,18 @@ impl Identity {
     }
 
     pub fn write(&self, folder: &mut dyn Files) -> io::Result<()> {
-        write_file(folder, FILE, &self.to_file())?;
-        write_file(folder, COPY, &self.to_file())
+        write_file(folder, IDENTITY, &self.to_file())?;
+        write_file(folder, IDENTITY_COPY, &self.to_file())
     }
 
     fn to_file(&self) -> Vec<u8> {
         let body = self.encode_to_vec();
-        [MAGIC, &id_of(&body).to_be_bytes(), &body].concat()
+        [IDENTITY_MAGIC, &id_of(&body).to_be_bytes(), &body].concat()
     }
 
     /// `None` if `content` is damaged.
     fn from_file(content: &[u8]) -> Option<Identity> {
-        let (checksum, body) = content.strip_prefix(MAGIC)?.split_first_chunk()?;
+        let (checksum, body) = content.strip_prefix(IDENTITY_MAGIC)?.split_first_chunk()?;
         Identity::decode(body).ok().filter(|_| *checksum == id_of(body).to_be_bytes())
     }
 }
@@ -195,8 +191,8 @@ impl Found {
 }
 
 /// Writes a small file. A crash leaves either the old one or the new one.
-pub fn write_file(folder: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
-    let unfinished = &format!("{name}.new");
+fn write_file(folder: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
+    let unfinished = &format!("{name}{UNFINISHED}");
     folder.create(unfinished, 0)?;
     folder.write(unfinished, 0, content)?;
     folder.sync(unfinished)?;

@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 use tokio::time::timeout_at;
 
+use super::stalemate::{LogEnd, Outlook};
 use crate::connections::listen::{Connection, tune};
 use crate::flags::Url;
 use crate::member::identity::Origin;
@@ -54,6 +55,9 @@ pub struct Hello {
     /// The name of a caller that has news, and no slot.
     #[prost(string, tag = "9")]
     pub name: String,
+    /// Where the log of a caller ends that waits for the terms of the others.
+    #[prost(message, optional, tag = "10")]
+    pub waits_at: Option<LogEnd>,
 }
 
 /// The answer to a [`Hello`].
@@ -82,6 +86,9 @@ pub struct Welcome {
     /// What it knows about the caller's rank, for a caller that only wants the `Welcome`.
     #[prost(message, optional, tag = "21")]
     pub recollection: Option<Recollection>,
+    /// For a caller that waits for the terms of the others.
+    #[prost(message, optional, tag = "22")]
+    pub outlook: Option<Outlook>,
 }
 
 pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {

@@ -18,6 +18,7 @@ use super::blocking::Blocking;
 use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
 use super::outbound::Peers;
+use super::stalemate::Outlook;
 use super::wire::Receiver;
 use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
 use crate::member::contact::Links;
@@ -117,6 +118,9 @@ impl Peers {
             let rank = Member(hello.rank as u8);
             let known = self.handle.with_node(move |node, _| Recollection::of(node.raft(), rank));
             welcome.recollection = known.await.ok();
+            if hello.waits_at.is_some() {
+                welcome.outlook = self.outlook().await;
+            }
         }
         write_message(stream, &welcome.encode_to_vec()).await?;
         stream.flush().await?;
@@ -124,6 +128,12 @@ impl Peers {
             return Err(invalid(welcome.refusal));
         }
         Ok(if welcome.is_removed { None } else { Some(hello) })
+    }
+
+    async fn outlook(&self) -> Option<Outlook> {
+        let end = self.handle.with_node(|node, _| node.raft().log().last()).await.ok()?;
+        let has_leader = self.handle.view().leader.is_some();
+        Some(Outlook { end: end.into(), has_leader, waiting: self.waiting_members.ends() })
     }
 
     /// Decides on a caller that claims to be the member in `slot`.

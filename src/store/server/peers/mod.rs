@@ -8,9 +8,10 @@ mod logged;
 mod meter;
 mod news;
 mod outbound;
+pub mod stalemate;
 mod wire;
 
 pub use handshake::{Dialled, Hello, Welcome, dial};
 pub use logged::Unapplied;
-pub use news::{last_words, report_failed_start};
+pub use news::{failed_start_news, last_words, report_failed_start};
 pub use outbound::Peers;

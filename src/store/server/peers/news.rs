@@ -35,11 +35,16 @@ pub fn last_words(flags: &Flags, failure: &Failure) -> String {
     if lacks_inodes { format!("{words}; its file system has no free inode") } else { words }
 }
 
+/// The news of a member that does not start because of this `failure`.
+pub fn failed_start_news(failure: &str) -> String {
+    let event = Event::FailedToStart { failure: failure.to_owned() };
+    serde_json::to_string(&event).unwrap_or_default()
+}
+
 /// Tells the members in `--initial-cluster` why this one cannot start. It may not know its rank,
 /// so it calls as a guest, and gives its name.
 pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
-    let event = Event::FailedToStart { failure: last_words(flags, failure) };
-    let news = serde_json::to_string(&event).unwrap_or_default();
+    let news = failed_start_news(&last_words(flags, failure));
     let hello = Hello { news, name: flags.name.clone(), ..Hello::default() };
     let tls = Tls::for_peers(flags).ok().flatten();
     let mut calls = JoinSet::new();
@@ -65,17 +70,27 @@ impl Peers {
 
     /// Records the news in the `hello` of a guest, if it is from a member that is down.
     pub(super) async fn on_news_of_guest(&self, hello: &Hello, caller: &ConnectionInfo) {
-        let Some(event @ Event::FailedToStart { .. }) = parse(&hello.news) else { return };
+        let failure = match parse(&hello.news) {
+            Some(Event::FailedToStart { failure }) => Some(failure),
+            _ if hello.waits_at.is_some() => None,
+            _ => return,
+        };
         let view = self.handle.view();
         let is_named = |slot: &Slot| slot.removed_at == 0 && slot.member.name == hello.name;
         let Some(rank) = view.state.members.slots.iter().position(is_named) else { return };
         let (from, slot) = (Member(rank as u8), &view.state.members.slots[rank]);
         // A second process of a member that runs fails too, and means nothing.
         let is_down = !view.connected.contains(from);
-        if is_down
-            && may_act_as(&self.handle, &self.flags, self.tls.as_ref(), caller, from, slot).await
-        {
-            self.telemetry.profiler.record(Event::Heard { from: from.0, event: event.into() });
+        let tls = self.tls.as_ref();
+        if !is_down || !may_act_as(&self.handle, &self.flags, tls, caller, from, slot).await {
+            return;
+        }
+        if let Some(end) = hello.waits_at {
+            self.waiting_members.on_call(from.0.into(), end, failure.as_deref());
+        }
+        if let Some(failure) = failure {
+            let event = Event::FailedToStart { failure }.into();
+            self.telemetry.profiler.record(Event::Heard { from: from.0, event });
         }
     }
 

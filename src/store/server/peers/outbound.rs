@@ -21,6 +21,7 @@ use tracing::{Instrument, Span};
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::handshake::{Dialled, Hello, dial, write_message};
 use super::meter::LinkMeter;
+use super::stalemate::WaitingMembers;
 use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
 use crate::flags::Flags;
 use crate::member::contact::{Links, Signs};
@@ -97,6 +98,7 @@ pub struct Peers {
     pub(super) flags: Arc<Flags>,
     pub(super) telemetry: Telemetry,
     pub(super) tls: Option<Arc<Tls>>,
+    pub(super) waiting_members: WaitingMembers,
     links: Vec<PeerLink>,
 }
 
@@ -120,7 +122,8 @@ impl Peers {
         logged: &Members,
     ) -> Arc<Peers> {
         let (links, queues): (Vec<_>, Vec<_>) = (0..RANKS).map(|_| PeerLink::new()).unzip();
-        let peers = Arc::new(Peers { handle, flags, telemetry, tls, links });
+        let waiting_members = WaitingMembers::default();
+        let peers = Arc::new(Peers { handle, flags, telemetry, tls, waiting_members, links });
         peers.learn(&peers.handle.identity.known);
         peers.learn(&peers.handle.view().state.members);
         for (rank, slot) in logged.ranked() {
@@ -246,6 +249,7 @@ impl Peers {
         let own = self.slot(identity.me()).filter(|slot| slot.since == identity.since);
         let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
         let hello = Hello {
+            waits_at: None,
             cluster_id: identity.cluster_id,
             to: to.member.id,
             rank: identity.rank,

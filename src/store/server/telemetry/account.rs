@@ -85,6 +85,7 @@ pub struct Profiler {
     slow_after: Micros,
     latency_goal: Micros,
     spans_every: u64,
+    hides_prefixes: bool,
     /// How many of a million requests begin an exported trace; `None` if no span is exported.
     exported_per_million: Option<u64>,
     /// How many requests could have been sampled.
@@ -136,6 +137,7 @@ impl Profiler {
             slow_after,
             latency_goal: flags.latency_goal(),
             spans_every: flags.spans,
+            hides_prefixes: flags.hide_prefixes,
             exported_per_million: flags
                 .enable_distributed_tracing
                 .then_some(flags.distributed_tracing_sampling_rate),
@@ -279,9 +281,11 @@ fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
 }
 
 /// Fills in the fields that are known only when a request ends.
-fn complete(span: &tracing::Span, served: &ServedRequest) {
+fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) {
     span.record("client", display(printable(served.sender().as_bytes())));
-    span.record("prefix", display(printable(longest_prefix(&served.key))));
+    if !hides_prefixes {
+        span.record("prefix", display(printable(longest_prefix(&served.key))));
+    }
     if let Some(error) = &served.error {
         // The store's own errors have fixed texts. Any other could quote the request.
         let text = Some(&*error.text).filter(|text| text.starts_with("etcdserver:"));
@@ -422,7 +426,7 @@ impl Drop for Account {
         }
         if !self.span.is_disabled() {
             // An exported span ends when it was last left.
-            self.span.in_scope(|| complete(&self.span, &served));
+            self.span.in_scope(|| complete(&self.span, &served, self.profiler.hides_prefixes));
         }
     }
 }

@@ -12,8 +12,9 @@ pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot th
 needs: free as much as the store's size on it, or replace the member";
 
 /// What a member says whose data folder is gone. Its open files still work, until it stops.
-pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member loses its data \
-when it stops: run `etcdctl snapshot save` now, at another member if there is one";
+pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member takes no more \
+writes, and loses its data when it stops. If the folder was moved, move it back. Otherwise run \
+`etcdctl snapshot save` now, at another member if there is one";
 
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;

@@ -1,12 +1,13 @@
 //! Bad pages of 4 KiB, torn writes and old folders.
 
 use laconic_campaign::BadPage;
+use laconic_mvcc::disk::check_last_segment;
 use laconic_raft::log::Log;
 use laconic_raft::{Entry, Micros};
 use laconic_wal::{Files, Flag, PAGE_BYTES};
 
 use super::script::{MOMENT, seconds};
-use crate::accidents::Cast;
+use crate::accidents::{Cast, UNTIL_BOOTED};
 use crate::case::Case;
 use crate::cluster::Cluster;
 use crate::damage::used_bytes;
@@ -65,6 +66,52 @@ fn r78_a_lone_member_loses_nothing_to_any_page_that_its_start_reads() {
             }
         }
     }
+}
+
+#[test]
+fn r78_a_kill_between_a_batch_and_its_parity_leaves_room_for_any_bad_page() {
+    for size in [10, 10_000] {
+        let mut cluster = Cluster::on_real_pages(0, 1, 1_000);
+        cluster.wait_for_recovery();
+        cluster.puts(0, 3);
+        cluster.run_for(seconds(1));
+        let files = cluster.hosts[0].files.clone();
+        let before = cluster.end_of_log(0);
+        // The batch is the one change that succeeds, and the member then exits.
+        files.fail_after(1);
+        cluster.ask(0, put_of(size));
+        cluster.run_until(MOMENT, |_| files.left() == 0);
+        cluster.crash(0, false, UNTIL_BOOTED);
+        let (name, end) = cluster.end_of_log(0);
+        assert!(end > before.1, "the batch was not written");
+        let whole = cluster.copy_of_disk(0);
+        for at in (0..end).step_by(PAGE_BYTES) {
+            for how in BadPage::ALL {
+                *files.disk() = whole.clone();
+                files.disk().spoil(&name, at, how);
+                let (_, recovered) = cluster.open_repairing(0).unwrap().unwrap();
+                let last = recovered.stored.log.last_index();
+                assert!(last >= cluster.judge.commit(), "{size} bytes, at {at}: {how:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn r89_a_clean_stop_finishes_the_repair_of_a_deleted_log() {
+    let mut cluster = Cluster::on_real_pages(0, 1, 1_000);
+    cluster.wait_for_recovery();
+    cluster.puts(0, 3);
+    let (name, _) = cluster.end_of_log(0);
+    cluster.hosts[0].files.clone().remove(&name).unwrap();
+    assert!(!cluster.node(0).is_repairing());
+    check_last_segment(&cluster.node(0).state().keys);
+    assert!(cluster.input(0, |node, _| node.is_repairing()));
+    assert!(cluster.run_until(seconds(1), |it| !it.node(0).is_repairing()));
+    cluster.switch_off(&[0]);
+    let state = cluster.state_after_power_loss(0);
+    assert_eq!(state.index, cluster.judge.commit());
+    assert!(state.keys.versions().all(|version| version.is_ok()));
 }
 
 #[test]

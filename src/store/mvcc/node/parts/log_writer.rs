@@ -60,6 +60,8 @@ pub struct LogWriter {
     installed: Option<Snapshot>,
     /// Whether the member is about to stop, so that no sync may wait.
     is_flushing: bool,
+    /// Whether the member's folder is gone, so that no write can last.
+    has_lost_folder: bool,
 }
 
 impl LogWriter {
@@ -72,6 +74,7 @@ impl LogWriter {
             delayed_until: None,
             installed: None,
             is_flushing: false,
+            has_lost_folder: false,
         }
     }
 
@@ -85,6 +88,14 @@ impl LogWriter {
 
     pub const fn begin_flush(&mut self) {
         self.is_flushing = true;
+    }
+
+    pub const fn has_lost_folder(&self) -> bool {
+        self.has_lost_folder
+    }
+
+    pub const fn on_folder_lost(&mut self) {
+        self.has_lost_folder = true;
     }
 
     /// Whether all that `message` reveals about `raft` is synced.

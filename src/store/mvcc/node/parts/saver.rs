@@ -62,6 +62,8 @@ pub struct Saver {
     /// The state's running total of values without a place, at that time.
     unplaced_bytes: u64,
     request: Option<Request>,
+    /// Whether a repair waits for the end of a clean-up.
+    is_storing_repair: bool,
     /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
     cleaned: Option<Mark>,
     /// No requested snapshot is taken before this time.
@@ -96,6 +98,7 @@ impl Saver {
             growth: replayed,
             unplaced_bytes: 0,
             request: None,
+            is_storing_repair: false,
             cleaned: None,
             paused_until: Micros(0),
             next_pause: SHORTEST_PAUSE + SHORTEST_PAUSE,
@@ -114,8 +117,24 @@ impl Saver {
         self.paused_until = Micros(0);
     }
 
+    /// Asks for a clean-up that stores repaired values, and replaces the damaged files.
+    pub fn request_repair(&mut self, keys: &Keys) {
+        self.is_storing_repair = true;
+        self.request_clean_up(keys);
+    }
+
+    /// Whether the clean-up for a repair has not ended yet. It can take several saves.
+    pub const fn is_storing_repair(&self) -> bool {
+        self.is_storing_repair
+    }
+
+    /// Whether a save has failed, so that the next must wait longer than usual.
+    pub fn is_backing_off(&self, now: Micros) -> bool {
+        self.paused_until > now + SHORTEST_PAUSE
+    }
+
     /// Asks for a clean-up, unless one is on its way.
-    pub fn request_clean_up(&mut self, keys: &Keys) {
+    fn request_clean_up(&mut self, keys: &Keys) {
         if self.request.is_none() && matches!(self.stage, Stage::None) {
             self.request = Some(Request { purpose: Purpose::CleanUp, compacted: keys.compacted() });
         }
@@ -222,6 +241,7 @@ impl Saver {
         if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
             return self.repeat(purpose.max(Purpose::CleanUp), state.keys.history_from());
         }
+        self.is_storing_repair = false;
         if purpose == Purpose::Defragment {
             self.defragmented = verdict(state, result, removal);
         }

@@ -15,6 +15,7 @@ use http_body_util::{Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Request, Response, StatusCode, Uri};
+use percent_encoding::percent_decode_str;
 use prost::bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
@@ -42,7 +43,8 @@ pub fn owns(path: &str) -> bool {
 
 /// The method that a request calls, or the HTTP status and the error with which it is refused.
 fn find_method(verb: &hyper::Method, path: &str) -> Result<&'static Method, (StatusCode, Status)> {
-    let Some(method) = method_path(path).and_then(|path| SCHEMA.methods.get(path)) else {
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    let Some(method) = method_path(&path).and_then(|path| SCHEMA.methods.get(path)) else {
         return Err((StatusCode::NOT_FOUND, Status::not_found("Not Found")));
     };
     if verb != hyper::Method::POST {
@@ -94,6 +96,14 @@ fn response(status: StatusCode, body: Body) -> Response<Body> {
     response
 }
 
+/// A call must not run without the limit that its client has meant to set.
+fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
+    let given = headers.get("grpc-timeout").filter(|value| !value.is_empty());
+    let Some(given) = given.filter(|_| grpc::timeout_of(headers).is_none()) else { return Ok(()) };
+    let text = given.as_bytes().escape_ascii();
+    Err(Status::invalid_argument(format!("invalid grpc-timeout: {text}")))
+}
+
 /// The headers of the gRPC call.
 fn metadata(headers: &HeaderMap) -> HeaderMap {
     let mut passed = HeaderMap::new();
@@ -135,6 +145,7 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
         Err((http, status)) => return response(http, Body::new(error_body(&status))),
     };
     let answered = async {
+        check_timeout(request.headers())?;
         let uri = method.path.parse().map_err(|_| Status::internal("no such method"))?;
         // The caller comes first, because it decides how much of the body may be kept.
         let call = open(uri, metadata(request.headers())).await?;

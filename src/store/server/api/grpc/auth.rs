@@ -13,8 +13,10 @@ use laconic_mvcc::state::{Auth, ROOT};
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};
 use crate::api::context::Api;
+use crate::member::contact::Standing;
 use crate::security::auth::new_key;
 use crate::telemetry::account;
+use crate::telemetry::metrics::DiskFigures;
 
 type Changed = Result<HeaderResponse, Error>;
 
@@ -77,7 +79,9 @@ pub async fn authenticate(
     let origin = CREDENTIALS.with(|it| it.origin.clone());
     let check = api.passwords.check(&user, &request.password, &origin);
     account::hashing_password(check).await?;
-    if api.tokens.lacks_key(&auth) {
+    let is_survivor = api.node.view().standing == Standing::LastSurvivor;
+    let can_write = !is_survivor && !DiskFigures::get().lacks_folder;
+    if api.tokens.lacks_key(&auth) && can_write {
         if api.tokens.lacks_key(&api.node.view().state.auth) {
             api.node.write(AuthChange::TokenKey(new_key()?).into()).await?;
         }

@@ -250,9 +250,19 @@ impl Call {
                 text.map_or_else(|| status(error), Status::resource_exhausted)
             }
             (Error::CutOff, CallKind::Unary) if self.is_go_client => not_started(),
+            // The Go client repeats a write at another member only after that text.
+            (Error::FilesGone, CallKind::Unary)
+                if self.is_go_client && self.has_other_members() =>
+            {
+                not_started()
+            }
             (Error::CutOff, _) if self.requires_leader => status(Error::NoLeader),
             _ => status(error),
         }
+    }
+
+    fn has_other_members(&self) -> bool {
+        self.api.node.view().configured.voters.len() > 1
     }
 
     /// Ends if the call has no user, and must make room for others.
@@ -333,7 +343,9 @@ impl Call {
                 _ if leader.is_some() => return Ok(()),
                 Standing::CutOff => return Err(Error::CutOff),
                 Standing::InContact if is_ready => {}
-                Standing::InContact | Standing::LastSurvivor => return Err(Error::NoLeader),
+                Standing::InContact | Standing::Refused | Standing::LastSurvivor => {
+                    return Err(Error::NoLeader);
+                }
             }
             changes.changed().await.map_err(|_| Error::Stopped)?;
         }
@@ -350,7 +362,8 @@ impl Call {
         let mut changes = self.api.audience.subscribe_to_rare_changes();
         let mut deadline = None;
         while !self.api.node.is_cut_off() {
-            let lacks_quorum = self.api.node.view().standing == Standing::LastSurvivor;
+            let standing = self.api.node.view().standing;
+            let lacks_quorum = matches!(standing, Standing::Refused | Standing::LastSurvivor);
             let lacks_leader = self.requires_leader && lacks_quorum;
             deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
             let changed = changes.changed();

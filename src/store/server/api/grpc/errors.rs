@@ -59,6 +59,7 @@ pub fn status(error: Error) -> Status {
         | Error::Stopped
         | Error::AuthTurnedOn
         | Error::CutOff
+        | Error::FilesGone
         | Error::Unhealthy => Code::Unavailable,
         Error::PermissionDenied => Code::PermissionDenied,
         Error::InvalidToken => Code::Unauthenticated,

@@ -7,6 +7,7 @@ use laconic_mvcc::Error;
 use super::stream::{Requests, Responses};
 use crate::api::context::Api;
 use crate::member::contact::Standing;
+use crate::telemetry::metrics::DiskFigures;
 
 const SERVING: u32 = 1;
 const NOT_SERVING: u32 = 2;
@@ -15,7 +16,8 @@ const SERVICE_UNKNOWN: u32 = 3;
 /// A member without a leader still serves during an election, because requests wait for its end.
 fn verdict(api: &Api) -> u32 {
     let view = api.node.view();
-    if view.is_ready && view.standing == Standing::InContact { SERVING } else { NOT_SERVING }
+    let is_in_contact = view.is_ready && view.standing == Standing::InContact;
+    if is_in_contact && !DiskFigures::get().lacks_folder { SERVING } else { NOT_SERVING }
 }
 
 pub async fn check(api: Arc<Api>, service: String) -> Result<u32, Error> {

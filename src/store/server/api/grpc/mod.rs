@@ -40,6 +40,7 @@ pub use backlog::Backlog;
 pub use call::{
     Answer, Call, Client, max_message_bytes, needs_no_quorum, operation, requires_leader,
 };
+pub use meter::timeout_of;
 pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
 use routes::Route;
 

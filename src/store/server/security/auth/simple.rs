@@ -32,6 +32,9 @@ pub struct Simple {
     ttl: Duration,
     /// When each token was last used here, by its signature.
     used_at: Mutex<HashMap<Vec<u8>, Duration>>,
+    /// Signs while the cluster has no key. A member that cannot write must still let root log in,
+    /// because its backup may be the last copy of the store.
+    own_key: Option<Bytes>,
 }
 
 /// A signature, and the time of its last use in nanoseconds.
@@ -43,20 +46,22 @@ pub fn new_key() -> Result<Bytes, Error> {
     Ok(Bytes::copy_from_slice(&key.expose()))
 }
 
-fn key_of(auth: &Auth) -> Option<hmac::Key> {
-    (!auth.token_key.is_empty()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &auth.token_key))
-}
-
 impl Simple {
     pub fn new(ttl_seconds: u64) -> Simple {
         let ttl = if ttl_seconds == 0 { DEFAULT_TTL } else { Duration::from_secs(ttl_seconds) };
-        Simple { ttl, used_at: Mutex::default() }
+        Simple { ttl, used_at: Mutex::default(), own_key: new_key().ok() }
+    }
+
+    fn key_of(&self, auth: &Auth) -> Option<hmac::Key> {
+        let shared = Some(&auth.token_key).filter(|key| !key.is_empty());
+        let key = shared.or(self.own_key.as_ref().filter(|_| auth.is_enabled))?;
+        Some(hmac::Key::new(hmac::HMAC_SHA256, key))
     }
 
     /// A token for `caller`. `now` is the time since 1970.
     pub fn issue(&self, auth: &Auth, caller: Caller, now: Duration) -> Result<String, Error> {
         let claims = Claims { caller, issued_ns: now.as_nanos() as u64 }.encode_to_vec();
-        let signature = hmac::sign(&key_of(auth).ok_or(Error::AuthNotEnabled)?, &claims);
+        let signature = hmac::sign(&self.key_of(auth).ok_or(Error::AuthNotEnabled)?, &claims);
         Ok(format!("{}.{}", BASE64.encode(&claims), BASE64.encode(signature)))
     }
 
@@ -92,7 +97,7 @@ impl Simple {
         let (claims, signature) = token.split_once('.')?;
         let claims = BASE64.decode(claims).ok()?;
         let signature = BASE64.decode(signature).ok()?;
-        hmac::verify(&key_of(auth)?, &claims, &signature).ok()?;
+        hmac::verify(&self.key_of(auth)?, &claims, &signature).ok()?;
         let Claims { caller, issued_ns } = Claims::decode(&*claims).ok()?;
         let is_recent = |time: Duration| now.saturating_sub(time) < self.ttl;
         let mut used_at = locked(&self.used_at);

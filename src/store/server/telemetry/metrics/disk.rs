@@ -44,9 +44,8 @@ impl DiskFigures {
         std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
     }
 
-    /// Returns whether that is news.
-    pub fn set_lacks_folder(lacks_folder: bool) -> bool {
-        std::mem::replace(&mut locked(&FIGURES).lacks_folder, lacks_folder) != lacks_folder
+    pub fn set_lacks_folder() {
+        locked(&FIGURES).lacks_folder = true;
     }
 
     pub fn count_damaged_file() {

@@ -1,0 +1,62 @@
+//! What a member tells everyone about its quorum. Without a leader it cannot check a login, so this
+//! is all that the doctor gets from a cluster that has authentication and has lost its majority.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_raft::Micros;
+use serde::{Deserialize, Serialize};
+
+use crate::counts::{Observation, Peer};
+use crate::evidence::{Absent, Evidence};
+
+/// The answers describe one moment, but evidence covers a period.
+const MOMENT: Micros = Micros::from_seconds(1);
+
+/// Which members one member reaches. It has no key, no client and no URL.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Quorum {
+    /// The cluster's ID, in hexadecimal digits.
+    pub cluster: String,
+    /// The member's rank.
+    pub rank: u8,
+    /// The current members, by rank.
+    pub members: BTreeMap<u8, Peer>,
+    /// The ranks to which it has a connection, and its own.
+    pub connected: BTreeSet<u8>,
+    /// Whether a leader answers it.
+    pub has_leader: bool,
+}
+
+impl Evidence {
+    /// The evidence in these `answers`, which came at the Unix time `now`. `None` unless they show
+    /// an outage, because they are too little to call a cluster healthy.
+    pub fn of_outage(answers: &[Quorum], now: Micros) -> Option<Evidence> {
+        let first = answers.first()?;
+        if answers.iter().any(|answer| answer.has_leader || answer.cluster != first.cluster) {
+            return None;
+        }
+        let observation = |answer: &Quorum| Observation {
+            cluster: answer.cluster.clone(),
+            rank: answer.rank,
+            members: answer.members.clone(),
+            is_leaderless: true,
+            started_us: now.since(MOMENT).0,
+            until: MOMENT,
+            ..Observation::default()
+        };
+        let is_reached = |rank| answers.iter().any(|answer| answer.connected.contains(rank));
+        let missing = first.members.keys().filter(|rank| !is_reached(rank));
+        let reason = "the members that answer have no connection to it";
+        let problem = "A member without a leader cannot check a login, so this answer has only \
+                       what /status and /metrics show to everyone. For a member's history, run \
+                       `laconic doctor FOLDER` on its machine";
+        let mut evidence = Evidence {
+            absent: missing.map(|&rank| Absent { rank, reason: reason.to_owned() }).collect(),
+            is_live: true,
+            problems: vec![problem.to_owned()],
+            ..Evidence::default()
+        };
+        evidence.add_observations(&Vec::from_iter(answers.iter().map(observation)));
+        Some(evidence)
+    }
+}

@@ -1,0 +1,220 @@
+//! Moves the files of a version up to 0.3 from its data folder into the subfolder (rule R88).
+//!
+//! The file `identity` in the data folder decides what a start finds. It is replaced in one step:
+//!
+//! 1. While it is the member's identity, no file has left its place, and earlier versions can run.
+//! 2. Then it is a marker that lists the files to move. Earlier versions take it for a damaged
+//!    identity, and do not start. After an interruption, the next start goes on with the list.
+//! 3. At the end it is a marker without a list.
+//!
+//! A file gets its new name as a hard link, and loses its old name only after that is synced.
+
+use std::io::{self, ErrorKind};
+
+use laconic_wal::claims::{self, Claims, start_of};
+use laconic_wal::names::{
+    DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC,
+    OUTDATED, RESERVE, SNAPSHOT, STATE, SUBFOLDER, TOKENS, UNFINISHED_MARKER, VALUES,
+};
+use laconic_wal::{Files, Volume, is_damage};
+
+use super::state_file;
+use crate::values::FileId;
+
+/// The content of the marker. A list of files may follow.
+pub const MARKER: &str = "This is a data folder of Laconic. The member's files are in the \
+    subfolder laconic. Versions up to 0.3 do not know that subfolder, and this file keeps them \
+    from starting.\n";
+/// The words before a file's name in that list.
+const MOVE: &str = "move ";
+const LINK: &str = "link ";
+/// The size of the reserve in all earlier versions.
+const RESERVE_BYTES: u64 = 12 << 20;
+
+/// What a data folder has beside its subfolder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// No file of a store, and no marker.
+    Unmarked,
+    /// The files of an earlier version.
+    Flat(Claims),
+    /// What is left of these files, because their move was interrupted.
+    Moving(Claims),
+    /// The marker.
+    Marked,
+}
+
+impl Layout {
+    /// Looks at a data folder, and changes nothing.
+    ///
+    /// # Errors
+    /// If a file that the store may need cannot be opened, or any other I/O error.
+    pub fn of(folder: &dyn Volume) -> io::Result<Layout> {
+        let mut files = folder.files()?;
+        let names = files.names()?;
+        let has_marker = names.iter().any(|name| name == IDENTITY)
+            && start_of(folder, IDENTITY, MARKER.len())? == MARKER.as_bytes();
+        if !has_marker {
+            return Ok(find_files(folder, &names)?.map_or(Layout::Unmarked, Layout::Flat));
+        }
+        let marker = String::from_utf8_lossy(&files.read(IDENTITY)?).into_owned();
+        let listed = |word| {
+            let names = marker.lines().filter_map(|line| line.strip_prefix(word));
+            names.map(str::to_owned).collect()
+        };
+        let list = Claims { certain: listed(MOVE), possible: listed(LINK) };
+        Ok(if list == Claims::default() { Layout::Marked } else { Layout::Moving(list) })
+    }
+
+    /// Moves the files of this layout into the subfolder, and leaves the marker. Returns the files
+    /// that also stay in their old place, because they may be somebody else's.
+    ///
+    /// # Errors
+    /// Any I/O error. Nothing is lost then, and the next call goes on.
+    pub fn convert(self, folder: &dyn Volume) -> io::Result<Vec<String>> {
+        let files = &mut *folder.files()?;
+        let list = match self {
+            Layout::Marked => return files.sync_folder().map(|()| Vec::new()),
+            Layout::Unmarked => return mark(files).map(|()| Vec::new()),
+            Layout::Flat(claims) => begin(files, claims)?,
+            Layout::Moving(list) => list,
+        };
+        // After a kill, the marker may not be synced yet.
+        files.sync_folder()?;
+        let present = files.names()?;
+        let is_present = |name: &&String| present.contains(name);
+        for name in list.certain.iter().filter(is_present) {
+            link(files, name)?;
+            files.remove(name)?;
+            files.sync_folder()?;
+        }
+        for name in list.possible.iter().filter(is_present) {
+            link(files, name)?;
+        }
+        write_marker(files, IDENTITY, MARKER)?;
+        Ok(list.possible)
+    }
+}
+
+/// Writes the marker into a folder without a store. Any other file of that name does as well.
+fn mark(files: &mut dyn Files) -> io::Result<()> {
+    match files.read(IDENTITY) {
+        Err(error) if error.kind() == ErrorKind::NotFound => write_marker(files, IDENTITY, MARKER),
+        _ => Ok(()),
+    }
+}
+
+/// Puts the marker in the place of the identity. Returns the files that it lists.
+fn begin(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
+    if claims.certain.iter().any(|name| name == RESERVE) {
+        // A full disk needs this room now, and the start makes the reserve again.
+        files.remove(RESERVE)?;
+        files.sync_folder()?;
+    }
+    if claims.certain.iter().chain(&claims.possible).any(|name| name == IDENTITY) {
+        link(files, IDENTITY)?;
+    }
+    claims.certain.retain(|name| name != RESERVE && name != IDENTITY);
+    claims.possible.retain(|name| name != IDENTITY);
+    // An earlier version can start from the copy, so that must go before any other file.
+    claims.certain.sort_by_key(|name| name != IDENTITY_COPY);
+    let moved = claims.certain.iter().map(|name| format!("{MOVE}{name}\n"));
+    let linked = claims.possible.iter().map(|name| format!("{LINK}{name}\n"));
+    let list = String::from_iter(moved.chain(linked));
+    write_marker(files, IDENTITY, &format!("{MARKER}{list}"))?;
+    Ok(claims)
+}
+
+/// Gives a file its name in the subfolder too, and syncs that.
+fn link(files: &mut dyn Files, name: &str) -> io::Result<()> {
+    // Where a file system has no links, an interruption may have left a part of a copy.
+    match files.remove(&format!("{SUBFOLDER}/{name}")) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        removed => removed?,
+    }
+    files.keep_in(SUBFOLDER, name)?;
+    files.sync_folder()
+}
+
+/// Writes a marker into a data folder. A crash leaves either the old file or the new one.
+///
+/// # Errors
+/// Any I/O error.
+pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result<()> {
+    files.create(UNFINISHED_MARKER, 0)?;
+    files.write(UNFINISHED_MARKER, 0, text.as_bytes())?;
+    files.sync(UNFINISHED_MARKER)?;
+    files.rename(UNFINISHED_MARKER, name)?;
+    files.sync_folder()
+}
+
+/// Whether `start` is the beginning of an identity. A start corrects one flipped bit there.
+pub fn is_identity(start: &[u8]) -> bool {
+    let differences = start.iter().zip(IDENTITY_MAGIC).map(|(found, wanted)| found ^ wanted);
+    start.len() >= IDENTITY_MAGIC.len() && differences.map(u8::count_ones).sum::<u32>() <= 1
+}
+
+/// The files of an earlier version among `names`; `None` if nothing shows that it has run here.
+/// Files whose content proves nothing come before those that vouch for them.
+fn find_files(folder: &dyn Volume, names: &[String]) -> io::Result<Option<Claims>> {
+    let has = |wanted: &&str| names.iter().any(|name| name == wanted);
+    let mut claims = claims::of_log(folder, names)?;
+    add_state(folder, names, &mut claims)?;
+    for name in [IDENTITY_COPY, IDENTITY].into_iter().filter(has) {
+        let is_certain = is_identity(&start_of(folder, name, IDENTITY_MAGIC.len())?);
+        let list = if is_certain { &mut claims.certain } else { &mut claims.possible };
+        list.push(name.to_owned());
+    }
+    if claims.certain.is_empty() {
+        return Ok(None);
+    }
+    // A member can do without these two, so a file that cannot be read stays.
+    let begins_with = |name, start: &[u8]| {
+        has(&name) && start_of(folder, name, start.len()).is_ok_and(|found| found == start)
+    };
+    if begins_with(HISTORY, HISTORY_MAGIC) {
+        claims.certain.insert(0, HISTORY.to_owned());
+    }
+    if begins_with(RESERVE, &[0; 4_096]) && folder.size(RESERVE)? == RESERVE_BYTES {
+        claims.certain.insert(0, RESERVE.to_owned());
+    }
+    // A member never writes into these files, and it copes with any content.
+    let small = [TOKENS, FRAGMENTS].into_iter().filter(has);
+    claims.possible.extend(small.filter(|name| folder.open(name).is_ok()).map(str::to_owned));
+    for flag in [DOUBT, OUTDATED, FORKED].into_iter().filter(has) {
+        if folder.size(flag)? == 0 {
+            claims.possible.push(flag.to_owned());
+        }
+    }
+    Ok(Some(claims))
+}
+
+/// Adds the state files, and the files of values that the newest one needs.
+fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
+    let mut newest = None;
+    let mut others = Vec::new();
+    for name in STATE.numbers(names).into_iter().map(|index| STATE.name(index)) {
+        if state_file::has_magic(folder, &name)? {
+            claims.certain.push(name.clone());
+            newest = Some(name);
+        } else {
+            others.push(name);
+        }
+    }
+    let all_values = VALUES.numbers(names).into_iter().map(|number| VALUES.name(number));
+    // A log with a snapshot cannot do without a state file, and parity may restore that file.
+    if newest.is_none() && !SNAPSHOT.numbers(&claims.certain).is_empty() {
+        claims.possible.extend(others.into_iter().chain(all_values));
+        return Ok(());
+    }
+    let Some(newest) = newest else { return Ok(()) };
+    match state_file::files_with_values(folder, &newest) {
+        Ok(used) => {
+            let is_used = |name: &String| FileId::of(name).is_some_and(|it| used.contains(&it));
+            claims.certain.splice(..0, all_values.filter(is_used));
+        }
+        Err(error) if is_damage(&error) => claims.possible.extend(all_values),
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}

@@ -1,0 +1,220 @@
+//! A member's data folder. The member owns the subfolder `laconic`, and changes nothing beside it
+//! but two markers that keep other programs from starting there (rule R88).
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity};
+use laconic_wal::Folder;
+use laconic_wal::names::{ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBFOLDER};
+use rustix::fs::{Access, AtFlags, CWD, accessat};
+use rustix::io::Errno;
+
+use crate::failure::Failure;
+
+/// A data folder, which this process has locked.
+pub struct DataFolder {
+    path: PathBuf,
+    /// The folder itself, in which the operator may have files too.
+    pub outer: Folder,
+}
+
+/// The first bytes of the file at `path`; none if that is no plain file, or cannot be read.
+fn start_of(path: &Path) -> Vec<u8> {
+    let mut start = Vec::new();
+    if path.is_file() {
+        // The start reports a file that it needs and cannot read.
+        let _ =
+            File::open(path).and_then(|it| it.take(MARKER.len() as u64).read_to_end(&mut start));
+    }
+    start
+}
+
+fn has_marker(path: &Path) -> bool {
+    start_of(&path.join(IDENTITY)) == MARKER.as_bytes()
+}
+
+/// Whether `folder` itself has a member's identity, as a subfolder does, or a data folder of a
+/// version up to 0.3.
+fn has_identity(folder: &Path) -> bool {
+    [IDENTITY, IDENTITY_COPY].iter().any(|name| is_identity(&start_of(&folder.join(name))))
+}
+
+/// Whether a member of any version has started in the data folder `path`.
+pub fn has_store(path: &Path) -> bool {
+    has_identity(&files_in(path))
+}
+
+/// The folder that has the member's files: the subfolder, unless a version up to 0.3 has them.
+pub fn files_in(path: &Path) -> PathBuf {
+    let subfolder = path.join(SUBFOLDER);
+    if subfolder.is_dir() && !has_identity(path) { subfolder } else { path.to_owned() }
+}
+
+/// Fails if `path` is the subfolder of a data folder. Its files would be moved a level deeper.
+pub fn check_path(path: &Path) -> Result<(), Failure> {
+    let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    match real.parent().filter(|above| real.ends_with(SUBFOLDER) && has_marker(above)) {
+        Some(above) => {
+            let cause = format!("is part of the data folder {}: name that folder", above.display());
+            Err(Failure::input(format!("--data-dir {}", path.display()), cause))
+        }
+        None => Ok(()),
+    }
+}
+
+impl DataFolder {
+    /// Locks the data folder `path`, and creates it if needed.
+    pub fn take(path: &Path) -> Result<DataFolder, Failure> {
+        check_path(path)?;
+        let folder = DataFolder { outer: Folder::take_shared(path)?, path: path.to_owned() };
+        check_writable(path)?;
+        Ok(folder)
+    }
+
+    fn failed(&self, error: io::Error) -> Failure {
+        Failure::environment(self.path.display(), error)
+    }
+
+    /// Opens the member's subfolder. It first moves the files of an earlier version in.
+    pub fn open_subfolder(&self) -> Result<Folder, Failure> {
+        let subfolder = self.path.join(SUBFOLDER);
+        if subfolder.exists() && !subfolder.is_dir() {
+            let cause = "is a file, but the member needs this name for its folder: rename the file";
+            return Err(Failure::environment(subfolder.display(), cause));
+        }
+        let layout = Layout::of(&self.outer).map_err(|error| self.failed(error))?;
+        let is_upgrade = matches!(layout, Layout::Flat(_) | Layout::Moving(_));
+        if matches!(layout, Layout::Flat(_)) {
+            self.check_subfolder_is_free()?;
+            tracing::info!(
+                "moving the member's files into {}; versions up to 0.3 cannot start here any more",
+                subfolder.display()
+            );
+        }
+        let doubtful = layout.convert(&self.outer).map_err(|error| self.failed(error))?;
+        if is_upgrade {
+            self.give_to_owner();
+        }
+        if !doubtful.is_empty() {
+            tracing::warn!(
+                "{}: these files may be yours, so they also stay in their old place. The member no \
+                 longer needs them there: {}",
+                self.path.display(),
+                doubtful.join(", ")
+            );
+        }
+        let own = Folder::take(&subfolder)?;
+        check_writable(&subfolder)?;
+        Ok(own)
+    }
+
+    /// An operator may try the new version as root, and the service's user must start it next.
+    fn give_to_owner(&self) {
+        let Ok(folder) = self.path.metadata() else { return };
+        for name in [SUBFOLDER, IDENTITY] {
+            // Only root can do this, and only root needs to.
+            let _ = chown(self.path.join(name), Some(folder.uid()), Some(folder.gid()));
+        }
+    }
+
+    /// Two stores must not be mixed. An interrupted move has put only the identity there.
+    fn check_subfolder_is_free(&self) -> Result<(), Failure> {
+        let subfolder = self.path.join(SUBFOLDER);
+        let mut entries = fs::read_dir(&subfolder).into_iter().flatten().flatten();
+        if entries.all(|entry| entry.file_name() == IDENTITY) {
+            return Ok(());
+        }
+        let cause = format!(
+            "has the files of a version up to 0.3, which must move into {}, but that folder is not \
+             empty. Move away either that folder, or those files",
+            subfolder.display()
+        );
+        Err(Failure::environment(self.path.display(), cause))
+    }
+}
+
+/// With writable files, the member would serve until it needs a new one.
+fn check_writable(path: &Path) -> Result<(), Failure> {
+    match accessat(CWD, path, Access::WRITE_OK, AtFlags::EACCESS) {
+        Err(Errno::ACCESS) => {
+            Err(Failure::environment(path.display(), io::Error::from(Errno::ACCESS)))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// ZFS reports success when a file asks for space in advance, but gives it none.
+pub fn warn_if_reserve_is_empty(subfolder: &Path) {
+    let reserve = subfolder.join(RESERVE);
+    if reserve.metadata().is_ok_and(|file| file.blocks() * 512 < file.len() / 2) {
+        tracing::warn!(
+            "{} holds no space on this file system. If the disk fills up, the member cannot clean \
+             up until you free some space",
+            reserve.display()
+        );
+    }
+}
+
+/// Moves a stopped member's files from the data folder `from` into the folder `to` on the same
+/// disk, and leaves all other files. The layout stays as it is, so that an earlier version can use
+/// the files again. After an interruption, call this once more.
+///
+/// # Errors
+/// If a member runs there, if a file would replace another, or any I/O error.
+pub fn carry(from: &Path, to: &Path) -> Result<(), Failure> {
+    if !from.exists() {
+        return Ok(());
+    }
+    let folder = DataFolder::take(from)?;
+    let _target = Folder::take_shared(to)?;
+    let failed = |error| folder.failed(error);
+    let mut moved = Vec::new();
+    let mut linked = Vec::new();
+    match Layout::of(&folder.outer).map_err(failed)? {
+        Layout::Flat(claims) => (moved, linked) = (claims.certain, claims.possible),
+        interrupted @ Layout::Moving(_) => {
+            interrupted.convert(&folder.outer).map_err(failed)?;
+        }
+        Layout::Unmarked | Layout::Marked => {}
+    }
+    if from.join(SUBFOLDER).is_dir() {
+        moved.push(SUBFOLDER.to_owned());
+    }
+    if from.join(ETCD_DATA).is_file() {
+        moved.push(ETCD_DATA.to_owned());
+    }
+    if has_marker(from) {
+        moved.push(IDENTITY.to_owned());
+    }
+    // Only a marker may replace its like.
+    let is_marker = |name: &str| match name {
+        ETCD_DATA => to.join(name).is_file(),
+        IDENTITY => has_marker(from) && has_marker(to),
+        _ => false,
+    };
+    if let Some(name) = moved.iter().find(|name| to.join(name).exists() && !is_marker(name)) {
+        let cause = "exists already, so nothing was moved: name a folder without a store";
+        return Err(Failure::input(to.join(name).display(), cause));
+    }
+    for name in linked {
+        link(&from.join(&name), &to.join(&name)).map_err(failed)?;
+    }
+    for name in moved {
+        let renamed = fs::rename(from.join(&name), to.join(&name));
+        renamed.map_err(|error| Failure::environment(from.join(&name).display(), error))?;
+    }
+    Ok(())
+}
+
+/// Gives a file the second name `new`, unless that is taken.
+fn link(file: &Path, new: &Path) -> io::Result<()> {
+    match fs::hard_link(file, new) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        // Not every file system has links.
+        Err(_) => fs::copy(file, new).map(drop),
+        linked => linked,
+    }
+}

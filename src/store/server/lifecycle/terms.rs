@@ -1,0 +1,137 @@
+//! Asks all other members for their terms, because this member has lost its own (rule R67).
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use laconic_mvcc::disk::Recollection;
+use laconic_mvcc::state::{Members, Slot};
+
+use crate::failure::REPLACE;
+use crate::flags::Flags;
+use crate::member::identity::Identity;
+use crate::peers::stalemate::{self, LogEnd, Outlook, Party};
+use crate::peers::{Dialled, Hello, dial, failed_start_news};
+use crate::security::tls::Tls;
+
+const POLL: Duration = Duration::from_millis(200);
+/// A wait of this length may need the operator. The other members are reminded this often.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// What the answers so far have shown.
+struct Answers<'a> {
+    identity: &'a Identity,
+    /// The members that have ever run, by rank.
+    slots: BTreeMap<u32, Slot>,
+    /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
+    outlooks: BTreeMap<u64, Option<Outlook>>,
+    all: Option<Recollection>,
+}
+
+impl Answers<'_> {
+    /// Takes what is news in `members`. They may be older or newer than those before.
+    fn learn(&mut self, members: &Members) {
+        for (rank, slot) in members.ranked() {
+            let known = self.slots.entry(rank.0.into()).or_default();
+            if (slot.since, slot.is_removed()) >= (known.since, known.is_removed()) {
+                known.clone_from(slot);
+            }
+        }
+    }
+
+    /// The current members other than this one, with their ranks.
+    fn others(&self) -> Vec<(u32, Slot)> {
+        let mut others = Vec::from_iter(self.slots.clone());
+        others.retain(|(rank, slot)| {
+            *rank != self.identity.rank && !slot.is_removed() && slot.member.has_started()
+        });
+        others
+    }
+
+    /// The names of the members that have never answered.
+    fn missing(&self) -> Vec<String> {
+        let members = self.others().into_iter().map(|(_, slot)| slot.member);
+        members.filter(|it| !self.outlooks.contains_key(&it.id)).map(|it| it.name).collect()
+    }
+
+    /// Asks each other member. Those that have answered are asked again, because they may remove a
+    /// member that is missing.
+    async fn ask(&mut self, hello: &Hello, tls: Option<&Tls>) {
+        for (_, Slot { member, .. }) in self.others() {
+            let Ok(Dialled { welcome, .. }) = dial(&member.peer_urls, tls, hello).await else {
+                continue;
+            };
+            let is_expected = welcome.cluster_id == self.identity.cluster_id
+                && welcome.member_id == member.id
+                && self.identity.origin.conflict(welcome.origin).is_none();
+            if let Some(recollection) = welcome.recollection.filter(|_| is_expected) {
+                self.all = Some(recollection.joined_with(self.all.unwrap_or_default()));
+                self.outlooks.insert(member.id, welcome.outlook);
+                self.learn(&welcome.members);
+            }
+        }
+    }
+
+    /// What the operator must do, if each missing member waits in the same way. This member has the
+    /// name `own_name`, and its log ends at `own_end`.
+    fn advice(&self, own_name: &str, own_end: LogEnd) -> Option<String> {
+        let outlooks = || self.outlooks.values().flatten();
+        let id = self.identity.member_id;
+        let mut parties = vec![Party { name: own_name.into(), id, end: own_end, is_waiting: true }];
+        for (rank, Slot { member, .. }) in self.others() {
+            let (end, is_waiting) = match self.outlooks.get(&member.id) {
+                Some(outlook) => (outlook.as_ref()?.end, false),
+                None => (*outlooks().find_map(|outlook| outlook.waiting.get(&rank))?, true),
+            };
+            parties.push(Party { name: member.name, id: member.id, end, is_waiting });
+        }
+        // All members must arrive at the same words.
+        parties.sort_by(|one, other| one.name.cmp(&other.name));
+        Some(stalemate::advice(&parties, outlooks().any(|outlook| outlook.has_leader)))
+    }
+}
+
+/// What all other members know. It waits for each, because any of them may be the only one that
+/// knows of this member's last vote. `None` if there is no other member. The readable part of this
+/// member's log ends at `end`.
+pub async fn ask_all(
+    flags: &Flags,
+    tls: Option<&Tls>,
+    identity: &Identity,
+    end: LogEnd,
+) -> Option<Recollection> {
+    let mut answers =
+        Answers { identity, slots: BTreeMap::new(), outlooks: BTreeMap::new(), all: None };
+    answers.learn(&identity.known);
+    let name = flags.name.clone();
+    let mut hello = Hello { rank: identity.rank, name, waits_at: Some(end), ..Hello::default() };
+    let mut logged = None;
+    let mut remind_at = Instant::now() + PATIENCE;
+    loop {
+        answers.ask(&hello, tls).await;
+        hello.news.clear();
+        let missing = answers.missing();
+        if missing.is_empty() {
+            return answers.all;
+        }
+        let advice = answers.advice(&flags.name, end);
+        let is_news = advice.is_some() && advice != logged;
+        if is_news || Instant::now() >= remind_at {
+            let line = advice.unwrap_or_else(|| still_waiting(&missing, end));
+            if logged.as_ref() != Some(&line) {
+                tracing::error!("{line}");
+            }
+            hello.news = failed_start_news(&line);
+            logged = Some(line);
+            remind_at = Instant::now() + PATIENCE;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+fn still_waiting(missing: &[String], end: LogEnd) -> String {
+    format!(
+        "still waiting for {}: start and upgrade them, or remove those that are gone. If they wait \
+         in the same way, {REPLACE}. This member's log ends at {end}",
+        missing.join(", ")
+    )
+}

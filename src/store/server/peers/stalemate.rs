@@ -1,0 +1,145 @@
+//! Members that have lost their terms need an answer from every other member (rule R67). Two of
+//! them would wait for each other for ever, and rightly so: they may have committed writes without
+//! the others. So they tell the running members where their logs end, and learn the same of each
+//! other from those. Then all can name the one command that keeps the most.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use laconic_history::counts::printable_in_full;
+use laconic_raft::message::Position;
+use prost::Message;
+
+use crate::tasks::locked;
+
+/// A waiting member calls several times a second, unless calls to others take their full time.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
+
+/// Where the readable part of a member's log ends. A later end has all that is committed of an
+/// earlier one, so the fields compare in the right order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct LogEnd {
+    #[prost(uint64, tag = "1")]
+    term: u64,
+    #[prost(uint64, tag = "2")]
+    index: u64,
+}
+
+impl From<Position> for LogEnd {
+    fn from(Position { term, index }: Position) -> LogEnd {
+        LogEnd { term, index }
+    }
+}
+
+impl fmt::Display for LogEnd {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "index {} of term {}", self.index, self.term)
+    }
+}
+
+/// What a running member tells one that waits.
+#[derive(Clone, PartialEq, Message)]
+pub struct Outlook {
+    /// The end of its own log.
+    #[prost(message, required, tag = "1")]
+    pub end: LogEnd,
+    #[prost(bool, tag = "2")]
+    pub has_leader: bool,
+    /// The members that wait, by rank.
+    #[prost(btree_map = "uint32, message", tag = "3")]
+    pub waiting: BTreeMap<u32, LogEnd>,
+}
+
+/// The last call of a member that waits.
+struct Call {
+    at: Instant,
+    end: LogEnd,
+    /// What it has last asked the operator to do.
+    advice: String,
+}
+
+/// The members that wait for their terms, as a running member knows them.
+#[derive(Default)]
+pub struct WaitingMembers(Mutex<BTreeMap<u32, Call>>);
+
+impl WaitingMembers {
+    /// The member with this `rank` has called. Its `advice` is logged if that is new.
+    pub fn on_call(&self, rank: u32, end: LogEnd, advice: Option<&str>) {
+        let mut calls = locked(&self.0);
+        let earlier = calls.remove(&rank).map(|call| call.advice).unwrap_or_default();
+        let advice = advice.map_or(earlier.clone(), |text| printable_in_full(text.as_bytes()));
+        if advice != earlier {
+            tracing::error!("{advice}");
+        }
+        calls.insert(rank, Call { at: Instant::now(), end, advice });
+    }
+
+    /// Where the logs of those end that still call.
+    pub fn ends(&self) -> BTreeMap<u32, LogEnd> {
+        let mut calls = locked(&self.0);
+        calls.retain(|_, call| call.at.elapsed() < FORGOTTEN_AFTER);
+        calls.iter().map(|(rank, call)| (*rank, call.end)).collect()
+    }
+}
+
+/// A member of a cluster in which several wait.
+pub struct Party {
+    pub name: String,
+    pub id: u64,
+    pub end: LogEnd,
+    pub is_waiting: bool,
+}
+
+/// What ends the wait of these `parties`, which are all members. `has_leader` says whether those
+/// that run have a leader.
+pub fn advice(parties: &[Party], has_leader: bool) -> String {
+    let waiting = Vec::from_iter(parties.iter().filter(|party| party.is_waiting));
+    let names = Vec::from_iter(waiting.iter().map(|party| &*party.name)).join(" and ");
+    let cause = format!("{names} have lost their terms, and wait for each other");
+    if has_leader {
+        // The last of them no longer waits for a member that was removed.
+        let Party { name, id, .. } = waiting.last().expect("several members wait");
+        return format!(
+            "{cause}. Run `etcdctl member remove {id:x}`, and add {name} again with an empty \
+             folder. The leader has all writes"
+        );
+    }
+    // Among equal logs, an intact folder is the better one.
+    let best = parties.iter().max_by_key(|party| (party.end, !party.is_waiting));
+    let Party { name, end, .. } = best.expect("several members wait");
+    format!(
+        "{cause}. Start {name} once with --force-new-cluster, because its log is the most \
+         complete, up to {end}. Then add the other members again, as docs/recover.md shows"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// m1 and m2 wait, and m3 runs.
+    fn parties(ends: [(u64, u64); 3]) -> Vec<Party> {
+        let party = |(id, (term, index))| Party {
+            name: format!("m{id}"),
+            id,
+            end: LogEnd { term, index },
+            is_waiting: id < 3,
+        };
+        (1..).zip(ends).map(party).collect()
+    }
+
+    #[test]
+    fn r67_the_advice_names_the_member_whose_log_is_most_complete() {
+        for (ends, best) in [
+            ([(2, 9), (2, 7), (2, 5)], "Start m1 once"),
+            ([(2, 9), (3, 7), (2, 8)], "Start m2 once"),
+            ([(2, 9), (0, 0), (2, 9)], "Start m3 once"),
+        ] {
+            assert!(advice(&parties(ends), false).contains(best), "{ends:?}");
+        }
+        let with_leader = advice(&parties([(2, 9); 3]), true);
+        assert!(with_leader.contains("member remove 2`") && !with_leader.contains("force"));
+    }
+}

@@ -1,0 +1,112 @@
+//! Upgrades a folder of a version up to 0.3, which has other people's files too, and interrupts
+//! that again and again (rule R88). The run goes on with the subfolder, so the judge notices if it
+//! lacks anything.
+
+use std::collections::BTreeMap;
+
+use laconic_campaign::SharedFiles;
+use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity};
+use laconic_wal::Files;
+use laconic_wal::names::{
+    HISTORY, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, RESERVE, SEGMENT, SNAPSHOT, STATE, SUBFOLDER,
+    UNFINISHED_MARKER, VALUES,
+};
+
+use crate::cluster::Cluster;
+
+/// Names that have misled earlier versions, or come close to those of a member's files.
+const NAMES: [&str; 8] = [
+    "damaged-copy.tar.gz",
+    "salvage/notes",
+    "outdated/notes",
+    "forked/notes",
+    "log-1",
+    "state-monday.new",
+    "aside-1/log-00000001",
+    HISTORY,
+];
+
+fn store(files: &mut SharedFiles, name: &str, content: &[u8]) {
+    let written = files.create(name, 0).and_then(|()| files.write(name, 0, content));
+    let synced = written.and_then(|()| files.sync(name)).and_then(|()| files.sync_folder());
+    synced.expect("the disk works");
+}
+
+/// Whether an earlier version would start in this folder.
+fn admits_earlier_version(files: &mut SharedFiles) -> bool {
+    [IDENTITY, IDENTITY_COPY].iter().any(|name| files.read(name).is_ok_and(|it| is_identity(&it)))
+}
+
+impl Cluster {
+    /// A name for somebody else's file. Its number is a date, or close to those of a member's
+    /// files.
+    fn foreign_name(&mut self) -> String {
+        let number = if self.one_in(2) { 20_261_229 } else { self.random.below(12) };
+        match self.random.pick(&[Some(SEGMENT), Some(SNAPSHOT), Some(STATE), Some(VALUES), None]) {
+            Some(Some(kind)) => kind.name(number),
+            _ => (*self.random.pick(&NAMES).expect("there are some")).to_owned(),
+        }
+    }
+
+    /// Adds some files to the folder of `host`, and returns them.
+    fn add_foreign_files(&mut self, host: usize) -> BTreeMap<String, Vec<u8>> {
+        let mut files = self.hosts[host].files.clone();
+        let first_segment = files.list(SEGMENT.prefix).swap_remove(0);
+        let mut added = BTreeMap::new();
+        for _ in 0..self.random.below(6) {
+            let name = self.foreign_name();
+            let content = match self.random.below(3) {
+                0 => Vec::new(),
+                1 => Vec::from_iter((0..9_000).map(|_| self.random.below(256) as u8)),
+                // The operator has copied one of the member's files.
+                _ => files.read(&first_segment).unwrap_or_default(),
+            };
+            if !files.list(&name).contains(&name) {
+                store(&mut files, &name, &content);
+                self.note(host, format_args!("gets {name} with {} bytes", content.len()));
+                added.insert(name, content);
+            }
+        }
+        added
+    }
+
+    /// Treats the folder of the stopped `host` as a flat one, and converts it.
+    pub fn convert_folder(&mut self, host: usize) {
+        let mut files = self.hosts[host].files.clone();
+        let foreign = self.add_foreign_files(host);
+        // The simulated member needs no identity.
+        for name in [IDENTITY, IDENTITY_COPY] {
+            store(&mut files, name, IDENTITY_MAGIC);
+        }
+        let mut before = files.list("");
+        before.retain(|name| name != RESERVE);
+        loop {
+            files.fail_after(if self.one_in(8) { u64::MAX } else { self.random.below(24) });
+            let converted = Layout::of(&files).and_then(|layout| layout.convert(&files));
+            files.fail_after(u64::MAX);
+            if converted.is_ok() {
+                break;
+            }
+            self.count("conversions interrupted");
+            if self.one_in(2) {
+                files.disk().crash_ruining_pages();
+            }
+            let now = files.list("");
+            let has_moved = before.iter().any(|name| name != IDENTITY_COPY && !now.contains(name));
+            let is_usable = admits_earlier_version(&mut files);
+            assert!(!(has_moved && is_usable), "an earlier version starts without all its files");
+        }
+        assert!(files.read(IDENTITY).is_ok_and(|it| it == MARKER.as_bytes()), "it has no marker");
+        assert!(!admits_earlier_version(&mut files), "an earlier version starts in the new layout");
+        assert!(files.list(UNFINISHED_MARKER).is_empty(), "a conversion leaves a file behind");
+        for (name, content) in foreign {
+            assert!(files.read(&name).is_ok_and(|it| it == content), "{name} has changed");
+        }
+        files.disk().enter(SUBFOLDER);
+        for name in [IDENTITY, IDENTITY_COPY] {
+            assert!(files.read(name).is_ok_and(|it| it == IDENTITY_MAGIC), "{name} is lost");
+            files.remove(name).and_then(|()| files.sync_folder()).expect("the disk works");
+        }
+        self.count("folders converted");
+    }
+}

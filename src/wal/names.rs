@@ -1,0 +1,80 @@
+//! The names of all files that a member of the store has. The course's replica has only the
+//! segments and the snapshots of its log.
+
+/// A kind of file whose name ends with a number.
+#[derive(Clone, Copy, Debug)]
+pub struct Numbered {
+    /// What comes before the number.
+    pub prefix: &'static str,
+    digits: usize,
+}
+
+impl Numbered {
+    /// The name of the file with this `number`.
+    pub fn name(self, number: u64) -> String {
+        format!("{}{number:0digits$}", self.prefix, digits = self.digits)
+    }
+
+    /// The number in `name`, if [`Numbered::name`] gives exactly that name. So `log-1` has none.
+    pub fn number(self, name: &str) -> Option<u64> {
+        let number = name.strip_prefix(self.prefix)?.parse().ok()?;
+        (self.name(number) == name).then_some(number)
+    }
+
+    /// The numbers of the files of this kind among `names`, in rising order.
+    pub fn numbers(self, names: &[String]) -> Vec<u64> {
+        let mut numbers = Vec::from_iter(names.iter().filter_map(|name| self.number(name)));
+        numbers.sort_unstable();
+        numbers
+    }
+}
+
+/// The folder with all of a member's files, inside its data folder.
+pub const SUBFOLDER: &str = "laconic";
+/// A marker in the data folder has this name until it is complete.
+pub const UNFINISHED_MARKER: &str = "laconic.new";
+/// etcd keeps its data in a folder of this name. A marker of this name keeps etcd from starting.
+pub const ETCD_DATA: &str = "member";
+
+/// A segment of the log.
+pub const SEGMENT: Numbered = Numbered { prefix: "log-", digits: 8 };
+/// The front of the log, which replaces all segments before its number.
+pub const SNAPSHOT: Numbered = Numbered { prefix: "snapshot-", digits: 8 };
+/// The state after the entry whose index is the number.
+pub const STATE: Numbered = Numbered { prefix: "state-", digits: 20 };
+/// Values that were copied out of other files. Such a file has no header.
+pub const VALUES: Numbered = Numbered { prefix: "values-", digits: 8 };
+
+/// Says who the member is. In the data folder, a marker of this name keeps versions up to 0.3 from
+/// starting.
+pub const IDENTITY: &str = "identity";
+/// No other member can say which cluster a folder belongs to, so the folder has the identity twice.
+pub const IDENTITY_COPY: &str = "identity.copy";
+/// The first bytes of both.
+pub const IDENTITY_MAGIC: &[u8] = b"laconic member 1\n";
+/// What a member must still know if the end of its log is lost.
+pub const TERM: &str = "term";
+/// What the member remembers for the doctor.
+pub const HISTORY: &str = "history";
+/// The first bytes of the history.
+pub const HISTORY_MAGIC: &[u8; 4] = b"LHm1";
+/// When each token was last used.
+pub const TOKENS: &str = "tokens";
+/// Holds space for the day on which the disk is full.
+pub const RESERVE: &str = "reserve";
+/// The readable entries behind a gap in the log.
+pub const FRAGMENTS: &str = "salvage";
+
+/// See [`Flag::Doubt`](crate::Flag::Doubt).
+pub const DOUBT: &str = "doubt";
+/// See [`Flag::Outdated`](crate::Flag::Outdated).
+pub const OUTDATED: &str = "outdated";
+/// See [`Flag::Forked`](crate::Flag::Forked).
+pub const FORKED: &str = "forked";
+
+/// The copy of a damaged file has this before its name.
+pub const DAMAGED: &str = "damaged-";
+/// A subfolder with files that were set aside has this name, and a number.
+pub const ASIDE: &str = "aside";
+/// A file has this after its name until it is complete.
+pub const UNFINISHED: &str = ".new";

@@ -1,0 +1,218 @@
+"""A member owns one subfolder, and acknowledges only what that can keep (rules R88 and R89)."""
+
+import json
+import mmap
+import os
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+
+from disks import PAGE, add_foreign_files, used_bytes, zero
+from members import (
+    LACONIC,
+    Lab,
+    Member,
+    assert_same_keys,
+    found,
+    leader_first,
+    page,
+    run,
+    stop,
+    until,
+)
+from rpc import fails, put
+from snapshots import restored, save
+from users import CHEAP, add_user
+
+NO_FOLDER = "UNAVAILABLE", "has lost its data folder"
+
+
+def fill(member: Member, count: int = 50, size: int = 100) -> None:
+    for number in range(count):
+        member.client.put(b"k%03d" % number, bytes([number]) * size)
+
+
+def count(member: Member) -> int:
+    member.wait_until_ready()
+    return len(member.client.call("Range", key=b"k", range_end=b"l").kvs)
+
+
+def empty(folder: Path) -> None:
+    """Does what `kubeadm reset` does."""
+    for path in folder.iterdir():
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_r88_the_operators_files_change_nothing_and_stay_as_they_are(lab: Lab, size: int) -> None:
+    members = lab.cluster("--snapshot-count=10", size=size)
+    fill(members[0])
+    stop(*members, how=signal.SIGTERM)
+    checks = [add_foreign_files(member.folder) for member in members]
+    for member in members:
+        member.start()
+    for member, assert_unchanged in zip(members, checks, strict=True):
+        assert count(member) == 50
+        member.client.call("Defragment")
+        assert "repairing" not in member.process.log()
+        assert_unchanged()
+
+
+def test_r88_a_new_member_takes_no_file_for_its_own(lab: Lab) -> None:
+    member = Member(lab)
+    member.folder.mkdir()
+    assert_unchanged = add_foreign_files(member.folder)
+    before = set(os.listdir(member.folder))
+    found([member])
+    assert_unchanged()
+    assert set(os.listdir(member.folder)) - before == {"identity", "laconic", "member"}
+
+
+def test_r88_the_subfolder_is_no_data_folder_and_needs_its_name(lab: Lab) -> None:
+    stop(member := lab.single(), how=signal.SIGTERM)
+    assert "name that folder" in run(*member.command, f"--data-dir={member.files}", status=2)
+    for folder in member.folder, member.files, lab.folder:
+        assert "verdict" in json.loads(run(LACONIC, "doctor", folder, "--json", status=None))
+    new = Member(lab)
+    new.folder.mkdir()
+    new.files.write_text("the program")
+    assert "rename the file" in run(*new.command, status=4)
+    assert os.listdir(new.folder) == ["laconic"]
+
+
+def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(lab: Lab) -> None:
+    fill(member := lab.single(), 30, 200_000)
+    member.client.call("Defragment")
+    # After a start, no client has read the older files.
+    member.restart()
+    empty(member.folder)
+    # Even the first write is not acknowledged, although it may come before the member knows.
+    with fails("UNAVAILABLE", ""):
+        member.client.put(b"late")
+    with fails(*NO_FOLDER):
+        member.client.put(b"later")
+    assert "DATA FOLDER LOST" in page(member.metrics, "/readyz")[1]
+    assert page(member.metrics, "/livez")[0] == 200
+    assert count(restored(lab, "laconic", save(member))) == 30
+    assert "30 keys" in run(LACONIC, "backup", lab.folder / "backups", f"--endpoints={member.url}")
+    member.process.signal(signal.SIGTERM)
+    assert member.process.wait() == 0
+    assert os.listdir(member.folder) == []
+
+
+def test_r89_a_member_without_its_folder_counts_for_no_quorum(lab: Lab) -> None:
+    victim, *others = lab.cluster()
+    fill(victim)
+    empty(victim.folder)
+    victim.process.wait_for("the data folder was deleted")
+    others[0].client.put(b"k-with-two")
+    leader, follower = leader_first(others)
+    stop(follower)
+    with fails("UNAVAILABLE", ""):
+        leader.client.put(b"alone")
+    follower.start()
+    assert count(follower) == 51
+    assert os.listdir(victim.folder) == []
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_r89_root_gets_a_backup_after_all_folders_are_deleted(lab: Lab, size: int) -> None:
+    members = lab.cluster(CHEAP, size=size)
+    fill(members[0])
+    add_user(members[0].client, "root")
+    # Nobody has logged in, so the cluster has no key for tokens yet.
+    members[0].client.call("AuthEnable")
+    for member in members:
+        empty(member.folder)
+    for member in members:
+        member.process.wait_for("the data folder was deleted")
+    for member in members:
+        backup = LACONIC, "backup", lab.folder / member.name.upper(), "--user=root:ROOT"
+        assert "50 keys" in run(*backup, f"--endpoints={member.url}")
+
+
+def test_a_carry_replaces_no_store(lab: Lab) -> None:
+    stop(one := lab.single(), other := lab.single())
+    before = sorted(lab.folder.rglob("*"))
+    assert "nothing was moved" in run(LACONIC, "move", "carry", one.folder, other.folder, status=2)
+    assert sorted(lab.folder.rglob("*")) == before
+
+
+def test_r89_a_member_serves_again_when_its_folder_is_moved_back(lab: Lab) -> None:
+    fill(member := lab.single())
+    away = member.folder.rename(lab.folder / "away")
+    member.process.wait_for("the data folder was deleted or moved")
+    with fails(*NO_FOLDER):
+        member.client.put(b"refused")
+    away.rename(member.folder)
+    until(lambda: member.client.put(b"k-back"))
+    member.restart()
+    assert count(member) == 51
+
+
+def test_r89_a_clean_stop_writes_a_deleted_log_again(lab: Lab) -> None:
+    fill(member := lab.single())
+    for file in member.files.glob("log-*"):
+        file.unlink()
+    member.client.put(b"k-late", b"value")
+    member.process.signal(signal.SIGTERM)
+    assert member.process.wait() == 0
+    member.start()
+    assert count(member) == 51
+
+
+def test_r61_the_scrub_reads_the_device_and_not_the_cache(lab: Lab) -> None:
+    member, image = Member(lab), lab.folder / "image"
+    run("mkfs.ext4", "-q", image, "200M")
+    run("mount", "-m", "-o", "loop", image, member.folder)
+    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    found([member], "--scrub-period=2s")
+    values = {b"k%04d" % it: b"value%04d:" % it + os.urandom(1_000) for it in range(2_000)}
+    pairs = list(values.items())
+    for first in range(0, len(pairs), 100):
+        member.client.call("Txn", success=[put(*pair) for pair in pairs[first : first + 100]])
+        member.client.put(b"junk", os.urandom(300_000))
+    # A clean-up writes the values through the cache, which keeps them in large folios.
+    member.client.call("Compact", revision=member.client.put(b"junk"), physical=True)
+    member.client.call("Defragment")
+    run("sync", "-f", member.folder)
+    with image.open("r+b") as file, mmap.mmap(file.fileno(), 0) as device:
+        while (at := device.find(b"value0525:")) >= 0:
+            device[at] = 0
+    member.process.wait_for("repaired damaged values")
+    assert member.client.get(b"k0525") == values[b"k0525"]
+
+
+@pytest.mark.parametrize("best", ["damaged", "intact"])
+def test_r67_members_that_wait_for_each_other_name_one_command(lab: Lab, best: str) -> None:
+    first, second, intact = members = lab.cluster()
+    fill(first, 10)
+    assert_same_keys(members)
+    if best == "damaged":
+        stop(intact, how=signal.SIGTERM)
+    fill(first, 20)
+    for _ in range(3):
+        first.client.put(b"filler", os.urandom(4 * PAGE))
+    stop(first, second, intact)
+    for member in first, second:
+        (member.files / "term").unlink()
+        log = member.files / "log-00000001"
+        zero(log, used_bytes(log) - 6 * PAGE, pages=7)
+    for member in members:
+        member.start()
+
+    def advised(member: Member) -> str:
+        member.process.wait_for("wait for each other. Start ")
+        return member.process.log().rpartition("wait for each other. Start ")[2].split()[0]
+
+    (name,) = set(map(advised, members))
+    chosen = next(member for member in members if member.name == name)
+    assert (chosen is intact) == (best == "intact")
+    doctor = LACONIC, "doctor", f"--endpoints={intact.url}", "--json"
+    troubles = json.loads(run(*doctor, status=1))["troubles"]
+    assert f"Start {name} once with --force-new-cluster" in troubles[0]["advice"]
+    stop(chosen)
+    chosen.start("--force-new-cluster")
+    assert count(chosen) == 20
