@@ -12,7 +12,7 @@ use super::names::{self, Numbered, SEGMENT, SNAPSHOT};
 use super::restoring::restore_header;
 use super::segment::{self, HEADER_BYTES};
 use super::term_file::TermFile;
-use super::{Files, Volume, is_damage};
+use super::{Files, Volume, is_damage, snapshot};
 
 /// The names of the files that belong to a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -76,7 +76,9 @@ pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<Claims> {
         None
     };
     let segments = Candidate::all(volume, names, SEGMENT);
-    let snapshots = Candidate::all(volume, names, SNAPSHOT);
+    let mut snapshots = Candidate::all(volume, names, SNAPSHOT);
+    // A snapshot begins with the header of a segment, so only the rest tells it from a segment.
+    snapshots.retain(|file| file.id().is_none_or(|id| may_be_snapshot(&mut files, &file.name, id)));
     let proven = || segments.iter().chain(&snapshots).filter(|file| file.id().is_some());
     claims.certain.extend(proven().map(|file| file.name.clone()));
     claims.certain.extend(term_file.map(|_| names::TERM.to_owned()));
@@ -94,7 +96,7 @@ pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<Claims> {
     }
     // A snapshot without its header is of no use, but a segment can still have entries and values.
     for file in segments.iter().filter(|file| matches!(file.header, Ok(None))) {
-        let is_next = file.number == last + 1 && may_continue_log(&mut files, &file.name, id)?;
+        let is_next = file.number == last + 1 && may_continue_log(&mut files, file, id)?;
         if file.number <= last || is_next {
             last = last.max(file.number);
             claims.possible.push(file.name.clone());
@@ -103,15 +105,21 @@ pub fn of_log(volume: &dyn Volume, names: &[String]) -> io::Result<Claims> {
     Ok(claims)
 }
 
-/// Whether the file `name`, which has no header, may have anything of the log with this `id`.
-fn may_continue_log(files: &mut dyn Files, name: &str, id: Option<u64>) -> io::Result<bool> {
-    let mut content = match files.read(name) {
+/// Whether the file `name` has the rows of a snapshot of the log with this `id`, or cannot be read.
+fn may_be_snapshot(files: &mut dyn Files, name: &str, id: u64) -> bool {
+    files.read(name).map_or(true, |content| snapshot::decode(&content, id).is_some())
+}
+
+/// Whether `file`, which has no header, may be a segment of the log with this `id`.
+fn may_continue_log(files: &mut dyn Files, file: &Candidate, id: Option<u64>) -> io::Result<bool> {
+    let mut content = match files.read(&file.name) {
         // Its other pages may be readable.
         Err(error) if is_damage(&error) => return Ok(true),
         read => read?,
     };
-    let Some(id) = id else { return Ok(true) };
+    if restore_header(&mut content, files.page_bytes()) {
+        return Ok(segment::id_and_number(&content).is_some_and(|(_, own)| own == file.number));
+    }
     let mut places = (0..content.len()).step_by(ALIGNED_BYTES);
-    let has_batch = places.any(|at| batch::is_later(&content[at..], id, 1));
-    Ok(has_batch || restore_header(&mut content, files.page_bytes()))
+    Ok(id.is_none_or(|id| places.any(|at| batch::is_later(&content[at..], id, 1))))
 }

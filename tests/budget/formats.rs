@@ -1,6 +1,7 @@
 //! All formats carry the same numbers. The difference of two runs is tested too.
 
 use laconic_budget::html::html;
+use laconic_budget::terms::outcome;
 use laconic_budget::{BudgetReport, diff, document, markdown, text};
 use laconic_raft::tuning::FanOut;
 
@@ -58,7 +59,8 @@ fn wanted(json: &serde_json::Value) -> Vec<Vec<String>> {
         wanted.push([words.to_vec(), vec![share, two(&row["per_put"])]].concat());
     }
     for row in list("fates").iter().filter(|row| row["count"] != 0) {
-        wanted.push(["fate", "count", "bytes"].map(|key| text(&row[key])).to_vec());
+        let [fate, count, bytes] = ["fate", "count", "bytes"].map(|key| text(&row[key]));
+        wanted.push(vec![outcome(&fate), count, bytes]);
     }
     for row in list("phases") {
         let seconds = format!("{:.3}", row["duration_us"].as_f64().unwrap() / 1e6);

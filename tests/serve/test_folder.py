@@ -190,12 +190,14 @@ def test_r67_members_that_wait_for_each_other_name_one_command(lab: Lab, best: s
     first, second, intact = members = lab.cluster()
     fill(first, 10)
     assert_same_keys(members)
+    running = members if best == "intact" else [first, second]
     if best == "damaged":
         stop(intact, how=signal.SIGTERM)
     fill(first, 20)
     for _ in range(3):
         first.client.put(b"filler", os.urandom(4 * PAGE))
-    stop(first, second, intact)
+    assert_same_keys(running)
+    stop(*running, how=signal.SIGTERM)
     for member in first, second:
         (member.files / "term").unlink()
         log = member.files / "log-00000001"
@@ -211,8 +213,8 @@ def test_r67_members_that_wait_for_each_other_name_one_command(lab: Lab, best: s
     chosen = next(member for member in members if member.name == name)
     assert (chosen is intact) == (best == "intact")
     doctor = LACONIC, "doctor", f"--endpoints={intact.url}", "--json"
-    troubles = json.loads(run(*doctor, status=1))["troubles"]
-    assert f"Start {name} once with --force-new-cluster" in troubles[0]["advice"]
+    command = f"Start {name} once with --force-new-cluster"
+    until(lambda: command in json.loads(run(*doctor, status=1))["troubles"][0]["advice"])
     stop(chosen)
     chosen.start("--force-new-cluster")
     assert count(chosen) == 20

@@ -16,7 +16,7 @@ use laconic_wal::names::{
     DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC,
     OUTDATED, RESERVE, SNAPSHOT, STATE, SUBFOLDER, TOKENS, UNFINISHED_MARKER, VALUES,
 };
-use laconic_wal::{Files, Volume, is_damage};
+use laconic_wal::{Files, Volume, is_damage, trailer};
 
 use super::state_file;
 use crate::values::FileId;
@@ -204,7 +204,15 @@ fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::
     let all_values = VALUES.numbers(names).into_iter().map(|number| VALUES.name(number));
     // A log with a snapshot cannot do without a state file, and parity may restore that file.
     if newest.is_none() && !SNAPSHOT.numbers(&claims.certain).is_empty() {
-        claims.possible.extend(others.into_iter().chain(all_values));
+        // Only the newest state file counts, so a foreign one must not hide the member's.
+        let mut files = folder.files()?;
+        let has_trailer = |name: &String| match files.read(name) {
+            Ok(content) => trailer::ends(&content),
+            Err(error) => is_damage(&error),
+        };
+        let likely = Vec::from_iter(others.iter().cloned().filter(has_trailer));
+        claims.possible.extend(if likely.is_empty() { others } else { likely });
+        claims.possible.extend(all_values);
         return Ok(());
     }
     let Some(newest) = newest else { return Ok(()) };

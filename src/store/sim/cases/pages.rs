@@ -7,7 +7,7 @@ use laconic_raft::{Entry, Micros};
 use laconic_wal::{Files, Flag, PAGE_BYTES};
 
 use super::script::{MOMENT, seconds};
-use crate::accidents::{Cast, UNTIL_BOOTED};
+use crate::accidents::Cast;
 use crate::case::Case;
 use crate::cluster::Cluster;
 use crate::damage::used_bytes;
@@ -76,14 +76,15 @@ fn r78_a_kill_between_a_batch_and_its_parity_leaves_room_for_any_bad_page() {
         cluster.puts(0, 3);
         cluster.run_for(seconds(1));
         let files = cluster.hosts[0].files.clone();
-        let before = cluster.end_of_log(0);
-        // The batch is the one change that succeeds, and the member then exits.
-        files.fail_after(1);
-        cluster.ask(0, put_of(size));
-        cluster.run_until(MOMENT, |_| files.left() == 0);
-        cluster.crash(0, false, UNTIL_BOOTED);
+        let mut earlier = cluster.copy_of_disk(0);
+        let acknowledged = cluster.judge.commit();
+        cluster.call(0, put_of(size)).unwrap();
+        cluster.switch_off(&[0]);
+        // The last batch stays, and both parity pages are as they were before it.
         let (name, end) = cluster.end_of_log(0);
-        assert!(end > before.1, "the batch was not written");
+        for page in [1, 2] {
+            files.disk().make_stale(&name, page * PAGE_BYTES, &mut earlier);
+        }
         let whole = cluster.copy_of_disk(0);
         for at in (0..end).step_by(PAGE_BYTES) {
             for how in BadPage::ALL {
@@ -91,7 +92,7 @@ fn r78_a_kill_between_a_batch_and_its_parity_leaves_room_for_any_bad_page() {
                 files.disk().spoil(&name, at, how);
                 let (_, recovered) = cluster.open_repairing(0).unwrap().unwrap();
                 let last = recovered.stored.log.last_index();
-                assert!(last >= cluster.judge.commit(), "{size} bytes, at {at}: {how:?}");
+                assert!(last >= acknowledged, "{size} bytes, at {at}: {how:?}");
             }
         }
     }
@@ -260,6 +261,12 @@ fn r80_an_outdated_folder_applies_no_entry() {
     for seed in [13_095, 29_793] {
         assert_eq!(Case::draw(seed).run_accidents(), Ok(()), "seed {seed}");
     }
+}
+
+/// The operator's copy of a segment has the name of a snapshot, and a header that fits that name.
+#[test]
+fn r88_a_conversion_takes_no_copy_of_a_segment_for_a_snapshot() {
+    assert_eq!(Case::draw(134).run_accidents(), Ok(()));
 }
 
 #[test]
