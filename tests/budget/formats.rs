@@ -119,7 +119,9 @@ fn all_four_formats_carry_the_same_numbers() {
             for figure in json["figures"].as_array().unwrap() {
                 let [own, lower] =
                     ["floor", "watched_floor"].map(|key| figure[key].as_f64().unwrap_or(0.0));
-                let sentence = format!("the minimum would be {lower:.2}.");
+                // A sentence has no zeros at the end of a number.
+                let rounded: f64 = format!("{lower:.2}").parse().unwrap();
+                let sentence = format!("the minimum would be {rounded}.");
                 let is_same = format!("{own:.2}") == format!("{lower:.2}");
                 assert!(is_same || words.contains(&sentence), "{format} lacks {sentence}");
             }
