@@ -443,12 +443,12 @@ def test_bytes_written_are_the_kernels_and_the_history_adds_a_hundredth_at_most(
     before = member.process.figure("io", "write_bytes")
     for number in range(1_000):
         member.client.put(b"/k/%d" % number, bytes(400))
-    until(lambda: (folder / "history").exists())
+    until(lambda: (folder / "laconic" / "history").exists())
     report = run(LACONIC, "budget", f"--endpoints={member.url}", "--since=1h", "--format=json")
     counted = member.process.figure("io", "write_bytes") - before
     (written,) = (it for it in json.loads(report)[0]["costs"] if it["name"] == "bytes written")
     assert written["spent"] >= 0.9 * counted > 1_000 * 4_096 * 0.9
-    assert (folder / "history").stat().st_size < counted / 100
+    assert (folder / "laconic" / "history").stat().st_size < counted / 100
 
 
 @pytest.mark.parametrize(
