@@ -206,11 +206,11 @@ fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::
     if newest.is_none() && !SNAPSHOT.numbers(&claims.certain).is_empty() {
         // Only the newest state file counts, so a foreign one must not hide the member's.
         let mut files = folder.files()?;
-        let has_trailer = |name: &String| match files.read(name) {
+        let has_trailer = |name: &&String| match files.read(name) {
             Ok(content) => trailer::ends(&content),
             Err(error) => is_damage(&error),
         };
-        let likely = Vec::from_iter(others.iter().cloned().filter(has_trailer));
+        let likely = Vec::from_iter(others.iter().filter(has_trailer).cloned());
         claims.possible.extend(if likely.is_empty() { others } else { likely });
         claims.possible.extend(all_values);
         return Ok(());
