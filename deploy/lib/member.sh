@@ -29,7 +29,7 @@ names_in_list() { tr , '\n' | sed 's/=.*//; s/^$/(one that has never started)/';
 carry() {
     mkdir -p "$3"
     if [ "$1" = laconic ]; then
-        laconic move carry "$2" "$3"
+        [ ! -e "$2" ] || laconic move carry "$2" "$3"
     elif [ -e "$2/member" ]; then
         mv -t "$3" "$2/member"
     fi

@@ -88,8 +88,8 @@ def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(
     # After a start, no client has read the older files.
     member.restart()
     empty(member.folder)
-    # Even the first write is not acknowledged, although it may come before the member knows.
-    with fails("UNAVAILABLE", ""):
+    # Even the first write is refused, although it may come before the member knows.
+    with fails(*NO_FOLDER):
         member.client.put(b"late")
     with fails(*NO_FOLDER):
         member.client.put(b"later")
@@ -137,6 +137,8 @@ def test_a_carry_replaces_no_store(lab: Lab) -> None:
     stop(one := lab.single(), other := lab.single())
     before = sorted(lab.folder.rglob("*"))
     assert "nothing was moved" in run(LACONIC, "move", "carry", one.folder, other.folder, status=2)
+    missing = lab.folder / "missing"
+    assert "does not exist" in run(LACONIC, "move", "carry", missing, other.folder, status=2)
     assert sorted(lab.folder.rglob("*")) == before
 
 

@@ -74,7 +74,11 @@ impl Layout {
     pub fn convert(self, folder: &dyn Volume) -> io::Result<Vec<String>> {
         let files = &mut *folder.files()?;
         let list = match self {
-            Layout::Marked => return files.sync_folder().map(|()| Vec::new()),
+            Layout::Marked => {
+                // A power loss during the last renaming can leave the marker with both names.
+                remove_if_present(files, UNFINISHED_MARKER)?;
+                return files.sync_folder().map(|()| Vec::new());
+            }
             Layout::Unmarked => return mark(files).map(|()| Vec::new()),
             Layout::Flat(claims) => begin(files, claims)?,
             Layout::Moving(list) => list,
@@ -128,12 +132,16 @@ fn begin(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
 /// Gives a file its name in the subfolder too, and syncs that.
 fn link(files: &mut dyn Files, name: &str) -> io::Result<()> {
     // Where a file system has no links, an interruption may have left a part of a copy.
-    match files.remove(&format!("{SUBFOLDER}/{name}")) {
-        Err(error) if error.kind() == ErrorKind::NotFound => {}
-        removed => removed?,
-    }
+    remove_if_present(files, &format!("{SUBFOLDER}/{name}"))?;
     files.keep_in(SUBFOLDER, name)?;
     files.sync_folder()
+}
+
+fn remove_if_present(files: &mut dyn Files, name: &str) -> io::Result<()> {
+    match files.remove(name) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 /// Writes a marker into a data folder. A crash leaves either the old file or the new one.

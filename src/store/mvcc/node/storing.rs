@@ -10,6 +10,7 @@ use super::Node;
 use super::action::Action;
 use super::parts::{Held, Lateness};
 use crate::disk::WriteJob;
+use crate::error::Error;
 use crate::frame::Body;
 use crate::state::RANKS;
 
@@ -110,6 +111,12 @@ impl Node {
     pub fn on_folder_lost(&mut self, now: Micros) {
         self.now = now;
         self.writer.on_folder_lost();
+        // No other member can commit the writes in progress, so they need not wait for a timeout.
+        if self.raft.configuration().voters == MemberSet::only(self.origin.member) {
+            for id in self.requests.sent_writes() {
+                self.fail(id, Error::FilesGone);
+            }
+        }
     }
 
     /// Whether [`Node::on_folder_lost`] was called.

@@ -123,8 +123,14 @@ impl DataFolder {
     /// Two stores must not be mixed. An interrupted move has put only the identity there.
     fn check_subfolder_is_free(&self) -> Result<(), Failure> {
         let subfolder = self.path.join(SUBFOLDER);
+        let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
+        if subfolder.exists() && device(&subfolder) != device(&self.path) {
+            let cause = "is on another disk, so the files of a version up to 0.3 cannot move into \
+                         it: unmount that disk, or move the whole data folder there";
+            return Err(Failure::environment(subfolder.display(), cause));
+        }
         let mut entries = fs::read_dir(&subfolder).into_iter().flatten().flatten();
-        if entries.all(|entry| entry.file_name() == IDENTITY) {
+        if entries.all(|entry| entry.file_name() == IDENTITY || entry.file_name() == "lost+found") {
             return Ok(());
         }
         let cause = format!(
@@ -163,10 +169,11 @@ pub fn warn_if_reserve_is_empty(subfolder: &Path) {
 /// the files again. After an interruption, call this once more.
 ///
 /// # Errors
-/// If a member runs there, if a file would replace another, or any I/O error.
+/// If `from` is missing, if a member runs there, if a file would replace another, or any I/O
+/// error.
 pub fn carry(from: &Path, to: &Path) -> Result<(), Failure> {
     if !from.exists() {
-        return Ok(());
+        return Err(Failure::input(from.display(), "does not exist, so nothing was moved"));
     }
     let folder = DataFolder::take(from)?;
     let _target = Folder::take_shared(to)?;

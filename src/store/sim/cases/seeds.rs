@@ -117,3 +117,9 @@ fn seeds_that_have_found_a_fault_of_the_simulator_pass() {
 fn a_recovered_cluster_serves_once_its_limits_are_lifted() {
     assert_eq!(Case::draw(601).run().err(), None);
 }
+
+/// A power loss leaves the marker with its temporary name too.
+#[test]
+fn r88_an_interrupted_conversion_leaves_no_file_behind() {
+    assert_eq!(Case::draw(231).run().err(), None);
+}
