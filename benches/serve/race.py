@@ -35,11 +35,10 @@ from members import Lab, Member, Store, found, isolate, run
 SECONDS = 4
 SYNCS = 1_000
 DISK_MEGABYTES = 400
-SLOW_SYNC_MS = 5
 # The member stays our child, and stops only at its syncs.
-SLOW_SYNCS = shlex.split(
+SLOW_SYNCS = (
     "strace -D -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync"
-    f" -e inject=fsync,fdatasync:delay_enter={SLOW_SYNC_MS * 1_000}"
+    " -e inject=fsync,fdatasync:delay_enter={}ms"
 )
 FIGURES = {
     "rate": "per second",
@@ -62,7 +61,7 @@ class Workload:
     """The figures that matter most, each with the ratio to etcd that we aim at."""
     members_asked: int = 3
     has_tls: bool = False
-    has_slow_syncs: bool = False
+    sync_delay_ms: int = 0
 
 
 WORKLOADS = {
@@ -71,7 +70,9 @@ WORKLOADS = {
     "put-256": Workload("put", 256, 256, {"rate": 3.3}),
     "update-64": Workload("update", 64, 2_048, {"rate": 4}),
     "update-64-tls": Workload("update", 64, 2_048, has_tls=True),
-    "update-64-flash": Workload("update", 64, 2_048, has_slow_syncs=True),
+    "update-64-flash": Workload("update", 64, 2_048, sync_delay_ms=5),
+    "put-64k-20ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=20),
+    "put-64k-100ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=100),
     "get-64": Workload("get", 64, 256, {"rate": 2.5}),
     "watchers-10k": Workload("watchers", 16, 10_000, {"rate": 2.7}),
     "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2.5}),
@@ -106,9 +107,9 @@ def cluster(lab: Lab, store: Store, load: Workload, authority: Authority | None)
         members = [authority.member(store=store) for _ in range(3)]
         return found(members, QUOTA, "--client-cert-auth", "--peer-client-cert-auth")
     members = [Member(lab, store) for _ in range(3)]
-    if load.has_slow_syncs:
+    if load.sync_delay_ms:
         for member in members:
-            member.command = SLOW_SYNCS + member.command
+            member.command = shlex.split(SLOW_SYNCS.format(load.sync_delay_ms)) + member.command
     return found(members, QUOTA)
 
 
@@ -184,8 +185,8 @@ class Race:
         if figure != "rate":
             return None
         rates = [median(self.ours, "empty_rate"), median(self.ours, "client_rate")]
-        if self.load.has_slow_syncs:
-            rates.append(self.load.in_flight * 1e3 / (SLOW_SYNC_MS + sync_ms))
+        if self.load.sync_delay_ms:
+            rates.append(self.load.in_flight * 1e3 / (self.load.sync_delay_ms + sync_ms))
         if self.load.operation == "put":
             rates.append(disk_rate() / (3 * self.load.size))
         return min(rates)

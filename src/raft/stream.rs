@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use super::tuning::Tuning;
 use super::types::{Index, Micros, Round};
 
-/// The window, in full appends. With the server's settings it is 3.8 MB, which carries 38 MB/s at a
-/// round trip of 100 ms.
-const WINDOW_APPENDS: u64 = 64;
+/// The window, in full appends. With the server's settings it is 7.7 MB, which carries 77 MB/s if a
+/// round trip and the follower's sync take 100 ms.
+const WINDOW_APPENDS: u64 = 128;
 
 /// How far the candidates for a leadership transfer are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +58,7 @@ impl Stream {
 
     /// Whether to ask for an acknowledgement now, so that it arrives before the window is full.
     pub const fn is_filling(&self, tuning: &Tuning) -> bool {
-        self.bytes >= WINDOW_APPENDS / 4 * tuning.batch_most_bytes
+        self.bytes >= WINDOW_APPENDS / 8 * tuning.batch_most_bytes
     }
 
     /// Notes an append that ends at `last` and has `bytes` of entries.

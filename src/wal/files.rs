@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
 
 use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
@@ -15,6 +16,9 @@ use super::error::{StoreError, is_damage};
 use super::names::ASIDE;
 use super::pages::{PAGE_BYTES, Pages};
 use super::room::Room;
+
+/// Work on a folder that another thread can do.
+type Work<'a> = dyn Fn(&mut dyn Files) -> io::Result<()> + Sync + 'a;
 
 /// The files of one folder. A crash may lose any part of the unsynced data, in any order. It may
 /// also lose file names until the folder is synced.
@@ -96,6 +100,27 @@ pub trait Files {
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
         self.sync(name)?;
         Ok(Pages { content: self.read(name)?, unreadable: Vec::new() })
+    }
+
+    /// Creates a file of this many `bytes` that begins with `front`, and syncs it and its name.
+    #[doc(hidden)]
+    fn create_synced(&mut self, name: &str, bytes: usize, front: &[u8]) -> io::Result<()> {
+        self.create(name, bytes)?;
+        self.write(name, 0, front)?;
+        self.sync(name)?;
+        self.sync_folder()
+    }
+
+    /// Syncs the file `name`, and runs `work` on this folder at the same time. Returns the result
+    /// of `work`, unless the sync fails.
+    #[doc(hidden)]
+    fn sync_during(&mut self, name: &str, work: &Work<'_>) -> io::Result<io::Result<()>>
+    where
+        Self: Sized,
+    {
+        let done = work(self);
+        self.sync(name)?;
+        Ok(done)
     }
 
     /// Makes a file appear in the subfolder `folder` too, and syncs that.
@@ -354,6 +379,25 @@ impl Files for Folder {
 
     fn path(&self, name: &str) -> String {
         self.path.join(name).display().to_string()
+    }
+
+    fn create_synced(&mut self, name: &str, bytes: usize, front: &[u8]) -> io::Result<()> {
+        self.create(name, bytes)?;
+        self.write(name, 0, front)?;
+        self.sync_during(name, &|folder| folder.sync_folder())?
+    }
+
+    fn sync_during(&mut self, name: &str, work: &Work<'_>) -> io::Result<io::Result<()>> {
+        let mut other = self.beside().map_err(io::Error::other)?;
+        thread::scope(|scope| {
+            let worker = thread::Builder::new().spawn_scoped(scope, || work(&mut other));
+            self.sync(name)?;
+            Ok(match worker {
+                Ok(worker) => worker.join().expect("work on files does not panic"),
+                // The process may be at its limit of threads.
+                Err(_) => work(self),
+            })
+        })
     }
 
     fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {

@@ -24,7 +24,8 @@
 //!
 //! A new segment reads as zeros, and is synced before its first batch. Then a last batch *closes*
 //! the previous segment. This distinguishes a deleted or truncated newest segment from one that a
-//! crash left half-made (rule R44).
+//! crash left half-made (rule R44). A segment can be made during the sync of the previous segment's
+//! last batch with entries, so that no write waits for its creation.
 //!
 //! After a failed sync the disk's content is unknown, and a second sync may wrongly succeed. So the
 //! store is never used again.
@@ -121,6 +122,8 @@ pub struct Store<F> {
     end: usize,
     /// The parity of the current segment, if it has any.
     parity: Option<Parity>,
+    /// The header of the next segment, if that is durable already. The next batch goes there.
+    prepared: Option<Header>,
     /// Whether this start has read a segment without parity.
     lacks_parity: bool,
     /// Whether the last batch is not synced yet.
@@ -199,6 +202,7 @@ impl<F: Files> Store<F> {
             size: 0,
             end: 0,
             parity: None,
+            prepared: None,
             lacks_parity: false,
             is_unsynced: false,
             number: 1,

@@ -206,3 +206,37 @@ fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
     assert!(found.contains("log-00000002: damaged at byte"), "{found}");
     assert_eq!(fs::read(&file).unwrap(), content);
 }
+
+/// Writes the entry after `stored`, and returns how many segments that has created.
+fn write_next(store: &mut Store<Folder>, folder: &Path, stored: &mut Stored) -> usize {
+    let count = || fs::read_dir(folder).unwrap().count();
+    let before = count();
+    let unstored = entry(stored.log.last_index() + 1, TERM);
+    store.write(&unstored).unwrap();
+    stored.take_in(&unstored);
+    count() - before
+}
+
+#[test]
+fn r44_a_segment_that_is_made_in_advance_is_used_ignored_or_made_again() {
+    for fate in ["used", "deleted", "left by a crash"] {
+        let (folder, mut store, mut stored) = filled();
+        store.set_segment_bytes(64 << 10);
+        write_next(&mut store, folder.path(), &mut stored);
+        store.sync_and_prepare().unwrap();
+        let (_, last) = store.segments();
+        let next = segment_path(folder.path(), last + 1);
+        assert!(next.exists());
+        if fate == "deleted" {
+            fs::remove_file(next).unwrap();
+        }
+        if fate != "left by a crash" {
+            let created = write_next(&mut store, folder.path(), &mut stored);
+            store.sync().unwrap();
+            assert_eq!((created, store.segments().1), (usize::from(fate == "deleted"), last + 1));
+        }
+        drop(store);
+        let (_, opened) = open(folder.path()).unwrap();
+        assert_eq!((opened.stored.log, opened.torn), (stored.log, None), "{fate}");
+    }
+}

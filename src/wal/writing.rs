@@ -10,6 +10,15 @@ use super::names::SEGMENT;
 use super::segment::{self, Header};
 use super::{Files, Store, StoreError, parity, torn};
 
+/// Makes the segment with this `header` durable, without any batch.
+fn create(files: &mut dyn Files, header: &Header) -> io::Result<()> {
+    files.create_synced(&SEGMENT.name(header.segment), header.size as usize, &header.encode_front())
+}
+
+fn is_full_disk(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 impl<F: Files> Store<F> {
     /// Writes a batch. It is stored when [`Store::sync`] has returned. Returns its length in bytes.
     ///
@@ -22,7 +31,8 @@ impl<F: Files> Store<F> {
         let mut encoded = std::mem::take(&mut self.encoded);
         let mut checksum = self.encode(unstored, false, &mut encoded);
         let is_of_earlier_version = self.header.page != self.page_for_parity();
-        if encoded.len() > self.room_in_segment() || is_of_earlier_version {
+        let is_full = encoded.len() > self.room_in_segment() || self.prepared.is_some();
+        if is_full || is_of_earlier_version {
             self.begin_segment(encoded.len())?;
             checksum = self.encode(unstored, false, &mut encoded);
         }
@@ -111,34 +121,84 @@ impl<F: Files> Store<F> {
         self.files.sync(&name).map_err(|source| self.failed(&name, source))
     }
 
-    /// Makes the next segment, with room for a batch of `bytes`, and then closes the current one,
-    /// if there is one with room for that.
-    pub(super) fn begin_segment(&mut self, bytes: usize) -> Result<(), StoreError> {
+    /// Syncs the last batch, and makes the next segment at the same time. The next write then only
+    /// has to close the current segment. On a full disk, that write makes the segment itself.
+    ///
+    /// # Errors
+    /// Any other I/O error. Then this store must not be used again.
+    #[doc(hidden)]
+    pub fn sync_and_prepare(&mut self) -> Result<(), StoreError> {
+        let (next, _) = self.next_segment(0);
+        let name = SEGMENT.name(self.header.segment);
+        self.is_unsynced = false;
+        let synced = self.files.sync_during(&name, &|files| create(files, &next));
+        match synced.map_err(|source| self.failed(&name, source))? {
+            Ok(()) => self.prepared = Some(next),
+            Err(error) if is_full_disk(&error) => {}
+            Err(source) => return Err(self.failed(&SEGMENT.name(next.segment), source)),
+        }
+        Ok(())
+    }
+
+    /// Frees the space of a next segment that has no batch yet, also of one from an earlier start.
+    ///
+    /// # Errors
+    /// Any I/O error.
+    #[doc(hidden)]
+    pub fn remove_prepared(&mut self) -> Result<(), StoreError> {
+        self.prepared = None;
+        let name = SEGMENT.name(self.header.segment + 1);
+        if self.exists(&name)? {
+            self.files.remove(&name).map_err(|source| self.failed(&name, source))?;
+        }
+        Ok(())
+    }
+
+    fn exists(&mut self, name: &str) -> Result<bool, StoreError> {
+        let names = self.files.names().map_err(|source| self.failed("", source))?;
+        Ok(names.iter().any(|other| other == name))
+    }
+
+    /// The least size of a segment that has room for a batch of `bytes`.
+    fn size_for(&self, bytes: usize) -> usize {
+        let front = segment::first_batch(self.page_for_parity());
+        front + batch::incarnations_bytes(&self.incarnations) + bytes + batch::CLOSING_BYTES
+    }
+
+    /// The header of a next segment with room for a batch of `bytes`, and the batch that closes the
+    /// current segment. That batch is empty if there is no current segment with room for it.
+    fn next_segment(&self, bytes: usize) -> (Header, Vec<u8>) {
         let mut closing = Vec::new();
         let mut first = (self.number, self.before);
         if self.end + batch::CLOSING_BYTES <= self.size {
             first = (self.number + 1, self.encode(&self.state, true, &mut closing));
         }
         let page = self.page_for_parity();
-        let besides = segment::first_batch(page) + batch::incarnations_bytes(&self.incarnations);
-        let least = besides + bytes + batch::CLOSING_BYTES;
-        let size = self.segment_bytes.max(least).next_multiple_of(page.max(1));
+        let size = self.segment_bytes.max(self.size_for(bytes)).next_multiple_of(page.max(1));
         let segment = self.header.segment + 1;
-        let header = Header { segment, first, size: size as u32, page, ..self.header.clone() };
-        let name = SEGMENT.name(segment);
-        let made = self.files.create(&name, size).and_then(|()| {
-            self.files.write(&name, 0, &header.encode_front())?;
-            self.files.sync(&name)?;
-            self.files.sync_folder()
-        });
-        made.map_err(|source| self.failed(&name, source))?;
+        (Header { segment, first, size: size as u32, page, ..self.header.clone() }, closing)
+    }
+
+    /// Makes the next segment with room for a batch of `bytes`, unless it is prepared. Then closes
+    /// the current segment.
+    pub(super) fn begin_segment(&mut self, bytes: usize) -> Result<(), StoreError> {
+        let (mut header, closing) = self.next_segment(bytes);
+        let name = SEGMENT.name(header.segment);
+        let least = self.size_for(bytes);
+        let prepared = self.prepared.take();
+        match prepared.filter(|it| it.first == header.first && it.size as usize >= least) {
+            // Somebody may have deleted the file meanwhile.
+            Some(prepared) if self.exists(&name)? => header = prepared,
+            _ => create(&mut self.files, &header).map_err(|source| self.failed(&name, source))?,
+        }
         if !closing.is_empty() {
             let closed = self.close_segment(&closing);
             if !self.was_deleted(&closed) {
                 closed?;
             }
         }
-        (self.number, self.before) = first;
+        (self.number, self.before) = header.first;
+        let size = header.size as usize;
         self.enter_segment(header, size);
         Ok(())
     }

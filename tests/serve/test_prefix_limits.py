@@ -33,15 +33,55 @@ def test_r86_only_the_puts_of_a_full_prefix_fail_until_it_has_room(lab: Lab) -> 
         it.client.method("Put").future({"key": b"/a/1", "value": bytes(60)}) for it in members * 10
     ]
     errors = [call.exception().details() for call in calls if call.exception()]
-    assert len(errors) == 20 and all("/a/ may hold 1000 bytes" in error for error in errors)
+    # Ten puts fit, and the grace allows four more.
+    assert len(errors) == 16 and all("/a/ may hold 1000 bytes" in error for error in errors)
     with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
         follower.client.call("Txn", success=[put(b"/b/1"), put(b"/a/2")])
     assert leader.client.get(b"/b/1") is None and not leader.client.call("Alarm").alarms
-    assert follower.metric("laconic_limit_used_bytes") == 1_000
+    assert follower.metric("laconic_limit_used_bytes") == 1_400
     leader.client.call("Compact", revision=leader.client.put(b"/b/1"))
     follower.client.put(b"/a/2", bytes(60))
     assert uses(leader) == {"/a/": (200, 1_000)}
     assert_same_keys(members)
+
+
+def test_r86_a_lock_can_be_taken_under_a_full_prefix_while_a_member_is_down(lab: Lab) -> None:
+    leader, follower, down = lab.cluster()
+    leader.client.put(b"/service/config", bytes(5_000))
+    limit(leader, "/service/", "--bytes=1kB")
+    down.process.kill()
+    follower.client.put_leased(b"/service/leader", 10)
+    with fails("RESOURCE_EXHAUSTED", "/service/ may hold"):
+        follower.client.put(b"/service/other")
+
+
+def test_r86_the_used_grace_survives_a_snapshot(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"/a/1")
+    limit(member, "/a/", "--bytes=1")
+    for _ in range(3):
+        member.client.put(b"/a/1")
+    member.client.call("Defragment")
+    member.restart()
+    member.client.put(b"/a/1")
+    with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
+        member.client.put(b"/a/1")
+    member.client.call("Compact", revision=member.client.put(b"/b/1"))
+    assert uses(member) == {"/a/": (40, 1)}
+
+
+@pytest.mark.extended
+def test_r86_kubernetes_deletes_its_objects_under_a_full_prefix(lab: Lab) -> None:
+    member, port = lab.single(), next(PORTS)
+    start_api_server(lab, [member.url], port)
+    guarded = {"name": "guarded", "finalizers": ["example.com/guard"]}
+    until(lambda: Api(port).call("POST", MAPS, metadata=guarded, data=DATA))
+    limit(member, "/registry/configmaps/default/", "--bytes=2kB")
+    api = Api(port)
+    assert not api.call("POST", MAPS, metadata={"name": "other"})
+    assert api.call("DELETE", f"{MAPS}/guarded")
+    assert api.call("PATCH", f"{MAPS}/guarded", metadata={"finalizers": None})
+    assert member.client.get(b"/registry/configmaps/default/guarded") is None
 
 
 def test_a_rate_refuses_puts_and_can_be_removed(lab: Lab) -> None:

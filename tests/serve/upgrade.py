@@ -236,6 +236,25 @@ def test_r86_a_cluster_with_a_member_of_0_2_refuses_a_limit(lab: Lab) -> None:
 
 
 @pytest.mark.extended
+def test_r86_the_grace_begins_only_when_no_member_of_0_3_is_left(lab: Lab) -> None:
+    new, old = members = [Member(lab), members_of(lab, "55edc3c")[0]]
+    found(members)
+    new.client.put(b"/a/1")
+    run(LACONIC, "limit", "/a/", "--bytes=1", f"--endpoints={new.url}")
+    with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
+        new.client.put(b"/a/1")
+    old.command[0] = LACONIC
+    old.restart()
+    until(lambda: new.client.put(b"/a/1"))
+    assert_same_keys(members)
+
+    joiner = members_of(lab, "55edc3c")[0]
+    new.client.call("MemberAdd", peerURLs=[joiner.peer_url], isLearner=True)
+    joiner.start(initial_cluster([*members, joiner]), "--initial-cluster-state=existing")
+    joiner.process.wait_for("must be newer than 0.3")
+
+
+@pytest.mark.extended
 def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
     members = members_of(lab, "3281029")
     found(members)

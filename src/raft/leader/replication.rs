@@ -33,7 +33,17 @@ impl Leader {
 
     /// Whether no more batches may go out before one is committed.
     pub fn is_window_full(&self, core: &Core) -> bool {
-        self.batches.len() as u64 >= core.tuning.pipeline_window
+        self.batches.len() as u64 >= core.tuning.pipeline_window && !self.can_stream_batch(core)
+    }
+
+    /// Whether a full batch waits for a stream. Waiting could add no entry to that batch, so only
+    /// the stream's own window holds it back (rule R52).
+    fn can_stream_batch(&self, core: &Core) -> bool {
+        let first = self.batched_through + 1;
+        let last = core.log.last_index();
+        core.policies.has_streams()
+            && first <= last
+            && core.log.encoded_bytes(first, last) >= core.tuning.batch_most_bytes
     }
 
     /// Sends batches while the pipeline has room, once the linger is over or a batch is full.

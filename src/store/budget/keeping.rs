@@ -96,13 +96,39 @@ fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> Str
             format!("the goals let a write wait only {}", time(wait.0 as f64))
         }
         Obstacle::SerialWrites => "the writes hardly ever overlap, so they cannot share".into(),
+        Obstacle::Forwarding => "followers pass each of their writes on in a message".into(),
+        Obstacle::Reads => {
+            "linearizable reads and renewals of leases need the most messages".into()
+        }
+        Obstacle::Heartbeats => "heartbeats need the most messages".into(),
         Obstacle::FixedCosts if resource == Resource::Messages => {
-            "most are for reads, heartbeats, or writes that were sent to followers".into()
+            "most messages do not depend on the number of batches".into()
         }
         Obstacle::FixedCosts => "most of it is for values, snapshots and the history".into(),
     };
     let smallest = amount(resource, smallest.ceil());
     format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
+}
+
+/// What the operator can do about `obstacle`.
+const fn remedy(obstacle: Obstacle, resource: Resource) -> &'static str {
+    match (obstacle, resource) {
+        (Obstacle::LongestWait(_), _) => {
+            "Raise the budget, or let writes wait longer with `--latency-goal`."
+        }
+        (Obstacle::SerialWrites, _) => {
+            "Let that client write less often, or put several writes into one transaction."
+        }
+        (Obstacle::Forwarding, _) => "Send the writes to the leader, or raise the budget.",
+        (Obstacle::Reads, _) => {
+            "Use serializable reads, renew leases less often, or send both to the leader."
+        }
+        (Obstacle::Heartbeats, _) => "Raise `--failover-goal`, or raise the budget.",
+        (Obstacle::FixedCosts, Resource::Messages) => {
+            "Run `laconic doctor` to see whether a member is catching up or missing."
+        }
+        (Obstacle::FixedCosts, _) => "Write less, or raise the budget.",
+    }
 }
 
 /// `news` as a sentence, without its capital and its full stop.
@@ -316,6 +342,9 @@ impl Keeping {
                 {
                     words += &format!(" The {kind} {} spends {share}.", row.name);
                 }
+            }
+            if let Some(shortfall) = balance.shortfall {
+                words += &format!(" {}", remedy(shortfall.obstacle, balance.resource));
             }
             Finding::new("budget_not_met", words)
         };

@@ -40,7 +40,7 @@ pub struct Command {
     #[prost(fixed64, tag = "5")]
     pub seen_digest: u64,
     /// The change to make.
-    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20")]
+    #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20, 21")]
     pub write: Option<Write>,
     /// Set if [`Write::is_deep`]. Without it, such a write is from `3281029`, which skipped it.
     #[prost(bool, tag = "17")]
@@ -184,6 +184,10 @@ pub enum Write {
     /// Sets or removes the limit of a prefix.
     #[prost(message, tag = "20")]
     Limit(Limit),
+    /// Gives each full prefix its grace from this entry on (rule R86). Earlier entries keep the rule
+    /// by which the members of that time have judged them.
+    #[prost(message, tag = "21")]
+    BeginGrace(()),
 }
 
 /// A granted lease.

@@ -15,7 +15,7 @@ use prost::Message;
 use crate::api::{AlarmMember, Bytes, KeyValue};
 use crate::chunks::{self, Chunks, Magic, invalid};
 use crate::command::Lease;
-use crate::state::{Auth, Limits, MAX_NUMBER, Members, RANKS, Restorer, State};
+use crate::state::{Auth, Limits, MAX_NUMBER, Members, RANKS, Restorer, State, StoredLimits};
 use crate::values::{FileId, Numbers, Pinned, ValueFiles, Version};
 
 pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
@@ -58,7 +58,7 @@ struct Head {
     #[prost(message, optional, tag = "7")]
     auth: Option<Auth>,
     #[prost(message, optional, tag = "8")]
-    limits: Option<Limits>,
+    limits: Option<StoredLimits>,
 }
 
 /// Every further chunk.
@@ -169,7 +169,7 @@ impl Snapshot {
             digest: keys.digest(),
             // Members of `3281029` must be able to read the snapshot of a cluster without users.
             auth: auth.is_used().then(|| Auth::clone(auth)),
-            limits: limits.is_used().then(|| Limits::clone(limits)),
+            limits: limits.is_used().then(|| limits.stored()),
         };
         head.encode_to_vec()
     }
@@ -225,6 +225,7 @@ impl Snapshot {
         if keys.digest() != head.digest {
             return Err(invalid("the snapshot's keys do not match its digest"));
         }
+        let limits = Limits::from_stored(head.limits.unwrap_or_default(), &keys);
         let state = State {
             index: base.last_index(),
             keys,
@@ -232,7 +233,7 @@ impl Snapshot {
             alarms: head.alarms.into_iter().collect(),
             members: head.members.into(),
             auth: head.auth.unwrap_or_default().into(),
-            limits: head.limits.unwrap_or_default().into(),
+            limits: limits.into(),
         };
         Ok(Snapshot { base, state })
     }

@@ -151,11 +151,12 @@ fn slow_links(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
 fn stalled_disk(cluster: &mut Cluster, stalled: usize, healthy: usize) {
     cluster.hosts[stalled].stalled_until = cluster.now + Micros(5 * SECOND.0);
     cluster.patience = SECOND;
-    cluster.load(healthy, 48, 4);
+    // The load is three windows, and the stalled member may get half of that.
+    cluster.load(healthy, 96, 4);
     cluster.finish_load();
     let synced = cluster.process(stalled).synced.index;
     let unsynced = cluster.appends_after(stalled, synced);
-    assert!(unsynced <= 96, "a member with a stalled disk collects {unsynced} appends");
+    assert!(unsynced <= 192, "a member with a stalled disk collects {unsynced} appends");
     let clock = cluster.clock(stalled);
     assert!(cluster.node(stalled).is_stalled(clock), "a stalled member counts as ready");
 }

@@ -1,10 +1,10 @@
 //! The threads of a process that write its log and save its snapshots.
 
-use laconic_mvcc::disk::{SaveJob, SaveResult, WriteJob};
+use laconic_mvcc::disk::{SaveJob, SaveResult, Saved, WriteJob};
 use laconic_mvcc::frame::DiskMeter;
 use laconic_mvcc::values::Removal;
 use laconic_raft::{Index, Micros};
-use laconic_wal::Written;
+use laconic_wal::{StoreError, Written};
 
 use crate::cluster::{Cluster, Host, LogEnd};
 
@@ -83,17 +83,35 @@ impl Cluster {
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
-                if let Ok(Err(error)) = saved.as_mut().map(|it| disk.leave_bad_segment(it)) {
-                    return cluster.on_disk_error(host, &error);
-                }
-                let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));
-                if retired.is_ok() {
-                    cluster.count("snapshots saved");
-                }
-                drop(job);
-                let result = retired.unwrap_or_else(|error| SaveResult::of_error(&error));
-                cluster.end_save(host, result, REMOVAL_ATTEMPTS);
+                let front = match saved.as_mut().map(|it| disk.begin_retiring(&job.snapshot, it)) {
+                    Ok(Err(error)) => return cluster.on_disk_error(host, &error),
+                    Ok(Ok(front)) => front,
+                    Err(_) => None,
+                };
+                // The log goes on meanwhile, and may get a leader's snapshot.
+                cluster.at_host(host, end + cluster.setup.sync, move |cluster| {
+                    let values =
+                        cluster.node(host).state().keys.files().expect("a member has files");
+                    if let (Some(front), Ok(saved)) = (front, &mut saved) {
+                        front.write(values, saved);
+                    }
+                    cluster.retire_files(host, job, saved);
+                });
             });
+        });
+    }
+
+    fn retire_files(&mut self, host: usize, job: SaveJob, saved: Result<Saved, StoreError>) {
+        let (_, end) = self.log_job(host);
+        self.at_host(host, end, move |cluster| {
+            let disk = &mut cluster.process(host).disk;
+            let retired = saved.and_then(|saved| disk.retire(&job.snapshot, &saved));
+            if retired.is_ok() {
+                cluster.count("snapshots saved");
+            }
+            drop(job);
+            let result = retired.unwrap_or_else(|error| SaveResult::of_error(&error));
+            cluster.end_save(host, result, REMOVAL_ATTEMPTS);
         });
     }
 

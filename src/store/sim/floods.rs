@@ -1,10 +1,11 @@
 //! One client floods a member through the server's gate. A quiet client's writes must pass the
-//! flood, and its lease must stay alive (rule R87).
+//! flood, and its lease must stay alive. On slow disks, a flood of abandoned calls must leave
+//! little work behind (rule R87).
 
 use std::collections::BTreeMap;
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::admission::{Flow, Gate, Window, cost_of};
+use laconic_mvcc::admission::{Flow, Gate, Place, Window, cost_of};
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::{RequestId, Write};
 use laconic_mvcc::control::Goals;
@@ -16,7 +17,7 @@ use crate::cluster::{Cluster, Setup};
 use crate::judge::{Call, Sender};
 use crate::workload::put_of;
 
-/// One seed in this many has a flood.
+/// One seed in this many has each kind of flood.
 const EVERY: u64 = 100;
 const GREEDY: Flow = Flow { client: 1, part: 0 };
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 2 };
@@ -25,6 +26,10 @@ const STEP: Micros = Micros::from_millis(10);
 const QUIET_STEPS: u64 = 30;
 const FLOOD_STEPS: u64 = 500;
 const LONGEST_QUIET_WRITE: Micros = Micros::from_millis(1_500);
+/// After a flood of abandoned calls, a write may take as long as this many syncs.
+const SYNCS_AFTER_A_FLOOD: u64 = 6;
+/// The largest window of a gate, with room for the framing. A flood sends far more.
+const MAX_UNCOMMITTED_BYTES: u64 = 26 << 20;
 
 #[derive(Clone, Copy)]
 struct Put {
@@ -37,48 +42,90 @@ struct Put {
 struct Front {
     host: usize,
     gate: Gate<Put>,
-    /// The puts at the node, each with the time of its admission.
-    admitted: BTreeMap<RequestId, (Put, Micros)>,
+    /// The puts at the node, each with the time of its admission, and whether it was alone then.
+    admitted: BTreeMap<RequestId, (Put, Micros, bool)>,
 }
 
 impl Front {
-    fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) {
+    /// Returns the put's place, if it must wait.
+    fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<Place> {
         let put = Put { flow, bytes, sent_at: cluster.now };
-        if self.gate.try_admit(cost_of(bytes)) {
-            self.pass_on(cluster, put);
-        } else {
-            self.gate.enqueue(flow, cost_of(bytes), bytes, put);
+        let is_alone = self.gate.is_idle();
+        if !self.gate.try_admit(cost_of(bytes)) {
+            return Some(self.gate.enqueue(flow, cost_of(bytes), bytes, put));
         }
+        self.pass_on(cluster, put, is_alone);
+        None
     }
 
-    fn pass_on(&mut self, cluster: &mut Cluster, put: Put) {
+    fn pass_on(&mut self, cluster: &mut Cluster, put: Put, is_alone: bool) {
         let id = cluster.ask_now(self.host, put_of(put.bytes), Sender::Member);
-        self.admitted.insert(id, (put, cluster.now));
+        self.admitted.insert(id, (put, cluster.now, is_alone));
     }
 
     /// Returns the puts that were answered, and admits others in their place.
     fn take_answered(&mut self, cluster: &mut Cluster) -> Vec<Put> {
         let mut answered = Vec::new();
         let mut next = Vec::new();
-        self.admitted.retain(|id, &mut (put, since)| {
+        self.admitted.retain(|id, &mut (put, since, is_alone)| {
             let waits = cluster.process(self.host).asked.contains_key(id);
             if !waits {
-                self.gate.measure(cluster.now, cluster.now.since(since), cost_of(put.bytes));
+                let took = cluster.now.since(since);
+                if is_alone {
+                    self.gate.window().on_ended_alone(took);
+                }
+                self.gate.window().on_ended(cluster.now, took, cost_of(put.bytes));
                 self.gate.release(cost_of(put.bytes), |put| next.push(put));
                 answered.push(put);
             }
             waits
         });
-        next.into_iter().for_each(|put| self.pass_on(cluster, put));
+        next.into_iter().for_each(|put| self.pass_on(cluster, put, false));
         answered
     }
 }
 
 /// Ends some runs with a new cluster under a flood.
 pub fn check(cluster: &mut Cluster, seed: u64) {
-    if seed % EVERY != 7 {
-        return;
+    match seed % EVERY {
+        7 => flood_slow_links(cluster, seed),
+        57 => flood_slow_disks(cluster, seed),
+        _ => {}
     }
+}
+
+/// The greedy client gives each call up after one step, and stops after a few seconds.
+fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
+    let mut random = RandomStream::new(seed, "floods", 0);
+    let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
+    let sync = Micros::from_millis(pick(&[100, 250, 500]));
+    let bytes = pick(&[500, 5_000, 50_000]);
+    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
+    setup.set_delays(Micros(300), sync);
+    let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
+    cluster.story = old.story.map(|story| story + "A new cluster with slow disks is flooded.\n");
+
+    let gate = Gate::new(Window::for_writes(pick(&[1, 2])));
+    let mut front = Front { host: pick(&[0, 1, 2]) as usize, gate, admitted: BTreeMap::new() };
+    for _ in 0..FLOOD_STEPS / 2 {
+        let waiting = Vec::from_iter((0..12).flat_map(|_| front.send(cluster, GREEDY, bytes)));
+        cluster.run_for(STEP);
+        front.take_answered(cluster);
+        waiting.into_iter().for_each(|place| front.gate.withdraw(place));
+        let leader = cluster.leader().expect("a flood causes an election");
+        let raft = cluster.node(leader).raft();
+        let held = raft.log().encoded_bytes(raft.commit() + 1, raft.log().last_index());
+        assert!(held <= MAX_UNCOMMITTED_BYTES, "a leader holds {held} bytes of abandoned puts");
+    }
+    cluster.patience = Micros(SYNCS_AFTER_A_FLOOD * sync.0);
+    let served = cluster.call(pick(&[0, 1, 2]) as usize, put_of(0));
+    served.expect("a quiet client waits long after a flood has ended");
+    cluster.counts = old.counts;
+    cluster.count("floods of slow disks");
+}
+
+fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     let mut random = RandomStream::new(seed, "floods", 0);
     let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
     let members = pick(&[3, 3, 5]);
@@ -139,4 +186,26 @@ fn r87_a_flood_delays_no_quiet_client_and_expires_no_lease() {
         check(&mut cluster, number * EVERY + 7);
         assert_eq!(cluster.counted("floods"), 1);
     }
+}
+
+#[test]
+fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
+    for number in 0..laconic_campaign::test_seeds::count(20) {
+        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
+        check(&mut cluster, number * EVERY + 57);
+        assert_eq!(cluster.counted("floods of slow disks"), 1);
+    }
+}
+
+#[test]
+fn r52_one_sync_carries_all_large_writes_that_wait() {
+    let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+    let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };
+    let sync = Micros::from_millis(100);
+    setup.set_delays(Micros(300), sync);
+    let mut cluster = Cluster::for_load(1, setup);
+    let leader = cluster.leader().unwrap();
+    (0..64).for_each(|_| cluster.ask(leader, put_of(64 << 10)));
+    // With 16 appends for each sync, this took four syncs in a row or more.
+    assert!(cluster.run_until(Micros(3 * sync.0), |it| it.counted("requests answered") == 64));
 }

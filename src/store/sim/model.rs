@@ -21,6 +21,11 @@ pub struct Point {
     pub users: Rc<Users>,
     /// The bytes that each limited prefix may hold.
     pub limits: BTreeMap<Bytes, u64>,
+    pub has_grace: bool,
+    /// For each prefix whose last put exceeded its limit: the first revision of such a put.
+    pub full_from: BTreeMap<Bytes, i64>,
+    /// What new keys have added to such a prefix since then, or since the last compaction.
+    pub new_key_bytes: BTreeMap<Bytes, u64>,
 }
 
 pub struct Model {
@@ -50,15 +55,17 @@ const fn cost(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len()) as u64 + 36
 }
 
-fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp) -> u64 {
+/// The most that a branch of `op` puts under `prefix`, in keys that pass `counts`.
+fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, counts: &dyn Fn(&Bytes) -> bool) -> u64 {
     match &op.request {
-        Some(Request::Put(put)) if put.key.starts_with(prefix) => {
+        Some(Request::Put(put)) if put.key.starts_with(prefix) && counts(&put.key) => {
             let kept = keys.get(&put.key).map(|old| &old.value);
             let value = if put.ignore_value { kept } else { Some(&put.value) };
             value.map_or(0, |value| cost(&put.key, value))
         }
         Some(Request::Txn(txn)) => {
-            let sum = |ops: &[RequestOp]| ops.iter().map(|op| most_added(keys, prefix, op)).sum();
+            let sum =
+                |ops: &[RequestOp]| ops.iter().map(|op| most_added(keys, prefix, op, counts)).sum();
             u64::max(sum(&txn.success), sum(&txn.failure))
         }
         _ => 0,
@@ -73,6 +80,9 @@ impl Default for Model {
             leases: BTreeMap::new(),
             users: Rc::default(),
             limits: BTreeMap::new(),
+            has_grace: false,
+            full_from: BTreeMap::new(),
+            new_key_bytes: BTreeMap::new(),
         };
         Model { keys: vec![Map::new(); 2], points: vec![first] }
     }
@@ -97,6 +107,7 @@ impl Model {
         if matches!(result, Some(Ok(_))) && self.keys.last() != Some(&keys) {
             self.keys.push(keys);
             point.revision += 1;
+            self.note_full_prefixes(&mut point);
         }
         let done = Outcome::Done(point.revision);
         self.points.push(point);
@@ -113,6 +124,12 @@ impl Model {
             Write::Limit(Limit { ref prefix, max_bytes, .. }) => {
                 point.limits.insert(prefix.clone(), max_bytes);
                 point.limits.retain(|_, max_bytes| *max_bytes > 0);
+                point.full_from.retain(|prefix, _| point.limits.contains_key(prefix));
+                point.new_key_bytes.retain(|prefix, _| point.limits.contains_key(prefix));
+                Ok(None)
+            }
+            Write::BeginGrace(()) => {
+                point.has_grace = true;
                 Ok(None)
             }
             Write::Keys(ref op) if self.exceeds_limit(point, keys, op) => Err(Error::PrefixFull),
@@ -121,6 +138,7 @@ impl Model {
             Write::Compact(revision) if revision > point.revision => Err(Error::FutureRevision),
             Write::Compact(revision) => {
                 point.compacted = revision;
+                point.new_key_bytes.clear();
                 Ok(None)
             }
             Write::Grant(ref new) if point.leases.contains_key(&new.id) => Err(Error::LeaseExists),
@@ -158,9 +176,56 @@ impl Model {
 
     fn exceeds_limit(&self, point: &Point, keys: &Map, op: &RequestOp) -> bool {
         point.limits.iter().any(|(prefix, max_bytes)| {
-            let added = most_added(keys, prefix, op);
-            added > 0 && self.bytes_under(point, prefix) + added > *max_bytes
+            let added = most_added(keys, prefix, op, &|_| true);
+            let is_full = added > 0 && self.bytes_under(point, prefix) + added > *max_bytes;
+            let new_key_bytes = point.new_key_bytes.get(prefix).unwrap_or(&0)
+                + most_added(keys, prefix, op, &|key| !keys.contains_key(key));
+            let has_grace = point.has_grace && new_key_bytes <= 16 << 10;
+            is_full && !(has_grace && self.is_in_grace(point, prefix, op))
         })
+    }
+
+    fn is_in_grace(&self, point: &Point, prefix: &[u8], op: &RequestOp) -> bool {
+        let put = match &op.request {
+            Some(Request::Put(put)) if put.key.starts_with(prefix) => put,
+            Some(Request::Txn(txn)) => {
+                let mut parts = txn.success.iter().chain(&txn.failure);
+                return parts.all(|op| self.is_in_grace(point, prefix, op));
+            }
+            _ => return true,
+        };
+        let version = |revision: i64| self.keys[revision as usize].get(&put.key);
+        let added = most_added(&self.keys[point.revision as usize], prefix, op, &|_| true);
+        let Some(current) = version(point.revision) else {
+            return put.lease != 0 && added <= 1_024;
+        };
+        let full_from = point.full_from.get(prefix).copied().unwrap_or(i64::MAX);
+        let revisions = full_from.max(point.compacted + 1)..=point.revision;
+        let updates =
+            revisions.filter(|at| version(at - 1).is_some() && version(at - 1) != version(*at));
+        updates.count() < 4 && added <= cost(&current.key, &current.value) + 1_024
+    }
+
+    fn note_full_prefixes(&self, point: &mut Point) {
+        let revision = point.revision;
+        let [.., before, after] = &self.keys[..] else { unreachable!("the first revision is 1") };
+        for (prefix, max_bytes) in point.limits.clone() {
+            let is_put =
+                |it: &&KeyValue| it.mod_revision == revision && it.key.starts_with(&prefix);
+            let puts = Vec::from_iter(after.values().filter(is_put));
+            if puts.is_empty() {
+                continue;
+            }
+            if point.has_grace && self.bytes_under(point, &prefix) > max_bytes {
+                let new = puts.iter().filter(|it| !before.contains_key(&it.key));
+                let bytes: u64 = new.map(|it| cost(&it.key, &it.value)).sum();
+                *point.new_key_bytes.entry(prefix.clone()).or_default() += bytes;
+                point.full_from.entry(prefix).or_insert(revision);
+            } else {
+                point.new_key_bytes.remove(&prefix);
+                point.full_from.remove(&prefix);
+            }
+        }
     }
 
     /// The answer to a read after the entry at `index`.

@@ -5,7 +5,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::Query;
 
 use crate::cluster::Cluster;
-use crate::judge::Call;
+use crate::judge::{Call, Sender};
 use crate::watching::Watch;
 
 const KEYS: &[u8] = b"abcdef";
@@ -56,9 +56,13 @@ impl Cluster {
         }
     }
 
-    /// Sets or removes a limit. It is small, so that it refuses many puts.
+    /// Sets or removes a limit, or begins the grace. A limit is small, so that it refuses many puts.
     pub fn change_limit(&mut self) {
         let Some(host) = self.any_running() else { return };
+        // The entries before and after this one are judged by different rules.
+        if self.one_in(8) {
+            return self.ask_as(host, Call::Write(Write::BeginGrace(())), Sender::Member);
+        }
         let limit = Limit {
             prefix: self.key(),
             max_bytes: 70 * self.random.below(5),

@@ -1,13 +1,12 @@
 //! Lets a window of requests in, and the others wait fairly (rule R87).
 
-use laconic_raft::Micros;
-
 use super::queue::{FairQueue, Flow, Place};
 use super::window::Window;
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
-const MAX_WAITING_BYTES: u64 = 64 << 20;
+/// The most memory that they may take.
+pub const MAX_WAITING_BYTES: u64 = 64 << 20;
 
 struct Waiting<T> {
     cost: u64,
@@ -60,9 +59,19 @@ impl<T> Gate<T> {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
-    /// A request of this `cost` has succeeded `now`, after it `took` this long from its admission.
-    pub fn measure(&mut self, now: Micros, took: Micros, cost: u64) {
-        self.window.on_ended(now, took, cost);
+    /// Whether no request is in progress.
+    pub const fn is_idle(&self) -> bool {
+        self.in_progress == 0
+    }
+
+    /// The window, to tell it how long requests take.
+    pub const fn window(&mut self) -> &mut Window {
+        &mut self.window
+    }
+
+    /// An admitted request has turned out to have this much more `cost`.
+    pub const fn charge(&mut self, cost: u64) {
+        self.in_progress += cost;
     }
 
     /// Frees the `cost` of an admitted request, and calls `admit` for those that fit now.

@@ -7,6 +7,9 @@ const SHORT_PATH: Micros = Micros::from_millis(10);
 /// The window grows to at most what the cluster finishes in this time. On a saturated link, more
 /// would only delay the renewals of leases, which can expire after 2 s.
 const LONGEST_BACKLOG: Micros = Micros::from_millis(400);
+/// On a slow disk, a write needs longer than that: it waits for the sync in progress, for its own,
+/// and at times for the end of a segment. So the backlog may be this many times a lone write's time.
+const SYNCS_IN_A_ROW: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
@@ -23,6 +26,8 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
+    /// How long the latest request took that had no other before it, unless one was quicker since.
+    alone: Micros,
     /// The cost of the requests that have ended in this period.
     ended: u64,
     period_began: Micros,
@@ -31,7 +36,21 @@ pub struct Window {
 impl Window {
     /// A window of a size from `min` to `max`.
     pub const fn new(min: u64, max: u64) -> Window {
-        Window { min, max, size: min, quickest: Micros::NEVER, ended: 0, period_began: Micros(0) }
+        let zero = Micros(0);
+        Window {
+            min,
+            max,
+            size: min,
+            quickest: Micros::NEVER,
+            alone: zero,
+            ended: 0,
+            period_began: zero,
+        }
+    }
+
+    /// A window that keeps this `size`.
+    pub const fn fixed(size: u64) -> Window {
+        Window::new(size, size)
     }
 
     /// The window for the writes of a member with this many `cpus`.
@@ -44,17 +63,24 @@ impl Window {
         self.size
     }
 
+    /// A request that had no other before it `took` this long. No backlog of this gate was in that.
+    pub fn on_ended_alone(&mut self, took: Micros) {
+        self.alone = took.min(LONGEST_BACKLOG);
+    }
+
     /// A request of this `cost` has ended `now`, after it `took` this long from its admission.
     pub fn on_ended(&mut self, now: Micros, took: Micros, cost: u64) {
         self.quickest = self.quickest.min(took);
+        self.alone = self.alone.min(took);
         self.ended += cost;
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
         if period < PERIOD.max(self.quickest) {
             return;
         }
-        let wanted = self.min.saturating_mul(self.quickest.0) / SHORT_PATH.0;
-        let backlog = self.ended * LONGEST_BACKLOG.0 / period.0;
+        let for_syncs = SYNCS_IN_A_ROW * self.alone.0;
+        let wanted = self.min.saturating_mul(self.quickest.0 + for_syncs) / SHORT_PATH.0;
+        let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
         // One stall must not let a whole flood in.
         self.size = wanted.min(backlog).min(2 * self.size).clamp(self.min, self.max);
         self.quickest = Micros::NEVER;

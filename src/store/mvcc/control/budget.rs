@@ -96,6 +96,12 @@ pub enum Obstacle {
     SerialWrites,
     /// Most of the spending does not depend on the number of batches.
     FixedCosts,
+    /// Most messages pass writes from followers to the leader.
+    Forwarding,
+    /// Most messages confirm reads, or renew leases.
+    Reads,
+    /// Most messages are heartbeats.
+    Heartbeats,
 }
 
 /// What a decision sets.

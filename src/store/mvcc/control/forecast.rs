@@ -34,6 +34,8 @@ pub struct Load {
     pub own_syncs: f64,
     /// In a second.
     pub heartbeat_messages: f64,
+    /// What has caused most of the messages that do not belong to a batch.
+    pub most_messages: Obstacle,
     /// By [`Resource`].
     pub costs: [Cost; 3],
 }
@@ -66,11 +68,6 @@ impl Forecast<'_> {
         // Writes that arrive during a sync share the next one, without any gap.
         let batches = pace.batches(&load.arrivals).min(load.own_syncs).max(1.0);
         Forecast { load, pace, can_share, batches, waiting_share }
-    }
-
-    /// By which share the spending of such a window varies by chance.
-    pub fn noise(&self) -> f64 {
-        1.0 / self.batches.sqrt()
     }
 
     /// The batches with this `gap`, as a multiple of the present ones.
@@ -107,7 +104,11 @@ impl Forecast<'_> {
     pub fn obstacle(&self, resource: Resource) -> Obstacle {
         let Cost { total, for_batches } = self.load.cost(resource);
         if self.load.writes == 0.0 || total - for_batches > self.least(resource) / 2.0 {
-            Obstacle::FixedCosts
+            if resource == Resource::Messages {
+                self.load.most_messages
+            } else {
+                Obstacle::FixedCosts
+            }
         } else if self.can_share {
             Obstacle::LongestWait(self.pace.longest_wait)
         } else {

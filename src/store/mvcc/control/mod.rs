@@ -1,10 +1,9 @@
 //! The server's controller. The operator states [`Goals`], and it sets the timers and the batching
 //! from what the member measures. The core chooses the followers by their round trips (rule R26).
 //!
-//! Under a [`Budget`], `steering` takes the place of `batching`. It measures the `spending`, asks
-//! `sharing` about the writers, makes a `forecast`, and sets the `pacing`.
+//! `steering` decides when batches leave. It measures the `spending`, asks `sharing` about the
+//! writers, makes a `forecast` for each limit of the [`Budget`], and sets the `pacing`.
 
-mod batching;
 mod budget;
 mod forecast;
 mod goals;
@@ -15,11 +14,11 @@ mod spending;
 mod steering;
 mod timers;
 
-pub use batching::Batching;
 pub use budget::{
     Balance, Budget, BudgetDecision, BudgetNews, Choice, Obstacle, Resource, Shortfall,
 };
 pub use goals::Goals;
+pub(crate) use pacing::Pace;
 pub(crate) use steering::Bounds;
 pub use steering::Steering;
 pub use timers::{Delays, Plan, Timers};

@@ -1,16 +1,27 @@
-//! Keeps a gap between a leader's batches (rule R85).
+//! Decides when a leader's next batch leaves (rules R59 and R85).
 //!
-//! A write that arrives after the gap leaves at once. So for the same number of batches, writes
-//! wait less than if each batch waited for a fixed time. And more load brings no more batches.
+//! Under a budget, this is a token bucket: a batch needs a token, and a token arrives after each
+//! gap. So a light load never waits, and more load brings no more batches. With only
+//! `--batch-wait`, each batch waits for that time, or until its writes stop coming.
+//!
+//! In both cases, writes wait only while the pacer has patience. A write that *overlaps* another
+//! proves that there are several clients, and renews the patience. Waits in vain use it up.
 
 use laconic_raft::Micros;
+
+/// How many tokens the bucket holds.
+const TOKENS: u64 = 8;
+/// Independent writes leave a pause of this many mean spacings once in 3,000 times. After such a
+/// pause, no further write is expected.
+const SPACINGS: u64 = 8;
+const SHORTEST_PAUSE: Micros = Micros::from_millis(1);
 
 /// How often batches may leave.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pace {
-    /// The time from one batch to the next.
+    /// The time from one token to the next.
     pub gap: Micros,
-    /// No write waits longer, even if that ends a gap early.
+    /// No write waits longer, even if its batch has no token yet.
     pub longest_wait: Micros,
 }
 
@@ -20,18 +31,26 @@ impl Pace {
         self.gap.min(self.longest_wait)
     }
 
-    /// When the batch leaves that a write opens `now`, if the one before has `left_at` that time.
-    fn due_at(self, now: Micros, left_at: Micros) -> Micros {
-        (left_at + self.gap).clamp(now, now + self.longest_wait)
+    /// When the batch leaves that a write opens `now`, if the next token is due at `token_at`.
+    fn due_at(self, now: Micros, token_at: Micros) -> Micros {
+        token_at.clamp(now, now + self.longest_wait)
     }
 
-    /// How many batches the writes with these `arrivals` would need.
+    /// When the token after that one is due, if the batch has `left_at` that time.
+    fn next_token_at(self, token_at: Micros, left_at: Micros) -> Micros {
+        let oldest = left_at.since(Micros((TOKENS - 1) * self.gap.0));
+        token_at.clamp(oldest, left_at) + self.gap
+    }
+
+    /// How many batches the writes with these `arrivals` would need, without saved tokens.
     pub fn batches(self, arrivals: &[Micros]) -> f64 {
+        let mut token_at = arrivals.first().copied().unwrap_or_default();
         let mut left_at = Micros(0);
         let mut batches = 0.0;
         for &at in arrivals {
             if at > left_at {
-                left_at = self.due_at(at, left_at);
+                left_at = self.due_at(at, token_at);
+                token_at = self.next_token_at(token_at, left_at);
                 batches += 1.0;
             }
         }
@@ -42,40 +61,37 @@ impl Pace {
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     since: Micros,
-    due_at: Micros,
-    was_joined: bool,
+    newest_at: Micros,
+    latest_end: Micros,
 }
 
 /// When the next batch leaves.
 #[derive(Debug, Default)]
 pub struct Pacer {
-    pace: Pace,
+    pub pace: Pace,
+    token_at: Micros,
+    /// The mean time between the writes of a batch; `None` under a budget.
+    spacing: Option<Micros>,
     /// How long writes may wait in vain after two have overlapped, and how much of that is left.
-    /// Then only a lone client seems to remain (rule R59).
     patience: Micros,
     patience_left: Micros,
-    left_at: Micros,
     open: Option<Batch>,
+    was_joined: bool,
     waited: Micros,
 }
 
 impl Pacer {
-    pub const fn pace(&self) -> Pace {
-        self.pace
+    /// A pacer that waits for the first overlap. Without a budget, it needs no tokens.
+    pub fn new(pace: Pace, has_budget: bool) -> Pacer {
+        let patience = Micros(SPACINGS * pace.longest_wait.0);
+        let spacing = (!has_budget).then_some(pace.longest_wait);
+        Pacer { pace, spacing, patience, ..Pacer::default() }
     }
 
-    pub const fn set_pace(&mut self, pace: Pace) {
-        self.pace = pace;
-    }
-
-    pub const fn set_patience(&mut self, patience: Micros) {
-        self.patience = patience;
-        self.patience_left = patience;
-    }
-
-    /// How long the batches since the last call have waited in all.
-    pub fn take_waited(&mut self) -> Micros {
-        std::mem::take(&mut self.waited)
+    /// Lets writes wait in vain for as long as suits writes with this mean `spacing`.
+    pub fn set_patience_for(&mut self, spacing: Micros) {
+        self.patience = Micros(SPACINGS * spacing.min(self.pace.longest_wait).0);
+        self.patience_left = self.patience;
     }
 
     /// No write waits until two have overlapped again.
@@ -83,35 +99,60 @@ impl Pacer {
         self.patience_left = Micros(0);
     }
 
+    /// Whether writes may wait for others.
+    pub fn has_patience(&self) -> bool {
+        self.patience_left > Micros(0)
+    }
+
+    /// How long the batches since the last call have waited in all.
+    pub fn take_waited(&mut self) -> Micros {
+        std::mem::take(&mut self.waited)
+    }
+
     /// A write has arrived. It `overlaps` if an earlier one is not committed yet.
     pub fn on_write(&mut self, now: Micros, overlaps: bool) {
         if overlaps {
             self.patience_left = self.patience;
         }
+        self.was_joined = self.open.is_some();
         if let Some(batch) = &mut self.open {
-            batch.was_joined = true;
+            // A moving average, in which the newest spacing counts for an eighth.
+            let newest = now.since(batch.newest_at);
+            self.spacing = self.spacing.map(|mean| Micros((7 * mean.0 + newest.0) / 8));
+            batch.newest_at = now;
             return;
         }
-        let may_wait = self.patience_left > Micros(0);
-        let due_at = if may_wait { self.pace.due_at(now, self.left_at) } else { now };
-        self.open = Some(Batch { since: now, due_at, was_joined: false });
+        let wanted = if self.spacing.is_some() { Micros::NEVER } else { self.token_at };
+        let latest_end = if self.has_patience() { self.pace.due_at(now, wanted) } else { now };
+        self.open = Some(Batch { since: now, newest_at: now, latest_end });
     }
 
     /// When the waiting writes must be proposed.
     pub fn due_at(&self) -> Option<Micros> {
-        self.open.map(|batch| batch.due_at)
+        let batch = self.open?;
+        let Some(spacing) = self.spacing else { return Some(batch.latest_end) };
+        let pause = Micros(SPACINGS * spacing.0).max(SHORTEST_PAUSE);
+        Some(batch.latest_end.min(batch.newest_at + pause))
     }
 
-    /// Lets the waiting writes go if they are due. Returns whether none has to wait any more.
-    pub fn release(&mut self, now: Micros) -> bool {
-        if let Some(batch) = self.open.take_if(|batch| now >= batch.due_at) {
-            // A late timer must not lengthen the next gap.
-            self.left_at = batch.due_at;
-            self.waited += batch.due_at.since(batch.since);
-            if !batch.was_joined {
-                self.patience_left = self.patience_left.since(batch.due_at.since(batch.since));
-            }
+    /// Lets the waiting writes go if they are due. Returns whether none has to wait any more. A
+    /// batch that `is_full` still waits for its token.
+    pub fn release(&mut self, now: Micros, is_full: impl FnOnce() -> bool) -> bool {
+        let Some((batch, due_at)) = self.open.zip(self.due_at()) else { return true };
+        if now < due_at && !(self.spacing.is_some() && is_full()) {
+            return false;
         }
-        self.open.is_none()
+        self.open = None;
+        // A late timer must not delay the next token.
+        let left_at = due_at.min(now);
+        self.token_at = self.pace.next_token_at(self.token_at, left_at);
+        self.waited += left_at.since(batch.since);
+        if !self.was_joined {
+            self.patience_left = self.patience_left.since(left_at.since(batch.since));
+            // The pause may have been too short for the present load.
+            let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
+            self.spacing = self.spacing.map(|mean| longer(mean).min(self.pace.longest_wait));
+        }
+        true
     }
 }

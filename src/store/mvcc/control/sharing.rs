@@ -35,13 +35,13 @@ pub struct Sharing {
 }
 
 impl Sharing {
-    /// Judges the `load` of a window that ends now. Only one that `is_over_budget` gets a trial.
-    pub fn judge(&mut self, now: Micros, load: &Load, is_over_budget: bool) -> Writers {
+    /// Judges the `load` of a window that ends now. Only one that `should_save` gets a trial.
+    pub fn judge(&mut self, now: Micros, load: &Load, should_save: bool) -> Writers {
         let by_chance = load.writes * load.busy_share;
         if load.overlaps > MIN_OVERLAP_SHARE * by_chance {
             *self = Sharing::default();
             Writers::Several
-        } else if load.overlaps > 0.0 && is_over_budget && now >= self.next_trial_at {
+        } else if load.overlaps > 0.0 && should_save && now >= self.next_trial_at {
             self.rest = (self.rest + self.rest).clamp(SHORTEST_REST, LONGEST_REST);
             self.next_trial_at = now + self.rest;
             Writers::Several

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Member, Micros};
 
-use super::budget::Resource;
+use super::budget::{Obstacle, Resource};
 use super::forecast::{Cost, Load};
 use crate::frame::{Body, DiskMeter};
 use crate::measure::Purpose;
@@ -75,6 +75,9 @@ struct Window {
     messages: u64,
     batch_messages: u64,
     heartbeat_messages: u64,
+    forwarding_messages: u64,
+    read_messages: u64,
+    other_messages: u64,
 }
 
 /// What a leader has measured.
@@ -137,7 +140,9 @@ impl Spending {
         match Purpose::of(body) {
             Purpose::Write | Purpose::Notice => self.window.batch_messages += 1,
             Purpose::Heartbeat => self.window.heartbeat_messages += 1,
-            _ => {}
+            Purpose::Forward => self.window.forwarding_messages += 1,
+            Purpose::Ask | Purpose::Confirm => self.window.read_messages += 1,
+            Purpose::CatchUp | Purpose::Election => self.window.other_messages += 1,
         }
     }
 
@@ -177,7 +182,15 @@ impl Spending {
             total: day * (log_bytes + most(|it| it.other_bytes).max(set_aside)),
             for_batches: day * (log_bytes - rate(window.write_bytes)).max(0.0),
         };
+        let causes = [
+            (window.other_messages, Obstacle::FixedCosts),
+            (window.forwarding_messages, Obstacle::Forwarding),
+            (window.read_messages, Obstacle::Reads),
+            (window.heartbeat_messages, Obstacle::Heartbeats),
+        ];
+        let largest = causes.into_iter().max_by_key(|(messages, _)| *messages);
         Load {
+            most_messages: largest.map_or(Obstacle::FixedCosts, |(_, cause)| cause),
             seconds,
             writes: window.writes as f64,
             overlaps: window.overlaps as f64,

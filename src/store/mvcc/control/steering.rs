@@ -1,8 +1,9 @@
-//! Keeps a budget with the shortest waits and the quickest failover (rule R85).
+//! Decides how long a leader's writes wait for each other (rules R59 and R85).
 //!
-//! After each window, the leader finds the settings that this window needed. It saves more at once,
-//! but spends more only if all recent windows had room. So a load that comes in bursts does not
-//! make the settings swing.
+//! After each window, the leader asks two questions. Can the writers share batches? If not, no write
+//! waits. And which gap between batches would have kept the budget? The gap is the longest that any
+//! window has needed within [`MEMORY`]. So the gap rises at once, and falls only when an old need
+//! expires: it cannot swing. A lighter load does not feel the old gap, because it leaves tokens over.
 
 use std::collections::VecDeque;
 
@@ -18,15 +19,12 @@ use super::timers::Plan;
 const WINDOW: Micros = Micros::from_seconds(4);
 /// A window ends this early if a new load has used up its whole budget.
 const SHORTEST_WINDOW: Micros = Micros::from_seconds(1);
-/// The windows that ended within this time are recent.
-const MEMORY: Micros = Micros::from_seconds(15);
-/// A load that has come back within this time keeps its gap for as long, like a job every minute.
-const RECURRENCE: Micros = Micros::from_seconds(75);
-/// Spending within this share of its aim changes nothing.
+/// How long a window's need for a gap counts. A job that runs every minute keeps its gap.
+const MEMORY: Micros = Micros::from_seconds(75);
+/// The reports and the heartbeats follow the windows that have ended within this time.
+const RECENT: Micros = Micros::from_seconds(15);
+/// Spending and gaps within this share of their aim change nothing.
 const TOLERANCE: f64 = 0.04;
-/// Writes may wait in vain for this many mean gaps between them. Independent writes leave such a
-/// pause once in 3,000 times.
-const PATIENCE_IN_GAPS: u64 = 8;
 /// A limit counts as one that cannot be met if two recent windows this far apart say so.
 const LASTING: Micros = Micros::from_seconds(6);
 /// A shortfall is reported again when its figure has changed by this factor.
@@ -56,9 +54,6 @@ pub struct Bounds {
 struct Need {
     balance: Balance,
     gap: Micros,
-    /// Whether it has spent clearly more than its aim, or clearly less.
-    is_above: bool,
-    is_below: bool,
 }
 
 impl Need {
@@ -72,8 +67,6 @@ impl Need {
         Need {
             balance: Balance { resource, allowed, spent, shortfall },
             gap: forecast.shortest_gap(resource, aim),
-            is_above: spent > aim * (1.0 + TOLERANCE),
-            is_below: spent < aim * (1.0 - TOLERANCE.max(forecast.noise())),
         }
     }
 }
@@ -87,19 +80,15 @@ struct PastWindow {
     other_messages: f64,
 }
 
-/// A leader's work on its budget.
+/// A leader's work on its batches and its budget.
 #[derive(Debug)]
 pub struct Steering {
     budget: Budget,
     pub(crate) spending: Spending,
     pub(crate) pacer: Pacer,
     sharing: Sharing,
-    /// When a window last needed most of the gap, and whether that has come back after a pause.
-    needed_at: Option<Micros>,
-    recurs: bool,
-    /// When the gap was last shortened. If that had to be undone, no small step follows soon.
-    shortened_at: Option<Micros>,
-    holds_until: Micros,
+    /// The gap that each window has needed, and when that window ended.
+    needed: VecDeque<(Micros, Micros)>,
     /// How many times as frequent the heartbeats are as the failover goal needs.
     haste: u64,
     recent: VecDeque<PastWindow>,
@@ -110,19 +99,17 @@ pub struct Steering {
 }
 
 impl Steering {
-    pub(crate) fn new(now: Micros, budget: Budget) -> Steering {
+    /// Begins with `pace`, which has the gap of the previous leader.
+    pub(crate) fn new(now: Micros, budget: Budget, pace: Pace) -> Steering {
         let unspent = |(resource, allowed)| {
             (Balance { resource, allowed, spent: 0.0, shortfall: None }, None)
         };
         Steering {
             budget,
             spending: Spending::new(now),
-            pacer: Pacer::default(),
+            pacer: Pacer::new(pace, !budget.is_empty()),
             sharing: Sharing::default(),
-            needed_at: None,
-            recurs: false,
-            shortened_at: None,
-            holds_until: Micros(0),
+            needed: VecDeque::from([(now, pace.gap)]),
             haste: 1,
             recent: VecDeque::new(),
             balances: budget.limits().map(unspent).collect(),
@@ -137,7 +124,7 @@ impl Steering {
 
     /// How long a write can wait for its batch.
     pub fn wait(&self) -> Micros {
-        self.pacer.pace().wait()
+        self.pacer.pace.wait()
     }
 
     pub(crate) const fn haste(&self) -> u64 {
@@ -167,17 +154,16 @@ impl Steering {
             news.push(BudgetNews::Decision(measured));
         }
 
-        self.pacer.set_pace(Pace { longest_wait: bounds.longest_wait, ..self.pacer.pace() });
+        self.pacer.pace.longest_wait = bounds.longest_wait;
         let writers = self.judge_writers(now, &load);
         let waited = self.pacer.take_waited();
-        let forecast = Forecast::new(&load, self.pacer.pace(), waited, writers == Writers::Several);
+        let forecast = Forecast::new(&load, self.pacer.pace, waited, writers == Writers::Several);
         let need = |(resource, allowed)| Need::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
         let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
-        self.recent.retain(|window| now < window.ended_at + MEMORY);
+        self.recent.retain(|window| now < window.ended_at + RECENT);
         self.recent.push_back(PastWindow { ended_at: now, needs: needs.clone(), other_messages });
 
-        self.note_recurrence(now, &needs);
         let decisions =
             [self.choose_gap(now, &load, &needs, &forecast), self.choose_haste(&load, bounds)];
         self.unmeasured.extend(decisions.into_iter().flatten());
@@ -187,29 +173,16 @@ impl Steering {
         news
     }
 
-    fn note_recurrence(&mut self, now: Micros, needs: &[Need]) {
-        let pause = self.needed_at.map_or(Micros::NEVER, |at| now.since(at));
-        if pause > RECURRENCE {
-            self.recurs = false;
-        }
-        if needs.iter().any(|need| need.gap + need.gap > self.pacer.pace().gap) {
-            self.recurs |= (MEMORY..=RECURRENCE).contains(&pause);
-            self.needed_at = Some(now);
-        }
-    }
-
     /// Finds out who has written, and sets how long writes may wait in vain.
     fn judge_writers(&mut self, now: Micros, load: &Load) -> Writers {
-        let is_over_budget =
-            self.budget.limits().any(|(it, allowed)| load.cost(it).total > allowed);
-        let writers = self.sharing.judge(now, load, is_over_budget);
+        let is_exceeded = |(resource, allowed)| load.cost(resource).total > allowed;
+        let should_save = self.budget.is_empty() || self.budget.limits().any(is_exceeded);
+        let writers = self.sharing.judge(now, load, should_save);
         match writers {
             Writers::Several => {
-                let mean_gap = Micros((1e6 / load.writes_per_second()) as u64);
-                let unit = mean_gap.min(self.pacer.pace().longest_wait);
-                self.pacer.set_patience(Micros(PATIENCE_IN_GAPS * unit.0));
+                self.pacer.set_patience_for(Micros((1e6 / load.writes_per_second()) as u64));
             }
-            Writers::Serial => self.pacer.set_patience(Micros(0)),
+            Writers::Serial => self.pacer.set_patience_for(Micros(0)),
             Writers::Unknown => self.pacer.await_overlap(),
         }
         writers
@@ -222,29 +195,17 @@ impl Steering {
         needs: &[Need],
         forecast: &Forecast,
     ) -> Option<BudgetDecision> {
-        let pace = self.pacer.pace();
-        let recent = || self.recent.iter().flat_map(|window| &window.needs);
-        let exceeded = needs.iter().filter(|need| need.is_above && need.gap > pace.gap);
-        let (gap, reason) = if let Some(need) = exceeded.max_by_key(|need| need.gap) {
-            if self.shortened_at.is_some_and(|at| now < at + RECURRENCE) {
-                self.holds_until = now + RECURRENCE;
-            }
-            (need.gap, need.balance)
-        } else {
-            let has_room = recent().all(|need| need.is_below || need.gap == Micros(0));
-            let gap = recent().map(|need| need.gap).max()?;
-            // The first and the last window of a burst are partly idle, and need too little.
-            let is_calm = |it: &PastWindow| it.needs.iter().all(|need| need.gap == Micros(0));
-            let is_between_bursts = self.recurs && self.recent.iter().any(is_calm);
-            let is_held = now < self.holds_until && gap + gap > pace.gap;
-            if !has_room || is_between_bursts || is_held || gap >= pace.gap {
-                return None;
-            }
-            self.shortened_at = Some(now);
-            let used = |need: &&Need| need.balance.spent / need.balance.allowed;
-            (gap, needs.iter().max_by(|one, other| used(one).total_cmp(&used(other)))?.balance)
-        };
-        self.pacer.set_pace(Pace { gap, ..pace });
+        let urgency =
+            |need: &Need| (need.gap, (100.0 * need.balance.spent / need.balance.allowed) as u64);
+        let Need { balance: reason, gap: needed } = needs.iter().copied().max_by_key(urgency)?;
+        self.needed.retain(|(at, _)| now < *at + MEMORY);
+        self.needed.push_back((now, needed));
+        let gap = self.needed.iter().map(|(_, gap)| *gap).max()?;
+        let present = self.pacer.pace.gap;
+        if gap.0.abs_diff(present.0) as f64 <= TOLERANCE * present.0 as f64 {
+            return None;
+        }
+        self.pacer.pace.gap = gap;
         Some(BudgetDecision {
             choice: Choice::Batches { gap_us: gap.0, wait_us: self.wait().0 },
             reason,

@@ -6,6 +6,7 @@
 //! - `opening` reads the files at a start, and `repair` repairs them if that fails. `restart`
 //!   decides what follows if that fails too. `damaged` has what remains of a repair.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
+//!   `front` lets another thread shorten the log.
 //! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
 //!   it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
@@ -15,6 +16,7 @@ mod checking;
 mod cleaning;
 pub mod conversion;
 mod damaged;
+mod front;
 mod opening;
 mod repair;
 mod restart;
@@ -27,6 +29,7 @@ pub use checking::{check_last_segment, read_whole_log};
 pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
+pub use front::Front;
 pub use laconic_wal::names;
 pub use opening::{LogGrowth, Recovered};
 pub use repair::readable_end;

@@ -61,6 +61,8 @@ pub struct Saved {
     pub(super) used: BTreeSet<FileId>,
     /// The condemned files from which nothing more can be rescued.
     pub(super) rescued: BTreeSet<FileId>,
+    /// The log's front for this state, once that is written.
+    pub(super) front: Option<laconic_wal::Snapshot>,
 }
 
 pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
@@ -149,7 +151,14 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     let rescued = condemned.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
     let used = kept.chain(copier.finished().iter().copied()).collect();
-    Ok(Saved { bytes: from_memory as usize + moved_bytes, purpose, result, used, rescued })
+    Ok(Saved {
+        bytes: from_memory as usize + moved_bytes,
+        purpose,
+        result,
+        used,
+        rescued,
+        front: None,
+    })
 }
 
 /// Copies the values of `moved`. Returns their size, and the files that have kept unreadable ones.

@@ -11,6 +11,7 @@ use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
 use super::cleaning::Purpose;
 use super::damaged;
+use super::front::{Front, Installs};
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file;
 use crate::snapshot::Snapshot;
@@ -20,6 +21,8 @@ use crate::values::{FileId, LastSegment, LogPositions, Place, ValueFiles};
 const MAX_GROWTH: usize = 16;
 /// Segments grow by the least size for each so many files, so that a large store has few.
 const FILES_PER_GROWTH: usize = 4;
+/// They also grow to hold this many writes like the recent ones, because closing one costs a sync.
+const WRITES_PER_SEGMENT: usize = 8;
 
 /// More than a batch takes besides its commands, and more than each entry adds to that.
 const BATCH_OVERHEAD_BYTES: usize = 512;
@@ -73,6 +76,9 @@ pub struct Disk<F> {
     saved_index: Index,
     /// A write that would change nothing after the last one.
     last_write: Unstored,
+    /// The size of the largest recent write. Each later write lowers it a little.
+    recent_bytes: usize,
+    installs: Installs,
     /// Whether the folder has [`Flag::Doubt`].
     pub(super) is_in_doubt: bool,
 }
@@ -120,6 +126,8 @@ impl<F: Files> Disk<F> {
             count,
             saved_index,
             last_write,
+            recent_bytes: 0,
+            installs: Installs::default(),
             is_in_doubt,
         };
         // A crash may have left files that the last snapshot had replaced. No view needs them.
@@ -151,6 +159,8 @@ impl<F: Files> Disk<F> {
         self.log.set_lost_through(job.lost_through);
         let (_, segment_before) = self.log.segments();
         let log_bytes = self.log.write(&job.unstored)?;
+        self.recent_bytes =
+            log_bytes.max(self.recent_bytes - self.recent_bytes / WRITES_PER_SEGMENT);
         let (_, segment) = self.log.segments();
         if segment != segment_before {
             self.values.space().count_added(self.log.segment_size() as u64);
@@ -181,11 +191,20 @@ impl<F: Files> Disk<F> {
         let smallest = self.values.segment_bytes();
         let free = self.values.space().make_room((bytes + smallest) as u64);
         let free = free.map_err(|source| failed(self.log.files(), "", source))?;
-        // On a disk that is nearly full, a large segment would take the room of the clean-up.
-        let most = (free / smallest as u64 / MAX_GROWTH as u64).min(MAX_GROWTH as u64) as usize;
-        let growth = (self.count.now(&self.log) / FILES_PER_GROWTH).min(most).max(1);
-        self.log.set_segment_bytes(growth * smallest);
+        self.log.set_segment_bytes(
+            self.segment_bytes(bytes.max(self.recent_bytes), free).max(smallest),
+        );
         Ok(())
+    }
+
+    /// The size of a segment for writes of `bytes`, on a disk with this much `free`. It is 0 if the
+    /// disk is nearly full, because a large segment would take the room of the clean-up.
+    fn segment_bytes(&self, bytes: usize, free: u64) -> usize {
+        let smallest = self.values.segment_bytes();
+        let most = (free / smallest as u64 / MAX_GROWTH as u64).min(MAX_GROWTH as u64) as usize;
+        let for_files = self.count.now(&self.log) / FILES_PER_GROWTH;
+        let for_writes = WRITES_PER_SEGMENT * bytes / smallest;
+        for_files.max(for_writes).max(1).min(most) * smallest
     }
 
     fn note_last_segment(&self) {
@@ -197,11 +216,14 @@ impl<F: Files> Disk<F> {
 
     fn measure(&mut self) -> Result<(), StoreError> {
         self.note_last_segment();
+        let (_, last) = self.log.segments();
         let saved_index = self.saved_index;
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
         let measured = self.values.space().measure(|| {
             let with_values = self.values.list_needed()?;
-            with_values.iter().for_each(|file| self.values.keep_open(*file));
+            // A segment after the last one has no values yet, and may be made anew.
+            let is_begun = |file: &&FileId| !file.is_segment() || file.number() <= last;
+            with_values.iter().filter(is_begun).for_each(|file| self.values.keep_open(*file));
             Ok(with_values.into_iter().map(FileId::name).chain([STATE.name(saved_index)]).collect())
         });
         measured.map_err(|source| failed(self.log.files(), "", source))
@@ -209,6 +231,7 @@ impl<F: Files> Disk<F> {
 
     /// Saves a snapshot, and then replaces the whole log with it (rule R46). Returns its size.
     fn install(&mut self, snapshot: &Snapshot) -> Result<usize, StoreError> {
+        self.installs.begin();
         let saved = save(snapshot)?;
         self.log.replace_log(snapshot.base.last().term, snapshot.rows())?;
         self.give_up_replaced_files(snapshot, &saved)?;
@@ -217,11 +240,21 @@ impl<F: Files> Disk<F> {
         Ok(saved.bytes)
     }
 
-    /// Syncs the last write.
+    /// Syncs the last write. If the segment has no room for another like the recent ones, the next segment
+    /// is made at the same time.
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.
     pub fn sync(&mut self) -> Result<(), StoreError> {
+        if self.recent_bytes > self.log.room_in_segment() {
+            // This is no reason to give up the reserve.
+            let free = self.values.space().make_room(0).unwrap_or(0);
+            let size = self.segment_bytes(self.recent_bytes, free);
+            if size > self.recent_bytes {
+                self.log.set_segment_bytes(size);
+                return self.log.sync_and_prepare();
+            }
+        }
         self.log.sync()
     }
 
@@ -249,13 +282,29 @@ impl<F: Files> Disk<F> {
         self.give_up_replaced_files(snapshot, saved)
     }
 
-    /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
-    /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
-    /// write has stretched. Call this before [`Disk::retire`]. No write may be in progress.
+    /// Gets the log ready for the `saved` snapshot, and returns the front that shortens it. Another
+    /// thread should write that before [`Disk::retire`]. No write may be in progress.
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.
-    pub fn leave_bad_segment(&mut self, saved: &mut Saved) -> Result<(), StoreError> {
+    pub fn begin_retiring(
+        &mut self,
+        snapshot: &Snapshot,
+        saved: &mut Saved,
+    ) -> Result<Option<Front>, StoreError> {
+        self.leave_bad_segment(saved)?;
+        let is_newest = snapshot.state.index >= self.saved_index;
+        let front = self.log.snapshot(snapshot.rows()).filter(|_| is_newest);
+        Ok(front.map(|front| self.installs.plan(front)))
+    }
+
+    /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
+    /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
+    /// write has stretched. A clean-up also frees a segment that was made in advance.
+    fn leave_bad_segment(&mut self, saved: &mut Saved) -> Result<(), StoreError> {
+        if saved.purpose != Purpose::ShortenLog {
+            self.log.remove_prepared()?;
+        }
         let (_, last) = self.log.segments();
         let smallest = self.values.segment_bytes();
         let space = self.values.space();
@@ -287,7 +336,9 @@ impl<F: Files> Disk<F> {
             // The last list may name files of this snapshot, if it was arriving when that was made.
             // So the list must go now, even if a step below fails.
             self.values.clear_unused();
-            if let Some(front) = self.log.snapshot(snapshot.rows()) {
+            if let Some(front) = &saved.front {
+                self.log.retire(front)?;
+            } else if let Some(front) = self.log.snapshot(snapshot.rows()) {
                 front.write(self.log.files())?;
                 self.log.retire(&front)?;
             }

@@ -45,4 +45,7 @@ pub struct Annex {
     /// The writes in the frame that are traced.
     #[prost(message, repeated, tag = "44")]
     pub traced: Vec<TracedWrite>,
+    /// A leader's gap between its batches, for its successor.
+    #[prost(uint64, tag = "45")]
+    pub gap_us: u64,
 }

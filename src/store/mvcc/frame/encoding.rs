@@ -98,6 +98,8 @@ pub(super) struct Fields {
     pub meter: Option<DiskMeter>,
     #[prost(message, repeated, tag = "44")]
     pub traced: Vec<TracedWrite>,
+    #[prost(uint64, tag = "45")]
+    pub gap_us: u64,
 }
 
 /// Reads a frame's kind, and skips its other fields.
@@ -127,9 +129,15 @@ fn shared(command: &Arc<[u8]>) -> Bytes {
 
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
-        let Annex { meter, traced } = frame.annex.clone();
-        let head =
-            Fields { number: frame.number, term: frame.term, meter, traced, ..Fields::default() };
+        let Annex { meter, traced, gap_us } = frame.annex.clone();
+        let head = Fields {
+            number: frame.number,
+            term: frame.term,
+            meter,
+            traced,
+            gap_us,
+            ..Fields::default()
+        };
         match &frame.body {
             Body::Raft(message) => {
                 let kind = message.kind() as u32;
@@ -223,7 +231,7 @@ impl Fields {
                 Body::Raft(self.message(entries.collect())?)
             }
         };
-        let annex = Annex { meter: self.meter, traced: self.traced };
+        let annex = Annex { meter: self.meter, traced: self.traced, gap_us: self.gap_us };
         Some(Frame { number: self.number, term: self.term, body, annex })
     }
 

@@ -13,10 +13,12 @@ pub use encoding::needs_repairs;
 pub use repair::{Copies, Copy, Fetch, Wanted};
 
 /// The version of the peer protocol. Two members use the lower of their versions.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 /// The first version that has users and roles.
 pub const USERS_SINCE: u32 = 2;
 /// The first version that has limits by prefix.
 pub const LIMITS_SINCE: u32 = 4;
+/// The first version in which a full prefix has a grace.
+pub const GRACE_SINCE: u32 = 5;
 /// The first version in which members repair each other.
 pub const REPAIRS_SINCE: u32 = 3;

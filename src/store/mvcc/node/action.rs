@@ -30,10 +30,10 @@ pub enum Action {
     SendSnapshot(Member, Vec<u8>, Box<Snapshot>),
     /// Write and sync, then call [`on_written`](super::Node::on_written).
     Write(Box<WriteJob>),
-    /// Save a snapshot, and delete the files that it replaces. That takes four calls:
-    /// [`SaveJob::run`], [`Disk::leave_bad_segment`](crate::disk::Disk::leave_bad_segment),
-    /// [`Disk::retire`](crate::disk::Disk::retire) and
-    /// [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
+    /// Save a snapshot, and delete the files that it replaces. That takes five calls:
+    /// [`SaveJob::run`], [`Disk::begin_retiring`](crate::disk::Disk::begin_retiring),
+    /// [`Front::write`](crate::disk::Front::write), [`Disk::retire`](crate::disk::Disk::retire)
+    /// and [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
     /// [`on_saved`](super::Node::on_saved), even on failure.
     Save(Box<SaveJob>),
     /// Run the job on a thread that may wait for the disk, then call

@@ -1,11 +1,12 @@
-//! Lets a leader keep its cluster's budget within the goals (rule R85).
+//! Lets a leader batch its writes, and keep its cluster's budget within the goals (rules R59 and
+//! R85).
 
 use laconic_raft::Micros;
 use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::Action;
-use crate::control::{Bounds, Steering};
+use crate::control::{Bounds, Pace, Steering};
 use crate::frame::{DiskMeter, Frame};
 
 /// No write waits longer for a budget, whatever the goals allow.
@@ -14,7 +15,15 @@ const MAX_WAIT: Micros = Micros::from_seconds(1);
 impl Node {
     /// The state of the budget, if this member leads and has one.
     pub fn steering(&self) -> Option<&Steering> {
-        self.leadership.steering.as_deref()
+        self.leadership.steering.as_deref().filter(|_| !self.settings.goals.budget.is_empty())
+    }
+
+    /// The controller of a leader that is elected now; `None` if no write may wait.
+    pub(super) fn new_steering(&self) -> Option<Box<Steering>> {
+        let goals = self.settings.goals;
+        let may_wait = goals.batch_wait > Micros(0) || !goals.budget.is_empty();
+        let pace = Pace { gap: self.last_gap, longest_wait: self.longest_wait(Micros(0)) };
+        may_wait.then(|| Box::new(Steering::new(self.now, goals.budget, pace)))
     }
 
     /// The kernel has counted this for the process. Under a budget, call it several times a second.
@@ -22,10 +31,11 @@ impl Node {
         self.measures.on_disk_counted(counted);
     }
 
-    /// Counts a frame of a leader, or lets that of a follower carry its figures.
+    /// Counts a leader's frame, and lets it carry the gap. A follower's frame carries its figures.
     pub(super) fn charge(&mut self, frame: &mut Frame) {
         if let Some(steering) = &mut self.leadership.steering {
             steering.spending.on_message(&frame.body);
+            frame.annex.gap_us = steering.pacer.pace.gap.0;
         } else if !self.settings.goals.budget.is_empty() {
             frame.annex.meter = Some(self.measures.disk_meter());
         }
@@ -45,6 +55,7 @@ impl Node {
                 self.outbox.push(Action::Budget(Box::new(news)));
             }
             self.record_wait(before, steering.wait());
+            self.last_gap = steering.pacer.pace.gap;
         }
         self.leadership.steering = Some(steering);
     }
@@ -61,6 +72,9 @@ impl Node {
     }
 
     fn longest_wait(&self, round_trip: Micros) -> Micros {
+        if self.settings.goals.budget.is_empty() {
+            return self.settings.goals.batch_wait;
+        }
         let goal = self.settings.latency_goal;
         // A write at a follower takes two round trips, and may wait for the sync before its own.
         let commit = Micros(2 * (round_trip + self.timers.sync()).0);

@@ -10,6 +10,7 @@ use super::Node;
 use super::action::Action;
 use super::parts::Leadership;
 use crate::command::Origin;
+use crate::control::Goals;
 use crate::frame::{Body, Frame};
 use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
@@ -32,6 +33,9 @@ impl Node {
         let Frame { number, term, body, annex } = frame;
         if let Some(steering) = &mut self.leadership.steering {
             steering.spending.on_frame(now, from, &body, annex.meter);
+        }
+        if self.raft.leader() == Some(from) && !self.settings.goals.budget.is_empty() {
+            self.last_gap = Micros(annex.gap_us).min(Goals::MAX_FAILOVER);
         }
         let (kind, why) = body.kind_and_why();
         let slot = self.outbox.reserve_receipt();
@@ -200,7 +204,8 @@ impl Node {
                 self.measures.on_commit(now, &self.raft, through, self.state.index);
             }
             Event::BecameLeader { term, .. } => {
-                self.leadership = Leadership::new(now, self.settings.goals.budget);
+                self.leadership =
+                    Leadership { steering: self.new_steering(), ..Leadership::default() };
                 self.on_new_leader(self.origin.member, term);
             }
             Event::SteppedDown { reason, .. } => {

@@ -88,6 +88,8 @@ pub struct Node {
     scrub: Scrub,
     /// It is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
+    /// The latest leader's gap between batches. The next leader begins with it (rule R85).
+    last_gap: Micros,
     timers: Timers,
     measures: Measures,
 }
@@ -144,6 +146,7 @@ impl Node {
             refill,
             scrub,
             leadership: Leadership::default(),
+            last_gap: Micros(0),
             timers: Timers::default(),
             measures: Measures::default(),
         }

@@ -8,6 +8,7 @@ use laconic_records::Fact;
 use super::Node;
 use super::names::{client_address, request_number};
 use super::parts::{Leadership, Proposal};
+use crate::control::Steering;
 use crate::measure::LeaderWrite;
 
 /// The most entries that may be appended and not yet applied.
@@ -29,8 +30,6 @@ impl Node {
                 if let Some(steering) = steering {
                     steering.spending.on_write(self.now, proposal.command.len(), overlaps);
                     steering.pacer.on_write(self.now, overlaps);
-                } else {
-                    proposals.on_client_write(self.now, overlaps, self.settings.goals.batch_wait);
                 }
             }
             notices.on_write(self.now);
@@ -40,15 +39,16 @@ impl Node {
 
     /// Appends the queued writes to the log, as far as that is possible now.
     pub(super) fn propose(&mut self) {
-        let may_leave = match &mut self.leadership.steering {
-            Some(steering) => steering.pacer.release(self.now),
-            None => !self.leadership.proposals.waits_for_more(self.now, &self.settings.tuning),
-        };
-        if !may_leave {
-            return;
-        }
-        if let Some(is_on) = self.leadership.proposals.close_batch(self.now) {
-            self.on_batching_changed(is_on);
+        let Leadership { proposals, steering, .. } = &mut self.leadership;
+        if let Some(Steering { pacer, .. }) = steering.as_deref_mut() {
+            if !pacer.release(self.now, || proposals.fills_a_batch(&self.settings.tuning)) {
+                return;
+            }
+            // Under a budget, each decision has its own report.
+            let is_on = pacer.has_patience();
+            if self.settings.goals.budget.is_empty() && proposals.note_batching(is_on) {
+                self.on_batching_changed(is_on);
+            }
         }
         while self.leadership.proposals.has_queued() && self.can_append() {
             let proposal = self.leadership.proposals.pop().expect("a write is queued");

@@ -37,6 +37,7 @@ pub(crate) use coverage::{Access, Coverage};
 pub use keys::{Change, Keys, NEVER_COMPACTED, in_range};
 pub use leases::Leases;
 pub use limits::Limits;
+pub(crate) use limits::StoredLimits;
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
@@ -234,6 +235,7 @@ impl State {
                 self.alarms.check_corruption()?;
                 Arc::make_mut(&mut self.limits).set(&self.keys, limit)?;
             }
+            Write::BeginGrace(()) => Arc::make_mut(&mut self.limits).begin_grace(),
             Write::Grant(request) => {
                 self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?;
             }
@@ -265,8 +267,7 @@ impl State {
         if request.has_put() {
             self.alarms.check_space()?;
         }
-        let is_limited = self.limits.concerning(request).next().is_some();
-        if is_limited && self.limits.exceeded_by(&self.keys, request).is_some() {
+        if self.limits.exceeded_by(&self.keys, request).is_some() {
             return Err(Error::PrefixFull.into());
         }
         // While a clone exists, each change copies its nodes. So most requests do without one.
@@ -281,15 +282,20 @@ impl State {
             assert!(!self.keys.has_open_revision(), "a failed request has changed a key");
         }
         let answer = result?;
-        if is_limited && self.keys.has_open_revision() {
-            Arc::make_mut(&mut self.limits).on_revision(&self.keys);
-        }
-        self.keys.close_revision(source);
+        self.close_revision(source);
         match answer {
             Answer::Built(draft) => Ok(Outcome::Keys(draft)),
             Answer::Unwanted => Ok(Outcome::Done(self.keys.revision())),
             Answer::Failed(error) => Err(error.after_effect().into()),
         }
+    }
+
+    /// Ends the revision in progress, whose values came from `source`, and counts it for the limits.
+    fn close_revision(&mut self, source: Source) {
+        if self.limits.are_touched(&self.keys) {
+            Arc::make_mut(&mut self.limits).on_revision(&self.keys);
+        }
+        self.keys.close_revision(source);
     }
 
     fn grant(&mut self, lease: Lease) -> Result<(), Error> {
@@ -321,7 +327,7 @@ impl State {
             self.keys.delete(key);
         }
         // Deletions have no values that the log could hold.
-        self.keys.close_revision(Source::default());
+        self.close_revision(Source::default());
         Ok(())
     }
 }

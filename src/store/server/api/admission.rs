@@ -8,20 +8,21 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use laconic_history::Stage;
 use laconic_history::counts::prefixes;
+use laconic_history::{ServedRequest, Stage};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{Flow, Rates, Window, cost_of};
+use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, Rates, Window, cost_of, sorts_values};
+use laconic_mvcc::api::Request;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
 use tokio::time::timeout;
 
-use super::gate::{Gate, Ticket};
 use crate::member::audience::Audience;
+use crate::member::gate::{Gate, Ticket};
 use crate::member::handle::Handle;
 use crate::member::view::View;
-use crate::telemetry::account::{self, Profiler};
+use crate::telemetry::account::{self, Account, Profiler};
 
 const MAX_READS: u64 = 1_024;
 /// Each long read holds its result in memory, so only this many run at a time.
@@ -40,15 +41,21 @@ fn resource(key: &[u8]) -> &[u8] {
     if first.contains(&b'.') { prefixes.next().unwrap_or(first) } else { first }
 }
 
-/// The flow of the current call.
-fn flow() -> Flow {
-    let mut flow = Flow { client: 0, part: 0 };
-    account::update(|served| {
-        flow.client = FxBuildHasher.hash_one(&served.client);
-        flow.part =
-            FxBuildHasher.hash_one((served.connection, resource(&served.key), &served.controller));
-    });
-    flow
+fn flow_of(served: &ServedRequest) -> Flow {
+    Flow {
+        client: FxBuildHasher.hash_one(&served.client),
+        part: FxBuildHasher.hash_one((
+            served.connection,
+            resource(&served.key),
+            &served.controller,
+        )),
+    }
+}
+
+/// The flow of the current call, and the memory of its request.
+pub fn sender() -> (Flow, u64) {
+    let flow = account::current().map(|account| flow_of(&account.served()));
+    (flow.unwrap_or(Flow { client: 0, part: 0 }), account::request_bytes())
 }
 
 /// Admits the calls of clients.
@@ -56,10 +63,13 @@ pub struct Admission {
     node: Arc<Handle>,
     audience: Arc<Audience>,
     profiler: Arc<Profiler>,
+    /// Counts the bytes of all large requests, wherever they are.
+    requests: Gate,
     writes: Gate,
     reads: Gate,
     lists: Gate,
     scans: Gate,
+    sorts: Gate,
     pub rates: Mutex<Rates>,
 }
 
@@ -70,20 +80,28 @@ impl Admission {
             node,
             audience,
             profiler,
+            requests: Gate::new(Window::fixed(MAX_WAITING_BYTES)),
             writes: Gate::new(Window::for_writes(cpus)),
-            reads: Gate::new(Window::new(MAX_READS, MAX_READS)),
+            reads: Gate::new(Window::fixed(MAX_READS)),
             // The threads that encode the results have the other half of the CPUs.
-            lists: Gate::new(Window::new(cpus.div_ceil(2), cpus.div_ceil(2))),
-            scans: Gate::new(Window::new(MAX_SCANS, MAX_SCANS)),
+            lists: Gate::new(Window::fixed(cpus.div_ceil(2))),
+            scans: Gate::new(Window::fixed(MAX_SCANS)),
+            sorts: Gate::new(Window::fixed(1)),
             rates: Mutex::default(),
         }
     }
 
     /// How many requests wait at each gate.
-    pub fn waiting(&self) -> [(&'static str, usize); 4] {
-        let Admission { writes, reads, lists, scans, .. } = self;
-        let gates = [("write", writes), ("read", reads), ("list", lists), ("scan", scans)];
+    pub fn waiting(&self) -> [(&'static str, usize); 5] {
+        let Admission { writes, reads, lists, scans, sorts, .. } = self;
+        let gates =
+            [("write", writes), ("read", reads), ("list", lists), ("scan", scans), ("sort", sorts)];
         gates.map(|(name, gate)| (name, gate.waiting()))
+    }
+
+    /// The ticket for the memory of a large request, whose call has this `account`.
+    pub fn request(&self, account: &Account, bytes: u64) -> Ticket {
+        self.requests.arrive(bytes, || (flow_of(&account.served()), bytes))
     }
 
     /// Runs `write`, which has this many `bytes`, in its turn.
@@ -91,26 +109,44 @@ impl Admission {
         &self,
         bytes: u64,
         cost_to_apply: u64,
-        write: impl FnOnce() -> F,
+        write: impl FnOnce(Ticket) -> F,
     ) -> Result<T, Error> {
-        self.run(self.writes.arrive(cost_of(bytes) + cost_to_apply, bytes, flow), write).await
+        self.run(self.writes.arrive(cost_of(bytes) + cost_to_apply, sender), write).await
     }
 
     /// A view that has every write that was answered before this call.
     pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
-        self.run(self.reads.arrive(1, 0, flow), || self.node.linearizable()).await
+        self.run(self.read(), |ticket| self.node.linearizable(Some(ticket))).await
     }
 
     /// Asks the leader, in turn with the linearizable reads.
     pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
-        self.run(self.reads.arrive(1, 0, flow), || self.node.query(query)).await
+        self.run(self.read(), |ticket| self.node.query(query, Some(ticket))).await
+    }
+
+    /// A large request counts as several, because it stays in memory while the leader is asked.
+    fn read(&self) -> Ticket {
+        self.reads.arrive(cost_of(account::request_bytes()), sender)
+    }
+
+    /// Waits for the turn of a `request` that sorts values. Such a read may hold the whole store in
+    /// memory, although its response is small.
+    pub async fn sort(&self, request: &Request) -> Result<Option<Arc<Ticket>>, Error> {
+        if !sorts_values(request) {
+            return Ok(None);
+        }
+        let began = self.profiler.clock.now();
+        let mut ticket = self.sorts.arrive(1, sender);
+        ticket.wait().await?;
+        self.count_wait(began);
+        Ok(Some(Arc::new(ticket)))
     }
 
     /// Runs `read`, which returns much, in its turn. More of them at once would only take the
     /// CPUs from the writes.
     pub async fn list<T>(&self, read: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         let began = self.profiler.clock.now();
-        let mut ticket = self.lists.arrive(1, 0, flow);
+        let mut ticket = self.lists.arrive(1, sender);
         ticket.wait().await?;
         self.count_wait(began);
         let mut read = pin!(read);
@@ -126,35 +162,23 @@ impl Admission {
 
     /// The current call's place among the long reads.
     pub fn scan(&self) -> Ticket {
-        self.scans.arrive(1, 0, flow)
+        self.scans.arrive(1, sender)
     }
 
     async fn run<T, F: Future<Output = Result<T, Error>>>(
         &self,
         mut ticket: Ticket,
-        work: impl FnOnce() -> F,
+        work: impl FnOnce(Ticket) -> F,
     ) -> Result<T, Error> {
         if !ticket.must_wait() {
-            return self.measure(ticket, work).await;
+            return work(ticket).await;
         }
         let in_turn = async {
             self.wait(&mut ticket).await?;
-            self.measure(ticket, work).await
+            work(ticket).await
         };
         // The box keeps this rare path from enlarging the future of every call.
         Box::pin(timeout(self.node.request_timeout(), in_turn)).await.unwrap_or(Err(Error::Timeout))
-    }
-
-    async fn measure<T, F: Future<Output = Result<T, Error>>>(
-        &self,
-        ticket: Ticket,
-        work: impl FnOnce() -> F,
-    ) -> Result<T, Error> {
-        let began = self.profiler.clock.now();
-        let result = work().await?;
-        let now = self.profiler.clock.now();
-        ticket.finish(now, now.since(began));
-        Ok(result)
     }
 
     /// Waits for the turn of `ticket`. A member that is cut off sends its client away (rule R72).

@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
+use super::answers::Answers;
 use crate::flags::Flags;
 use crate::member::audience::Audience;
 use crate::member::handle::Handle;
@@ -28,6 +29,7 @@ pub struct Api {
     pub meters: Arc<Meters>,
     pub audience: Arc<Audience>,
     pub admission: Admission,
+    pub answers: Arc<Answers>,
     pub passwords: Passwords,
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
@@ -46,6 +48,7 @@ impl Api {
         let audience = Arc::<Audience>::default();
         Arc::new(Api {
             admission: Admission::new(node.clone(), audience.clone(), telemetry.profiler.clone()),
+            answers: Answers::new(),
             node,
             profiler: telemetry.profiler.clone(),
             meters: telemetry.meters.clone(),

@@ -26,7 +26,7 @@ use super::context::Api;
 use super::gateway::{self, browsers};
 use super::grpc::access::{self, CREDENTIALS, Credentials};
 use super::grpc::{self, Call, Client};
-use super::{evidence, pages};
+use super::{evidence, outlet, pages};
 use crate::connections::authority;
 use crate::connections::cork::Corked;
 use crate::connections::listen::{
@@ -127,6 +127,7 @@ impl ClientService {
         let credentials = Credentials::new(info.address, user);
         let name = Arc::from(info.name());
         let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
+        let backlog = grpc::Backlog::new(self.api.answers.clone());
         let session = Arc::new(Session {
             service: self,
             client: Client {
@@ -137,7 +138,7 @@ impl ClientService {
                 streams: info.streams.clone(),
             },
             connection: info,
-            backlog: grpc::Backlog::new(),
+            backlog,
             is_admitted: OnceLock::new(),
             has_backup: AtomicBool::new(false),
             leave,
@@ -253,7 +254,7 @@ impl Session {
     ) -> Result<grpc::Answer, Infallible> {
         let visit = &self.client.visit;
         let guest = visit.is_guest().then(|| visit.open_call());
-        let answer = self.dispatch(request).await;
+        let answer = outlet::deliver(self.dispatch(request).await);
         Ok(match guest {
             // The call may just have named a user.
             Some(guest) if visit.is_guest() => answer.map(|body| guest.until_sent(body)),

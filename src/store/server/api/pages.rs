@@ -142,7 +142,7 @@ impl Check {
                 if let Some(cause) = why_not_serving(api).await {
                     return Err(cause.into());
                 }
-                api.node.linearizable().await.map_err(read_failed)?;
+                api.node.linearizable(None).await.map_err(read_failed)?;
                 Ok(())
             }
             // A local read needs only a view, so check that the driver still makes them.

@@ -17,7 +17,9 @@ pub fn render(api: &Api, recorded: &MetricsHandle, format: Format) -> String {
     set_state(api);
     set_members(api);
     set_alarms(api);
-    for (gate, count) in api.admission.waiting() {
+    for (gate, count) in
+        api.admission.waiting().into_iter().chain([("answer", api.answers.waiting())])
+    {
         gauge!(WAITING, "gate" => gate).set(count as f64);
     }
     let mut page = Page::new(format);

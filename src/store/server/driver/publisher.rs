@@ -6,7 +6,6 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use laconic_history::Event;
 use laconic_history::counts::member_name;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::frame::{LIMITS_SINCE, USERS_SINCE};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
@@ -79,16 +78,7 @@ impl Publisher {
             LinkState::Open { version } => {
                 view.connected.insert(member);
                 view.unreachable.remove(member);
-                if version >= LIMITS_SINCE {
-                    view.without_limits.remove(member);
-                } else {
-                    view.without_limits.insert(member);
-                }
-                if version >= USERS_SINCE {
-                    view.not_upgraded.remove(member);
-                } else {
-                    view.not_upgraded.insert(member);
-                }
+                view.versions[member.rank()] = version;
             }
             LinkState::Closed => view.connected.remove(member),
             LinkState::Unreachable => view.unreachable.insert(member),
@@ -108,7 +98,7 @@ impl Publisher {
         let state = node.state();
         let now = self.profiler.clock.now();
         let standing =
-            self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded);
+            self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded());
         let leader = node.raft().trusted_leader().filter(|_| standing != Standing::CutOff);
         let has_same_leader =
             (old.term, old.leader, old.standing) == (node.raft().term(), leader, standing);

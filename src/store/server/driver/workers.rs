@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{Disk, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
+use laconic_mvcc::disk::{Disk, Front, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
 use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::state::Members;
@@ -45,6 +45,8 @@ const RESERVED_BYTES: u64 = 128 << 20;
 
 enum LogJob {
     Write(Box<WriteJob>),
+    /// Get the log ready for a saved snapshot.
+    BeginRetiring(Arc<SaveJob>, Saved, Sender<(Saved, Option<Front>)>),
     /// Give up the files that a saved snapshot replaces.
     Retire(Arc<SaveJob>, Saved, Sender<Result<SaveResult, StoreError>>),
     /// Make the last write, because the member stops. It has this commit index.
@@ -171,8 +173,11 @@ fn keep_log(
                 // This fails if the driver has given up waiting.
                 let _ = done.send(disk.seal(commit));
             }
-            LogJob::Retire(job, mut saved, done) => {
-                disk.leave_bad_segment(&mut saved)?;
+            LogJob::BeginRetiring(job, mut saved, done) => {
+                let front = disk.begin_retiring(&job.snapshot, &mut saved)?;
+                let _ = done.send((saved, front));
+            }
+            LogJob::Retire(job, saved, done) => {
                 let retired = disk.retire(&job.snapshot, &saved);
                 // Freeing a large state takes time, so the other thread must hold it last.
                 drop(job);
@@ -187,12 +192,22 @@ fn keep_log(
     Ok(())
 }
 
-fn save(job: Arc<SaveJob>, log: &Sender<LogJob>) -> Result<SaveResult, StoreError> {
+fn save(
+    job: Arc<SaveJob>,
+    values: &ValueFiles,
+    log: &Sender<LogJob>,
+) -> Result<SaveResult, StoreError> {
     let _span = span_below!(Parent::Root, "snapshot", index = job.snapshot.state.index as i64);
     let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
-    // Only the log's thread changes the log's files. If it has stopped, the save fails.
+    // Only the log's thread decides about the log's files. If it has stopped, the save fails.
+    let (done, begun) = channel();
+    let _ = log.send(LogJob::BeginRetiring(job.clone(), saved, done));
+    let Ok((mut saved, front)) = begun.recv() else { return Ok(SaveResult::Failed) };
+    if let Some(front) = front {
+        front.write(values, &mut saved);
+    }
     let (done, retired) = channel();
     let _ = log.send(LogJob::Retire(job.clone(), saved, done));
     let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
@@ -269,7 +284,7 @@ fn keep_snapshots(
             }
             Err(RecvTimeoutError::Disconnected) => return,
         };
-        let result = save(job.into(), log).unwrap_or_else(|error| {
+        let result = save(job.into(), &values, log).unwrap_or_else(|error| {
             tracing::warn!("cannot save a snapshot: {error}");
             SaveResult::of_error(&error)
         });

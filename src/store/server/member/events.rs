@@ -13,6 +13,7 @@ use laconic_mvcc::state::Outcome;
 use laconic_raft::{Member, Micros};
 use laconic_records::Record;
 
+use super::gate::Ticket;
 use crate::failure::Failure;
 use crate::reply::Reply;
 use crate::telemetry::account::Account;
@@ -49,6 +50,8 @@ impl Payer {
 pub struct Waiter<T> {
     pub(super) reply: Reply<T>,
     pub(super) payer: Payer,
+    /// It counts at its gate until the node answers, also if the client leaves (rule R87).
+    pub(super) ticket: Option<Ticket>,
 }
 
 impl<T> Waiter<T> {
@@ -70,6 +73,9 @@ impl<T> Waiter<T> {
     pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline) {
         if let Some(account) = self.payer.into_account() {
             account.served().add_write(timeline);
+        }
+        if let Some(ticket) = self.ticket.filter(|_| result.is_ok()) {
+            ticket.finish();
         }
         self.reply.send(result);
     }

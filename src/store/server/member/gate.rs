@@ -1,6 +1,10 @@
 //! An [`admission::Gate`] at which tasks wait.
 
-use std::sync::{Arc, Mutex};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::{Arc, LazyLock, Mutex};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::admission::{self, Flow, Place, Window};
@@ -8,6 +12,9 @@ use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
 use crate::tasks::locked;
+
+/// The windows count their time from here.
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// Guards one resource. A clone is the same gate. Requests are woken under its lock, so each is
 /// always either in the queue or answered.
@@ -18,7 +25,8 @@ fn wake(request: oneshot::Sender<()>) {
     request.send(()).expect("a ticket leaves the queue when it is dropped");
 }
 
-/// A request at a gate. It waits or is in progress until this is dropped.
+/// A request at a gate. It waits or is in progress until this is dropped. Whoever does the work
+/// keeps the ticket, so a client that leaves makes no room for further work.
 pub struct Ticket {
     gate: Gate,
     cost: u64,
@@ -27,7 +35,7 @@ pub struct Ticket {
 
 enum Stage {
     Waiting(Place, oneshot::Receiver<()>),
-    Admitted,
+    Admitted { at: Instant, is_alone: bool },
     Ended,
 }
 
@@ -41,15 +49,18 @@ impl Gate {
         locked(&self.0).waiting()
     }
 
-    /// A request of this `cost` and size arrives. Its `flow` is needed only if it must wait.
-    pub fn arrive(&self, cost: u64, bytes: u64, flow: impl FnOnce() -> Flow) -> Ticket {
+    /// A request of this `cost` arrives. If it must wait, `sender` gives its flow and its size.
+    pub fn arrive(&self, cost: u64, sender: impl FnOnce() -> (Flow, u64)) -> Ticket {
         let mut state = locked(&self.0);
-        if state.try_admit(cost) {
-            return Ticket { gate: self.clone(), cost, stage: Stage::Admitted };
-        }
-        let (sender, receiver) = oneshot::channel();
-        let place = state.enqueue(flow(), cost, bytes, sender);
-        Ticket { gate: self.clone(), cost, stage: Stage::Waiting(place, receiver) }
+        let is_alone = state.is_idle();
+        let stage = if state.try_admit(cost) {
+            Stage::Admitted { at: Instant::now(), is_alone }
+        } else {
+            let (flow, bytes) = sender();
+            let (sender, receiver) = oneshot::channel();
+            Stage::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
+        };
+        Ticket { gate: self.clone(), cost, stage }
     }
 }
 
@@ -60,18 +71,43 @@ impl Ticket {
 
     /// Waits for its turn.
     pub async fn wait(&mut self) -> Result<(), Error> {
-        let Stage::Waiting(_, receiver) = &mut self.stage else { return Ok(()) };
-        let answer = receiver.await;
-        self.stage = if answer.is_ok() { Stage::Admitted } else { Stage::Ended };
-        answer.map_err(|_| Error::TooManyRequests)
+        poll_fn(|context| self.poll_turn(context)).await
     }
 
-    /// Its request has succeeded `now`, after it `took` this long from its turn.
-    pub fn finish(mut self, now: Micros, took: Micros) {
-        assert!(matches!(self.stage, Stage::Admitted), "a request has run before its turn");
-        self.stage = Stage::Ended;
+    /// Whether its turn has come, or a full queue has refused it.
+    pub fn poll_turn(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
+        if let Stage::Waiting(_, receiver) = &mut self.stage {
+            self.stage = match ready!(Pin::new(receiver).poll(context)) {
+                Ok(()) => Stage::Admitted { at: Instant::now(), is_alone: false },
+                Err(_) => Stage::Ended,
+            };
+        }
+        let is_refused = matches!(self.stage, Stage::Ended);
+        Poll::Ready(if is_refused { Err(Error::TooManyRequests) } else { Ok(()) })
+    }
+
+    /// Replaces the estimate with which it was admitted by the real `cost`.
+    pub fn set_cost(&mut self, cost: u64) {
+        assert!(matches!(self.stage, Stage::Admitted { .. }), "a waiting request has a result");
         let mut state = locked(&self.gate.0);
-        state.measure(now, took, self.cost);
+        state.charge(cost);
+        state.release(std::mem::replace(&mut self.cost, cost), wake);
+    }
+
+    /// Its request has succeeded, so the window learns how long that took.
+    pub fn finish(mut self) {
+        let Stage::Admitted { at, is_alone } = std::mem::replace(&mut self.stage, Stage::Ended)
+        else {
+            unreachable!("a request has run before its turn")
+        };
+        let micros = |time: Duration| Micros(time.as_micros() as u64);
+        let now = Instant::now();
+        let took = micros(now - at);
+        let mut state = locked(&self.gate.0);
+        if is_alone {
+            state.window().on_ended_alone(took);
+        }
+        state.window().on_ended(micros(now - *ORIGIN), took, self.cost);
         state.release(self.cost, wake);
     }
 }
@@ -80,7 +116,7 @@ impl Drop for Ticket {
     fn drop(&mut self) {
         match &mut self.stage {
             Stage::Ended => {}
-            Stage::Admitted => locked(&self.gate.0).release(self.cost, wake),
+            Stage::Admitted { .. } => locked(&self.gate.0).release(self.cost, wake),
             Stage::Waiting(place, receiver) => {
                 let mut state = locked(&self.gate.0);
                 state.withdraw(*place);
@@ -98,12 +134,12 @@ mod tests {
     use super::*;
 
     fn arrive(gate: &Gate, client: u64) -> Ticket {
-        gate.arrive(1, 0, || Flow { client, part: 0 })
+        gate.arrive(1, || (Flow { client, part: 0 }, 0))
     }
 
     #[tokio::test]
     async fn r87_a_full_gate_refuses_the_heaviest_client_and_loses_no_place() {
-        let gate = Gate::new(Window::new(2, 2));
+        let gate = Gate::new(Window::fixed(2));
         let mut flood = Vec::from_iter((0..admission::MAX_WAITING + 2).map(|_| arrive(&gate, 1)));
         let mut quiet = arrive(&gate, 2);
         assert_eq!(flood.pop().unwrap().wait().await, Err(Error::TooManyRequests));

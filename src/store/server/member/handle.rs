@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{AlarmRequest, alarm, alarm_action};
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::frame::{Query, ReadResult, USERS_SINCE};
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Outcome;
 use laconic_mvcc::values::ValueFiles;
@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::contact::Standing;
 use super::events::{DriverEvent, Payer, Waiter};
+use super::gate::Ticket;
 use super::identity::Identity;
 use super::inbox::Inbox;
 use super::view::View;
@@ -94,18 +95,9 @@ impl Handle {
         !self.views.borrow().state.limits.all().is_empty()
     }
 
-    /// Whether every member that has ever served is connected in time, and has this `version` of
-    /// the peer protocol. Any other cannot serve before it has announced its client URLs, and is
-    /// refused from then on.
+    /// Waits for the members that are not connected, and returns [`View::do_all_speak`].
     pub async fn do_all_speak(&self, version: u32) -> bool {
-        let are_connected = |view: &View| {
-            let mut members = view.state.members.current();
-            members.all(|(rank, it)| it.client_urls.is_empty() || view.connected.contains(rank))
-        };
-        let is_known = self.until(are_connected).await.is_ok();
-        let view = self.view();
-        let older = if version > USERS_SINCE { view.without_limits } else { view.not_upgraded };
-        is_known && view.state.members.current().all(|(rank, _)| !older.contains(rank))
+        self.until(View::are_all_connected).await.is_ok() && self.view().do_all_speak(version)
     }
 
     /// Sends the driver an `event` that has a reply, and waits for that.
@@ -116,10 +108,14 @@ impl Handle {
     }
 
     /// Sends the driver the request that `event` makes for the current call, and waits for that.
-    async fn request<T>(&self, event: impl FnOnce(Waiter<T>) -> DriverEvent) -> Result<T, Error> {
+    async fn request<T>(
+        &self,
+        ticket: Option<Ticket>,
+        event: impl FnOnce(Waiter<T>) -> DriverEvent,
+    ) -> Result<T, Error> {
         let (reply, answer) = reply::channel();
         let payer = account::current().map_or(Payer::Member, Payer::Call);
-        let waiter = Waiter { reply, payer };
+        let waiter = Waiter { reply, payer, ticket };
         if waiter.is_client() {
             self.inbox.send_in_batch(event(waiter)).await;
         } else {
@@ -156,32 +152,37 @@ impl Handle {
     /// Makes a write of this member, which needs no permission.
     pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
         let member = self.views.borrow().state.auth.member();
-        self.write_as(write, member).await
+        self.write_as(write, member, None).await
     }
 
     /// Makes a write that is applied only if `caller` then has the permission.
-    pub async fn write_as(&self, write: Write, caller: Option<Caller>) -> Result<Outcome, Error> {
+    pub async fn write_as(
+        &self,
+        write: Write,
+        caller: Option<Caller>,
+        ticket: Option<Ticket>,
+    ) -> Result<Outcome, Error> {
         account::update(|served| {
             served.tally.bytes_written += write.encoded_len() as u64;
             if served.key.is_empty() {
                 served.key = write.summary().1;
             }
         });
-        self.request(|waiter| DriverEvent::Write(write, caller, waiter)).await
+        self.request(ticket, |waiter| DriverEvent::Write(write, caller, waiter)).await
     }
 
-    pub async fn query(&self, query: Query) -> Result<ReadResult, Error> {
-        self.request(|waiter| DriverEvent::Query(query, waiter)).await
+    pub async fn query(&self, query: Query, ticket: Option<Ticket>) -> Result<ReadResult, Error> {
+        self.request(ticket, |waiter| DriverEvent::Query(query, waiter)).await
     }
 
     /// Waits until the view has every change of users or roles that was answered before this call.
     pub async fn confirm_users(&self) -> Result<(), Error> {
-        self.request(DriverEvent::ReadUsers).await.map(drop)
+        self.request(None, DriverEvent::ReadUsers).await.map(drop)
     }
 
     /// A view that contains every write that was answered before this call.
-    pub async fn linearizable(&self) -> Result<Arc<View>, Error> {
-        self.request(DriverEvent::Read).await?;
+    pub async fn linearizable(&self, ticket: Option<Ticket>) -> Result<Arc<View>, Error> {
+        self.request(ticket, DriverEvent::Read).await?;
         Ok(self.view())
     }
 
@@ -214,7 +215,7 @@ impl Handle {
     }
 
     async fn catch_up_for(&self, payer: Payer) {
-        let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, payer }));
+        let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, payer, ticket: None }));
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, read).await;
     }
 

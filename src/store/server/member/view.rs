@@ -1,8 +1,8 @@
 //! What the other threads see of the node.
 
-use laconic_mvcc::frame::{LIMITS_SINCE, USERS_SINCE};
+use laconic_mvcc::frame::{GRACE_SINCE, LIMITS_SINCE, USERS_SINCE, VERSION};
 use laconic_mvcc::node::Node;
-use laconic_mvcc::state::State;
+use laconic_mvcc::state::{RANKS, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
 
 use super::contact::Standing;
@@ -22,10 +22,8 @@ pub struct View {
     pub connected: MemberSet,
     /// The members that it has tried and failed to connect to.
     pub unreachable: MemberSet,
-    /// The members that spoke version 1 of the peer protocol when they were last connected.
-    pub not_upgraded: MemberSet,
-    /// Those that spoke a version without limits by prefix.
-    pub without_limits: MemberSet,
+    /// By rank, the version of the peer protocol that each member spoke when it was last connected.
+    pub versions: [u32; RANKS],
     /// Whether this member has caught up since its start.
     pub is_ready: bool,
 }
@@ -43,8 +41,7 @@ impl View {
             configured: raft.configuration(),
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,
-            not_upgraded: MemberSet::EMPTY,
-            without_limits: MemberSet::EMPTY,
+            versions: [VERSION; RANKS],
             is_ready: false,
         }
     }
@@ -55,9 +52,30 @@ impl View {
             Some("the cluster has users or roles, so every member needs a newer Laconic")
         } else if version < LIMITS_SINCE && self.state.limits.is_used() {
             Some("this cluster has had limits, so each member must be newer than 0.2")
+        } else if version < GRACE_SINCE && self.state.limits.has_grace() {
+            Some("this cluster has had limits with a grace, so each member must be newer than 0.3")
         } else {
             None
         }
+    }
+
+    /// The members that spoke version 1 of the peer protocol when they were last connected.
+    pub fn not_upgraded(&self) -> MemberSet {
+        let older = (0..).zip(self.versions).filter(|(_, version)| *version < USERS_SINCE);
+        older.map(|(rank, _)| Member(rank)).collect()
+    }
+
+    /// Whether every member that has ever served is connected. Any other cannot serve before it has
+    /// announced its client URLs.
+    pub fn are_all_connected(&self) -> bool {
+        let mut members = self.state.members.current();
+        members.all(|(rank, it)| it.client_urls.is_empty() || self.connected.contains(rank))
+    }
+
+    /// Whether all those members are known to have this `version` of the peer protocol.
+    pub fn do_all_speak(&self, version: u32) -> bool {
+        let mut members = self.state.members.current();
+        self.are_all_connected() && members.all(|(rank, _)| self.versions[rank.rank()] >= version)
     }
 
     /// This view with the current state of `node`.

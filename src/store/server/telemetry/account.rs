@@ -67,6 +67,11 @@ pub fn client() -> Arc<str> {
     CURRENT.try_with(|account| account.served().client.clone()).unwrap_or_default()
 }
 
+/// The memory of the current call's request.
+pub fn request_bytes() -> u64 {
+    CURRENT.try_with(|account| account.request_bytes.load(Ordering::Relaxed)).unwrap_or(0)
+}
+
 /// Counts the events that the current call is about to send.
 pub fn note_events<'a>(events: impl Iterator<Item = &'a SharedEvent>) {
     let Some(account) = current() else { return };
@@ -309,6 +314,8 @@ pub struct Account {
     answered_at: Mutex<Option<Micros>>,
     /// How long its client waits for one response.
     timeout: OnceLock<Micros>,
+    /// The memory of its request.
+    request_bytes: AtomicU64,
     /// It is disabled unless the call is sampled.
     span: tracing::Span,
 }
@@ -340,6 +347,7 @@ impl Account {
             served: Mutex::new(served),
             answered_at: Mutex::new(None),
             timeout: OnceLock::new(),
+            request_bytes: AtomicU64::new(0),
             span,
         })
     }
@@ -377,6 +385,10 @@ impl Account {
 
     pub fn served(&self) -> MutexGuard<'_, ServedRequest> {
         locked(&self.served)
+    }
+
+    pub fn set_request_bytes(&self, bytes: u64) {
+        self.request_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// The client stops waiting for the response after `timeout`.

@@ -95,6 +95,28 @@ fn r85_a_job_that_comes_back_finds_its_gap_and_a_lone_client_between_does_not() 
     assert_eq!(cluster.node(leader).steering().unwrap().wait(), Micros(0));
 }
 
+#[test]
+fn r85_a_new_leader_keeps_the_budget_from_its_first_second() {
+    let (mut cluster, old) = with_syncs(50);
+    cluster.write_for(old, Writers::Independent(200), seconds(10));
+    cluster.crash(old, true, seconds(100));
+    assert!(cluster.run_until(seconds(10), |it| it.leader().is_some_and(|new| new != old)));
+    cluster.counts.clear();
+    cluster.write_for(cluster.leader().unwrap(), Writers::Independent(200), seconds(4));
+    assert!(cluster.counted("syncs") <= 4 * 55, "{}", cluster.counted("syncs"));
+}
+
+#[test]
+fn r85_an_unmet_budget_names_the_largest_cause_of_its_messages() {
+    let (mut cluster, leader) = with(Budget { messages_per_second: Some(60), ..Budget::default() });
+    cluster.write_for((leader + 1) % 3, Writers::Independent(200), seconds(20));
+    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::Forwarding);
+
+    let (mut cluster, _) = with(Budget { messages_per_second: Some(1), ..Budget::default() });
+    cluster.run_for(seconds(20));
+    assert_eq!(cluster.first_balance().shortfall.unwrap().obstacle, Obstacle::Heartbeats);
+}
+
 /// Their arrivals follow the gap, so a replay alone would find that they need none.
 #[test]
 fn r85_distant_clients_that_wait_for_their_answers_cause_no_swing() {

@@ -7,7 +7,7 @@ use super::confirmations::Confirmations;
 use super::lease_timers::LeaseTimers;
 use super::notices::Notices;
 use super::proposals::Proposals;
-use crate::control::{Budget, Steering};
+use crate::control::Steering;
 
 /// A transfer of leadership in progress. Writes wait meanwhile.
 #[derive(Clone, Copy, Debug)]
@@ -26,23 +26,14 @@ pub struct Leadership {
     pub leases: LeaseTimers,
     pub notices: Notices,
     pub handover: Option<Handover>,
-    /// `None` without a budget.
+    /// `None` if no write may wait for others.
     pub steering: Option<Box<Steering>>,
 }
 
 impl Leadership {
-    /// The parts of a leader that is elected now.
-    pub fn new(now: Micros, budget: Budget) -> Leadership {
-        let steering = (!budget.is_empty()).then(|| Box::new(Steering::new(now, budget)));
-        Leadership { steering, ..Leadership::default() }
-    }
-
     /// When the queued writes stop waiting for others; `None` if they do not wait.
     pub fn batch_due_at(&self) -> Option<Micros> {
-        match &self.steering {
-            Some(steering) => steering.pacer.due_at(),
-            None => self.proposals.batch_due_at(),
-        }
+        self.steering.as_ref()?.pacer.due_at()
     }
 
     /// Whether it has no work.

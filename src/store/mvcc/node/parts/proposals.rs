@@ -8,7 +8,6 @@ use laconic_raft::{Index, Member, Micros, Tuning};
 use prost::Message;
 
 use crate::command::{CommandSummary, Origin, RequestId};
-use crate::control::Batching;
 use crate::measure::LeaderWrite;
 
 /// A command that is not in the log yet.
@@ -52,7 +51,6 @@ pub struct Proposals {
     queue: VecDeque<Proposal>,
     /// The writes in the log, by index.
     uncommitted: VecDeque<(Index, LeaderWrite)>,
-    batching: Batching,
     /// Whether the last recorded decision lets writes wait.
     was_batching: bool,
 }
@@ -116,38 +114,15 @@ impl Proposals {
         if index <= commit { self.uncommitted.pop_front() } else { None }
     }
 
-    /// A client's write has arrived. It `overlaps` if another is in flight, and may wait for others
-    /// for the time `allowed`.
-    pub fn on_client_write(&mut self, now: Micros, overlaps: bool, allowed: Micros) {
-        self.batching.on_write(now, overlaps, allowed);
-    }
-
-    /// When the queued writes stop waiting for others; `None` if they do not wait.
-    pub fn batch_due_at(&self) -> Option<Micros> {
-        self.batching.due_at()
-    }
-
-    /// Whether the queued writes should wait for more. A full batch does not.
-    pub fn waits_for_more(&self, now: Micros, tuning: &Tuning) -> bool {
-        let may_wait = self.batch_due_at().is_some_and(|due_at| now < due_at);
-        may_wait && !self.fills_a_batch(tuning)
-    }
-
-    fn fills_a_batch(&self, tuning: &Tuning) -> bool {
+    /// Whether a further write would not fit into the batch of the queued ones.
+    pub fn fills_a_batch(&self, tuning: &Tuning) -> bool {
         let bytes: usize = self.queue.iter().map(|proposal| proposal.command.len()).sum();
         self.queue.len() as u64 >= tuning.batch_most_entries
             || bytes as u64 >= tuning.batch_most_bytes
     }
 
-    /// Ends the wait of the queued writes. If batching has been turned on or off since the last
-    /// call, returns whether it is on.
-    pub fn close_batch(&mut self, now: Micros) -> Option<bool> {
-        self.batching.close(now);
-        let is_on = self.batching.is_on();
-        if is_on == self.was_batching {
-            return None;
-        }
-        self.was_batching = is_on;
-        Some(is_on)
+    /// Notes whether writes wait for others. Returns whether that has changed.
+    pub const fn note_batching(&mut self, is_on: bool) -> bool {
+        std::mem::replace(&mut self.was_batching, is_on) != is_on
     }
 }

@@ -224,14 +224,30 @@ impl Keys {
         live.chain(old.map(|version| (version, quota_bytes(version), false)))
     }
 
-    /// What the versions under `prefix` cost towards the quota, without those that are compacted.
-    pub(in crate::state) fn bytes_under(&self, prefix: &[u8]) -> u64 {
-        let is_under = |version: &Version| version.key().starts_with(prefix);
-        let live = self.live.iter_from(self.find_live(prefix).0).take_while(|it| is_under(it));
+    /// The versions under `prefix` that are not compacted, each with the revision that has replaced
+    /// it, if any has.
+    pub(in crate::state) fn versions_under<'a>(
+        &'a self,
+        prefix: &'a [u8],
+    ) -> impl Iterator<Item = (&'a Version, Option<Revision>)> {
+        let is_under = move |version: &Version| version.key().starts_with(prefix);
+        let live = self.live.iter_from(self.find_live(prefix).0).take_while(move |it| is_under(it));
         let replaced = self.replaced.iter_from(self.find_replaced(prefix, 0).0);
-        let replaced = replaced.take_while(|old| is_under(&old.version));
-        let visible = replaced.filter(|old| old.at > self.compacted).map(|old| &old.version);
-        live.chain(visible).map(quota_bytes).sum()
+        let replaced = replaced.take_while(move |old| is_under(&old.version));
+        let visible = replaced.filter(|old| old.at > self.compacted);
+        live.map(|it| (it, None)).chain(visible.map(|old| (&old.version, Some(old.at))))
+    }
+
+    /// Whether `key` was replaced or deleted this many `times` after `revision`, and after the
+    /// compacted revision.
+    pub(in crate::state) fn was_replaced(
+        &self,
+        key: &[u8],
+        times: usize,
+        revision: Revision,
+    ) -> bool {
+        let (first, _) = self.find_replaced(key, revision.max(self.compacted) + 1);
+        self.replaced.get(first + times - 1).is_some_and(|old| old.version.key() == key)
     }
 
     /// Every version that a read or a watcher can still get from this state. A save keeps the

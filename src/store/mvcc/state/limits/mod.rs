@@ -1,46 +1,93 @@
 //! The limits by prefix, and what each prefix uses (rule R86).
 //!
 //! The use depends only on the applied entries, and not on how far a member has freed compacted
-//! versions. So all members refuse the same writes.
+//! versions. So all members refuse the same writes. `sums` counts the use, and `grace` says what a
+//! full prefix still accepts.
+
+mod grace;
+mod sums;
 
 use prost::Message;
 
-use super::keys::{Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};
-use crate::api::{Bytes, Limit, LimitUse, Request, RequestOp};
+use super::keys::{Change, Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};
+use crate::api::{Bytes, Limit, LimitUse, PutRequest, Request, RequestOp};
 use crate::error::Error;
+use grace::Grace;
+use sums::Sums;
 
 /// Each put is compared with all of them.
 const MAX_LIMITS: usize = 64;
 const MAX_PREFIX_BYTES: usize = 1_024;
 
-/// The limits by prefix. Snapshots store this, so field numbers must never change.
+/// The limits in a snapshot. Field numbers must never change.
 #[derive(Clone, PartialEq, Message)]
-pub struct Limits {
-    /// By prefix.
+pub struct StoredLimits {
     #[prost(message, repeated, tag = "1")]
     all: Vec<LimitUse>,
     #[prost(bool, tag = "2")]
     is_used: bool,
+    #[prost(bool, tag = "3")]
+    has_grace: bool,
+    /// In the order of `all`; empty without `has_grace`.
+    #[prost(message, repeated, tag = "4")]
+    graces: Vec<Grace>,
 }
 
-/// The most that any branch of `request` adds under `prefix`.
-fn most_bytes(keys: &Keys, prefix: &[u8], request: &Request) -> u64 {
+/// The limits by prefix.
+#[derive(Clone, Debug, Default)]
+pub struct Limits {
+    /// By prefix.
+    all: Vec<LimitUse>,
+    /// For each of `all`, what clients do not see.
+    accounts: Vec<(Sums, Grace)>,
+    is_used: bool,
+    has_grace: bool,
+}
+
+/// What `put` adds.
+fn cost_of(keys: &Keys, put: &PutRequest) -> u64 {
+    if put.ignore_value {
+        return keys.get(&put.key).map_or(0, quota_bytes);
+    }
+    (put.key.len() + put.value.len()) as u64 + QUOTA_OVERHEAD_BYTES
+}
+
+/// The highest sum of `bytes` over the puts that one branch of `request` makes under `prefix`.
+fn most_of(prefix: &[u8], request: &Request, bytes: &dyn Fn(&PutRequest) -> u64) -> u64 {
     match request {
-        Request::Put(put) if !put.key.starts_with(prefix) => 0,
-        Request::Put(put) if put.ignore_value => keys.get(&put.key).map_or(0, quota_bytes),
-        Request::Put(put) => (put.key.len() + put.value.len()) as u64 + QUOTA_OVERHEAD_BYTES,
+        Request::Put(put) if put.key.starts_with(prefix) => bytes(put),
         Request::Txn(txn) => {
             let of_branch = |branch: &[RequestOp]| -> u64 {
                 let requests = branch.iter().flat_map(|op| &op.request);
-                requests.map(|inner| most_bytes(keys, prefix, inner)).sum()
+                requests.map(|inner| most_of(prefix, inner, bytes)).sum()
             };
             of_branch(&txn.success).max(of_branch(&txn.failure))
         }
-        Request::Range(_) | Request::DeleteRange(_) => 0,
+        Request::Put(_) | Request::Range(_) | Request::DeleteRange(_) => 0,
     }
 }
 
+/// What the version of `change` adds. A deletion adds nothing.
+fn added_by(change: &&Change) -> u64 {
+    if change.new.numbers().is_deletion() { 0 } else { quota_bytes(&change.new) }
+}
+
 impl Limits {
+    /// The limits of a snapshot that has these `keys`.
+    pub(crate) fn from_stored(stored: StoredLimits, keys: &Keys) -> Limits {
+        let StoredLimits { all, is_used, has_grace, graces } = stored;
+        let sums = all.iter().map(|used| Sums::of(keys, &used.limit.prefix));
+        let graces = graces.into_iter().chain(std::iter::repeat(Grace::default()));
+        Limits { accounts: sums.zip(graces).collect(), all, is_used, has_grace }
+    }
+
+    /// What a snapshot stores.
+    pub(crate) fn stored(&self) -> StoredLimits {
+        let Limits { is_used, has_grace, .. } = *self;
+        let graces = self.accounts.iter().filter(|_| has_grace).map(|(_, grace)| *grace);
+        StoredLimits { all: self.all.clone(), is_used, has_grace, graces: graces.collect() }
+    }
+
     /// These `limits` on `keys`, as after a restore.
     ///
     /// # Errors
@@ -63,6 +110,16 @@ impl Limits {
         self.is_used
     }
 
+    /// Whether full prefixes have their grace. The log then has an entry that 0.3.0 cannot read.
+    pub const fn has_grace(&self) -> bool {
+        self.has_grace
+    }
+
+    pub(super) const fn begin_grace(&mut self) {
+        self.is_used = true;
+        self.has_grace = true;
+    }
+
     /// The limits under which any branch of `request` puts a key.
     pub fn concerning<'a>(&'a self, request: &Request) -> impl Iterator<Item = &'a LimitUse> {
         self.all.iter().filter(|used| {
@@ -72,12 +129,15 @@ impl Limits {
         })
     }
 
-    /// A limit whose bytes `request` could exceed.
+    /// A limit whose bytes `request` could exceed, and whose grace does not cover that.
     pub fn exceeded_by(&self, keys: &Keys, request: &Request) -> Option<&LimitUse> {
-        self.all.iter().filter(|used| used.limit.max_bytes > 0).find(|used| {
-            let added = most_bytes(keys, &used.limit.prefix, request);
-            added > 0 && used.bytes + added > used.limit.max_bytes
-        })
+        let exceeded = self.all.iter().zip(&self.accounts).find(|(used, (_, grace))| {
+            let Limit { prefix, max_bytes, .. } = &used.limit;
+            let added = most_of(prefix, request, &|put| cost_of(keys, put));
+            let is_full = *max_bytes > 0 && added > 0 && used.bytes + added > *max_bytes;
+            is_full && !(self.has_grace && grace.covers(keys, prefix, request))
+        });
+        exceeded.map(|(used, _)| used)
     }
 
     /// Adds, replaces or removes a limit.
@@ -88,35 +148,68 @@ impl Limits {
         let is_removal = limit.max_bytes == 0 && limit.writes_per_second == 0;
         let is_valid = (1..=MAX_PREFIX_BYTES).contains(&limit.prefix.len());
         match place {
-            Ok(place) if is_removal => drop(self.all.remove(place)),
+            Ok(place) if is_removal => {
+                self.all.remove(place);
+                self.accounts.remove(place);
+            }
             Ok(place) => self.all[place].limit = limit,
             Err(_) if is_removal => {}
             Err(_) if !is_valid || self.all.len() >= MAX_LIMITS => return Err(Error::InvalidLimit),
             Err(place) => {
-                let bytes = keys.bytes_under(&limit.prefix);
-                self.all.insert(place, LimitUse { limit, bytes, writes: 0 });
+                let sums = Sums::of(keys, &limit.prefix);
+                self.all.insert(place, LimitUse { limit, bytes: sums.bytes(), writes: 0 });
+                self.accounts.insert(place, (sums, Grace::default()));
                 self.is_used = true;
             }
         }
         Ok(())
     }
 
-    /// Counts the puts of the latest revision.
+    /// Whether the latest revision, which is still open, has changed a key under a limit.
+    pub(super) fn are_touched(&self, keys: &Keys) -> bool {
+        let is_limited = |key: &[u8]| self.all.iter().any(|it| key.starts_with(&it.limit.prefix));
+        !self.all.is_empty()
+            && keys.has_open_revision()
+            && keys.history(keys.revision()).any(|change| is_limited(change.new.key()))
+    }
+
+    /// Counts the changes of the latest revision.
     pub(super) fn on_revision(&mut self, keys: &Keys) {
-        let changed = keys.history(keys.revision()).map(|change| &change.new);
-        let puts = Vec::from_iter(changed.filter(|version| !version.numbers().is_deletion()));
-        for used in &mut self.all {
-            let own = puts.iter().filter(|version| version.key().starts_with(&used.limit.prefix));
-            let bytes: u64 = own.map(|version| quota_bytes(version)).sum();
-            used.bytes += bytes;
-            used.writes += u64::from(bytes > 0);
+        let mut changes = Vec::from_iter(keys.history(keys.revision()));
+        // The changes of one key stay in their order.
+        changes.sort_by_key(|change| change.new.key());
+        for (used, (sums, grace)) in self.all.iter_mut().zip(&mut self.accounts) {
+            let prefix = &*used.limit.prefix;
+            let from = &changes[changes.partition_point(|it| it.new.key() < prefix)..];
+            let own = &from[..from.partition_point(|it| it.new.key().starts_with(prefix))];
+
+            // A transaction can change a key twice, and then keeps only the last version.
+            let by_key = || own.chunk_by(|one, other| one.new.key() == other.new.key());
+            let kept = by_key().flat_map(<[_]>::last).map(added_by).sum();
+            let old = by_key().flat_map(|changes| &changes[0].old);
+            sums.on_revision(keys, kept, old.map(quota_bytes).sum());
+
+            let put_bytes: u64 = own.iter().map(added_by).sum();
+            if put_bytes == 0 {
+                continue;
+            }
+            used.bytes += put_bytes;
+            used.writes += 1;
+            if self.has_grace && (1..used.bytes).contains(&used.limit.max_bytes) {
+                let created = own.iter().filter(|change| change.old.is_none());
+                grace.on_used(keys.revision(), created.map(added_by).sum());
+            } else {
+                *grace = Grace::default();
+            }
         }
     }
 
-    /// Counts again, because a compaction has hidden versions.
+    /// Stops counting the versions that a compaction has hidden.
     pub(super) fn on_compaction(&mut self, keys: &Keys) {
-        for used in &mut self.all {
-            used.bytes = keys.bytes_under(&used.limit.prefix);
+        for (used, (sums, grace)) in self.all.iter_mut().zip(&mut self.accounts) {
+            sums.on_compaction(keys.compacted());
+            used.bytes = sums.bytes();
+            grace.on_compaction();
         }
     }
 }

@@ -4,7 +4,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::admission::Rates;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::state::{Limits, Members, State};
 use laconic_raft::Micros;
 
 /// A put of a key with 4 bytes. It costs 100.
@@ -43,6 +43,75 @@ fn r86_a_full_prefix_refuses_only_its_own_puts_until_a_compaction() {
     assert!(state.keys.is_compacting(), "the use must not depend on the sweep");
     assert_eq!(state.limits.all()[0].bytes, 100);
     assert_eq!(write(&mut state, put("/a/3")), Ok(()));
+}
+
+fn put_with(key: &str, value_bytes: usize, lease: i64) -> Request {
+    let key = key.to_owned().into();
+    Request::Put(PutRequest {
+        key,
+        value: vec![0; value_bytes].into(),
+        lease,
+        ..Default::default()
+    })
+}
+
+/// How often `request` succeeds before its prefix refuses it.
+fn accepted(state: &mut State, request: impl Fn(usize) -> Request) -> usize {
+    (0..1_000).find(|number| write(state, request(*number)) == Err(Error::PrefixFull)).unwrap()
+}
+
+#[test]
+fn r86_a_prefix_far_above_its_limit_lets_each_key_be_updated_a_few_times() {
+    let mut state = limited(1 << 20, 0);
+    for _ in 0..50 {
+        write(&mut state, put("/a/2")).unwrap();
+    }
+    let limit = Limit { prefix: "/a/".into(), max_bytes: 1, writes_per_second: 0 };
+    state.apply(Write::Limit(limit)).unwrap();
+    // The entries of earlier versions replay as they were judged.
+    assert_eq!(write(&mut state, put("/a/1")), Err(Error::PrefixFull));
+
+    state.apply(Write::BeginGrace(())).unwrap();
+    assert_eq!(write(&mut state, put_with("/a/1", 2_000, 0)), Err(Error::PrefixFull));
+    assert_eq!(write(&mut state, put("/a/3")), Err(Error::PrefixFull));
+    // A hot key uses up only its own grace, and each compaction renews that.
+    for _ in 0..2 {
+        assert_eq!(["/a/2", "/a/1"].map(|key| accepted(&mut state, |_| put(key))), [4, 4]);
+        state.apply(Write::Compact(state.keys.revision())).unwrap();
+    }
+}
+
+#[test]
+fn r86_a_full_prefix_takes_a_few_small_keys_with_leases() {
+    let mut state = limited(100, 0);
+    state.apply(Write::BeginGrace(())).unwrap();
+    state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
+    assert_eq!(write(&mut state, put_with("/a/large", 2_000, 7)), Err(Error::PrefixFull));
+    let lock = |number| put_with(&format!("/a/{number:05}"), 84, 7);
+    assert_eq!(accepted(&mut state, lock), (16 << 10) / 128);
+}
+
+#[test]
+fn r86_the_running_sums_equal_a_new_count_after_each_compaction() {
+    let delete = |key: &'static str| {
+        Request::DeleteRange(DeleteRangeRequest { key: key.into(), ..Default::default() })
+    };
+    let mut state = limited(1 << 20, 0);
+    for round in 0..60 {
+        state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
+        write(&mut state, put_with("/a/leased", round, 7)).unwrap();
+        write(&mut state, put_with(&format!("/a/{}", round % 7), round, 0)).unwrap();
+        let parts = [delete("/a/1"), put("/a/1"), put("/a/2"), delete("/a/2"), put("/b/1")];
+        let success = parts.into_iter().take(round % 6).map(Into::into).collect();
+        write(&mut state, Request::Txn(TxnRequest { success, ..Default::default() })).unwrap();
+        state.apply(Write::Revoke(7)).unwrap();
+        if round % 4 == 3 {
+            state.apply(Write::Compact(state.keys.revision() - round as i64 % 5)).unwrap();
+            let [used] = state.limits.all() else { panic!() };
+            let counted = Limits::on(&state.keys, vec![used.limit.clone()]).unwrap();
+            assert_eq!(used.bytes, counted.all()[0].bytes, "round {round}");
+        }
+    }
 }
 
 #[test]

@@ -25,6 +25,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::grpc::{self, Backlog, Call, max_message_bytes};
+use super::outlet::Delivery;
 use crate::tasks;
 use schema::{Method, SCHEMA};
 use streams::Responses;
@@ -121,19 +122,6 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
     passed
 }
 
-/// A response as JSON. It keeps the end of the gRPC response, and so its room in the connection's
-/// backlog, until it is sent.
-struct UnsentJson {
-    json: String,
-    _source: Bytes,
-}
-
-impl AsRef<[u8]> for UnsentJson {
-    fn as_ref(&self) -> &[u8] {
-        self.json.as_bytes()
-    }
-}
-
 /// Answers a request. `open` starts a gRPC call, from its path and its headers.
 pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     request: Request<Incoming>,
@@ -150,22 +138,26 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
         // The caller comes first, because it decides how much of the body may be kept.
         let call = open(uri, metadata(request.headers())).await?;
         let request = Request::new(translate(method, request.into_body(), &call).await?);
-        let (head, body) = grpc::route(call, backlog, request).await.into_parts();
+        let (mut head, body) = grpc::route(call, backlog, request).await.into_parts();
         if let Some(status) = Status::from_header_map(&head.headers) {
             return Err(status);
         }
         let mut responses = Responses::new(body, method.response);
         // The first message decides the HTTP status, also for a stream.
-        Ok(match responses.next().await? {
-            Some((json, _)) if method.returns_stream => stream(json, responses),
-            Some((json, source)) => {
-                Body::new(Full::new(Bytes::from_owner(UnsentJson { json, _source: source })))
-            }
+        let body = match responses.next().await? {
+            Some(json) if method.returns_stream => stream(json, responses),
+            Some(json) => Body::new(Full::new(Bytes::from(json))),
             None => Body::empty(),
-        })
+        };
+        let mut answer = response(StatusCode::OK, body);
+        // The JSON takes the room that the gRPC response has reserved.
+        if let Some(delivery) = head.extensions.remove::<Delivery>() {
+            answer.extensions_mut().insert(delivery);
+        }
+        Ok(answer)
     };
     match answered.await {
-        Ok(body) => response(StatusCode::OK, body),
+        Ok(answer) => answer,
         Err(status) => {
             let body =
                 if method.returns_stream { error_line(&status) } else { error_body(&status) };
@@ -207,7 +199,7 @@ fn stream(first: String, mut responses: Responses) -> Body {
                 next = responses.next() => next,
             };
             match next {
-                Ok(Some((next, _))) => json = next,
+                Ok(Some(next)) => json = next,
                 Ok(None) => return,
                 Err(status) => {
                     // This fails if the client has left.

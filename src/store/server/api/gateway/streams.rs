@@ -152,25 +152,22 @@ impl Responses {
         Some(self.unread.split_to(size))
     }
 
-    /// The next message as JSON; `None` after the last. The bytes are the last part of its frame,
-    /// which holds the message's room in the connection's backlog.
-    pub async fn next(&mut self) -> Result<Option<(String, Bytes)>, Status> {
-        let mut last = Bytes::new();
+    /// The next message as JSON; `None` after the last.
+    pub async fn next(&mut self) -> Result<Option<String>, Status> {
         loop {
             if let Some(frame) = self.take_frame() {
                 let mut json = String::new();
                 let write = || to_json(self.name, &frame[FRAME_HEADER_BYTES..], &mut json);
                 let written = tasks::aside_if_many(frame.len() / ITEM_BYTES, write).await;
                 written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
-                return Ok(Some((json, last)));
+                return Ok(Some(json));
             }
             let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
             let status = frame.trailers_ref().and_then(Status::from_header_map);
             if let Some(status) = status.filter(|status| status.code() != Code::Ok) {
                 return Err(status);
             }
-            last = frame.into_data().unwrap_or_default();
-            self.unread.extend_from_slice(&last);
+            self.unread.extend_from_slice(&frame.into_data().unwrap_or_default());
         }
     }
 }

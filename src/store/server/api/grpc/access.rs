@@ -262,13 +262,13 @@ pub async fn write_as(
     // The copy is for a second attempt. A cluster without users never pays for it.
     let copy = may_be_enabled.then(|| Box::new(write.clone()));
     let bytes = write.encoded_len() as u64;
-    let submit = || api.node.write_as(write, caller);
+    let submit = |ticket| api.node.write_as(write, caller, Some(ticket));
     let result = api.admission.write(bytes, cost_to_apply, submit).await;
     match (result, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
             let caller = check_keys(api, &api.node.view().state, write.need()).await?;
-            Box::pin(api.node.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?))).await
+            Box::pin(api.node.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?), None)).await
         }
         (result, _) => result,
     }

@@ -45,7 +45,7 @@ fn is_cut_off(view: &View) -> bool {
 async fn take(api: &Api) -> Result<Snapshot, Error> {
     let has_quorum = tokio::select! {
         biased;
-        read = api.node.linearizable() => match read {
+        read = api.node.linearizable(None) => match read {
             Ok(_) => true,
             Err(Error::Timeout | Error::CutOff) if api.node.view().leader.is_none() => false,
             Err(error) => return Err(error),

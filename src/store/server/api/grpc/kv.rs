@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use laconic_history::counts::{longest_prefix, printable};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{cost_to_apply, is_large};
+use laconic_mvcc::admission::{cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::quota::{self, Freshness, Verdict};
 use laconic_mvcc::state::{Outcome, State};
 
+use super::backlog::Size;
 use super::{access, backlog, limits};
 use crate::api::context::Api;
 use crate::member::values::{self, Patience};
@@ -53,14 +54,14 @@ fn writes(request: &Request) -> bool {
     request.any(|part| !matches!(part, Request::Range(_)))
 }
 
-pub fn only_reads(txn: &TxnRequest) -> bool {
-    !txn.operations().any(writes)
+pub fn size_of_txn(txn: &TxnRequest) -> Size {
+    if txn.operations().any(writes) { Size::LargeWrite } else { Size::LargeRead }
 }
 
 /// Refuses a write that would be too much for the other members (rule R56). Returns it, and
 /// the size of its ranges.
 async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error> {
-    if request.is_deep() && !api.node.view().not_upgraded.is_empty() {
+    if request.is_deep() && !api.node.view().not_upgraded().is_empty() {
         return Err(Error::TooManyOps);
     }
     let (request, cost) = cost_of(api, request).await?;
@@ -76,20 +77,27 @@ async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error
 /// Returns `request`, and what this member's state says about its cost.
 async fn cost_of(api: &Api, request: Request) -> Result<(Request, Result<u64, Error>), Error> {
     let is_wide = request.has_wide_read();
+    let turn = api.admission.sort(&request).await?;
     let check = |state: &State| {
+        let _turn = turn;
         let cost = state.check_cost(&request);
         Ok((request, cost))
     };
     if is_wide { api.scan(check).await } else { check(&api.node.view().state) }
 }
 
-/// What applying `request`, which has this many `bytes`, will cost. Each of its ranges needs a
-/// search of the keys, so a request with room for very many is estimated on another thread.
-async fn estimate_applying(api: &Api, request: &Request, bytes: usize) -> u64 {
+/// What applying `request`, which has this many `bytes`, will cost, and the size of the old values
+/// that it returns. Each of its ranges needs a search of the keys, so a request with room for very
+/// many is estimated on another thread.
+async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
     const BYTES_PER_RANGE: usize = 8;
     let has_ranges = request.has_wide_read() || request.has_wide_delete();
     let searches = if has_ranges { bytes / BYTES_PER_RANGE } else { 0 };
-    tasks::aside_if_many(searches, || cost_to_apply(request, &api.node.view().state.keys)).await
+    let estimate = || {
+        let keys = &api.node.view().state.keys;
+        (cost_to_apply(request, keys), old_value_bytes(request, keys))
+    };
+    tasks::aside_if_many(searches, estimate).await
 }
 
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
@@ -100,6 +108,9 @@ async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
         served.controller = controller;
     });
     request.check(api.flags.max_txn_ops)?;
+    if let Request::Txn(_) = request {
+        account::current().inspect(|it| it.set_request_bytes(memory_of(&request)));
+    }
     if writes(&request) { write_keys(api, request).await } else { read_keys(api, request).await }
 }
 
@@ -122,14 +133,15 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         check_quota(api, bytes).await?;
     }
     let (request, range_bytes) = check_cost(api, request).await?;
-    let cost = estimate_applying(api, &request, bytes).await;
-    backlog::reserve_for_write(range_bytes).await;
+    let (cost, old_bytes) = estimate(api, &request, bytes).await;
+    backlog::reserve_for_write(range_bytes + old_bytes).await?;
     let dependencies = if request.needs_values() {
         Box::pin(values::check_dependencies(&api.node, &request)).await?
     } else {
         None
     };
     let first_key = request.first_key().cloned().unwrap_or_default();
+    let sorting = sorts_values(&request).then(|| Box::new(request.clone()));
     let candidate = held_locks::candidate_key(&request);
     let outcome = access::write_as(api, Write::Keys(request.into()), caller, cost).await;
     drop(limited);
@@ -143,7 +155,13 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
     let is_needless = draft.is_needless();
+    // The write has taken effect, so a full queue must not fail it.
+    let turn = match sorting {
+        Some(request) => api.admission.sort(&request).await.ok(),
+        None => None,
+    };
     let response = values::complete(&api.node, draft).await.map_err(Error::after_effect)?;
+    drop(turn);
     record_large_deletion(api, &first_key, &response);
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
@@ -239,8 +257,11 @@ async fn scan_keys(
     is_list: bool,
 ) -> Result<Response, Error> {
     let account = account::current();
+    let turn = api.admission.sort(&request).await?;
     let request = Arc::new(request);
     let read = move |state: &State| {
+        // The thread keeps the turn, so a client that leaves cannot start another sort.
+        let _turn = &turn;
         state.permit(caller.as_ref(), Need::Keys(&request))?;
         let response = state.read(&request)?;
         if let Some(account) = &account {

@@ -97,7 +97,7 @@ async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     SERIES.renewals.increment(1);
     // Taken first, so that the lease was not revoked at or before this revision.
     let header = api.header();
-    let ttl = match api.node.query(Query::Renew(id)).await? {
+    let ttl = match api.node.query(Query::Renew(id), None).await? {
         ReadResult::Renewed { ttl } => ttl,
         // This is how etcd reports a missing lease.
         _ => {

@@ -6,10 +6,11 @@ use laconic_history::{ErrorKind, PrefixLimit, RequestError};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse, Request};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::LIMITS_SINCE;
+use laconic_mvcc::frame::{GRACE_SINCE, LIMITS_SINCE};
 
 use super::access;
 use crate::api::context::Api;
+use crate::member::view::View;
 use crate::tasks::{self, locked};
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
@@ -32,8 +33,19 @@ pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
             return Err(Error::LimitsNeedUpgrade);
         }
         access::write(&api, write).await?;
+        begin_grace(&api).await?;
     }
     list(api, ()).await
+}
+
+/// Gives full prefixes their grace, as soon as all members know that rule. This must not wait
+/// until a prefix is full, because a member may be down then.
+async fn begin_grace(api: &Api) -> Result<(), Error> {
+    let is_due = |view: &View| !view.state.limits.has_grace() && view.do_all_speak(GRACE_SINCE);
+    if is_due(&api.node.view()) {
+        api.node.write(Write::BeginGrace(())).await?;
+    }
+    Ok(())
 }
 
 /// Gives the current call an `error` whose text names the limit, and counts the refusal.
@@ -77,6 +89,7 @@ fn check<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, (Error, Li
 }
 
 pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, Error> {
+    begin_grace(api).await?;
     if let Ok(admitted) = check(api, request) {
         return Ok(admitted);
     }

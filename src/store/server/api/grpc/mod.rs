@@ -3,8 +3,10 @@
 //! `routes` finds the handler of a `call`, and `unary` or `stream` runs it. `access` checks the
 //! client's permissions against the current `users`. `meter` enforces its deadline, `parts` limits
 //! its operations, and `errors` gives each error its status. Costly `encoding` runs aside.
+//! `arriving` counts the memory of large requests, and `backlog` that of large responses.
 
 pub mod access;
+mod arriving;
 mod auth;
 mod backlog;
 mod backup;

@@ -9,6 +9,7 @@ use prost::Message;
 use super::kv;
 use super::stream::{Requests, Responses};
 use crate::api::context::Api;
+use crate::telemetry::account;
 
 /// The keys of the first chunk. Later chunks grow or shrink towards `--max-request-bytes`.
 const FIRST_KEYS: usize = 10;
@@ -52,6 +53,7 @@ pub async fn range_stream(
 ) -> Result<(), Error> {
     let Some(request) = requests.next().await else { return Ok(()) };
     check(&request)?;
+    account::current().inspect(|it| it.set_request_bytes(request.encoded_len() as u64));
     let mut left = if request.limit > 0 { request.limit as usize } else { usize::MAX };
     let target = request.sort_target;
     let mut part = RangeRequest { sort_target: sort_target::KEY, ..request };

@@ -1,6 +1,7 @@
 //! The handler of each gRPC method. A new method also needs its permission in `access`, and its
 //! messages in the gateway's `schema.txt`.
 
+use super::backlog::Size;
 use super::{auth, backup, cluster, election, health, kv, lease, limits, maintenance};
 use super::{range_stream, stream, unary, watch};
 
@@ -14,11 +15,13 @@ pub enum Route {
 pub fn find(path: &str) -> Option<Route> {
     use Route::{Stream, Unary};
     Some(match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
-        "KV/Range" => Unary(|input| input.pass_to_large(kv::range, |_| true)),
+        "KV/Range" => Unary(|input| input.pass_to_large(kv::range, |_| Size::LargeRead)),
         "KV/RangeStream" => Stream(|input| input.pass_to(range_stream::range_stream)),
-        "KV/Put" => Unary(|input| input.pass_to(kv::put)),
-        "KV/DeleteRange" => Unary(|input| input.pass_to(kv::delete_range)),
-        "KV/Txn" => Unary(|input| input.pass_to_large(kv::txn, kv::only_reads)),
+        "KV/Put" => Unary(|input| input.pass_to_large(kv::put, |it| Size::of_write(it.prev_kv))),
+        "KV/DeleteRange" => {
+            Unary(|input| input.pass_to_large(kv::delete_range, |it| Size::of_write(it.prev_kv)))
+        }
+        "KV/Txn" => Unary(|input| input.pass_to_large(kv::txn, kv::size_of_txn)),
         "KV/Compact" => Unary(|input| input.pass_to(kv::compact)),
         "Watch/Watch" => Stream(|input| input.pass_to(watch::watch)),
         "Lease/LeaseGrant" => Unary(|input| input.pass_to(lease::grant)),

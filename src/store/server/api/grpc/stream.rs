@@ -4,9 +4,10 @@ use std::error::Error as _;
 use std::future::{Ready, ready};
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll};
 
+use hyper::body::Body as _;
 use laconic_mvcc::Error;
 use prost::Message;
 use prost::bytes::Bytes;
@@ -20,7 +21,9 @@ use super::call::{Answer, Call};
 use super::codec::decode;
 use super::encoding::{self, CostFlag};
 use super::meter::CallKind;
+use crate::api::answers::{Answers, Room};
 use crate::api::context::Api;
+use crate::api::outlet::{Delivery, Outlet, SMALL_BYTES};
 use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
@@ -48,8 +51,17 @@ impl Input {
         let uses_gzip = call.uses_gzip();
         Box::pin(async move {
             let costly = CostFlag::default();
-            let service = Service { call, handler, costly: costly.clone() };
-            let answer = framing.streaming(service, request).await;
+            let outlet = Arc::<Outlet>::default();
+            let service =
+                Service { call, handler, costly: costly.clone(), outlet: Arc::downgrade(&outlet) };
+            let mut answer = framing.streaming(service, request).await;
+            if !answer.body().is_end_stream() {
+                answer.extensions_mut().insert(Delivery {
+                    outlet,
+                    for_member: None,
+                    for_connection: None,
+                });
+            }
             if uses_gzip { answer.map(|body| encoding::aside(body, costly)) } else { answer }
         })
     }
@@ -97,23 +109,42 @@ struct Batch<R> {
     responses: Vec<Result<R, Status>>,
     /// Their encoded size.
     bytes: usize,
+    /// Their room among the member's unsent answers, unless they are small.
+    room: Option<Box<Room>>,
 }
 
 /// The responses of a stream.
-pub struct Responses<R>(mpsc::Sender<Batch<R>>);
+pub struct Responses<R> {
+    batches: mpsc::Sender<Batch<R>>,
+    answers: Arc<Answers>,
+    outlet: Weak<Outlet>,
+}
 
 impl<R: Message> Responses<R> {
     /// Sends a response when the client has room for it.
     pub async fn send(&self, response: R) -> Result<(), Error> {
-        self.send_all(vec![response]).await
+        self.send_all(vec![response], None).await
     }
 
     /// Sends several responses in one write to the connection, when the client has room.
-    pub async fn send_all(&self, responses: Vec<R>) -> Result<(), Error> {
+    /// The caller may have `reserved` room before it has built them.
+    pub async fn send_all(
+        &self,
+        responses: Vec<R>,
+        reserved: Option<Box<Room>>,
+    ) -> Result<(), Error> {
         let bytes = responses.iter().map(Message::encoded_len).sum();
         SERIES.client_bytes_sent.increment(bytes as u64);
-        let batch = Batch { responses: responses.into_iter().map(Ok).collect(), bytes };
-        self.0.send(batch).await.map_err(|_| Error::Stopped)
+        let mut room = reserved.filter(|_| bytes >= SMALL_BYTES);
+        if room.is_none() && bytes >= SMALL_BYTES {
+            room = Some(Box::pin(self.answers.room_for_stream(bytes as u64)).await.into());
+        }
+        if let Some(room) = &mut room {
+            room.ticket.set_cost(bytes as u64);
+            room.send_through(self.outlet.clone());
+        }
+        let batch = Batch { responses: responses.into_iter().map(Ok).collect(), bytes, room };
+        self.batches.send(batch).await.map_err(|_| Error::Stopped)
     }
 }
 
@@ -121,6 +152,8 @@ impl<R: Message> Responses<R> {
 struct Unbatched<R> {
     batches: mpsc::Receiver<Batch<R>>,
     current: std::vec::IntoIter<Result<R, Status>>,
+    /// The room of `current`. The outlet asks for more only when the earlier responses have left.
+    room: Option<Box<Room>>,
     /// Whether `current` takes long to compress. `None` without gzip.
     costly: Option<CostFlag>,
 }
@@ -138,11 +171,13 @@ impl<R> Stream for Unbatched<R> {
             }
             // An idle stream must not keep the memory of its last batch.
             self.current = Vec::new().into_iter();
+            self.room = None;
             self.costly.iter().for_each(|costly| costly.set(false));
             let Some(batch) = std::task::ready!(self.batches.poll_recv(context)) else {
                 return Poll::Ready(None);
             };
             self.current = batch.responses.into_iter();
+            self.room = batch.room;
             if let Some(costly) = &self.costly
                 && encoding::is_costly(batch.bytes, true)
             {
@@ -160,6 +195,7 @@ struct Service<Q, R, F> {
     call: Call,
     handler: Handler<Q, R, F>,
     costly: CostFlag,
+    outlet: Weak<Outlet>,
 }
 
 impl<Q, R, F> StreamingService<Bytes> for Service<Q, R, F>
@@ -178,18 +214,21 @@ where
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
         // With room for one batch, a client that does not read stops its handler.
         let (sender, batches) = mpsc::channel(1);
-        let handler = (self.handler)(call.api().clone(), requests, Responses(sender.clone()));
+        let answers = call.api().answers.clone();
+        let responses = Responses { batches: sender.clone(), answers, outlet: self.outlet.clone() };
+        let handler = (self.handler)(call.api().clone(), requests, responses);
         let handler = Box::pin(handler);
         let watched = sender.clone();
         let client_left = Box::pin(async move { watched.closed().await });
         tasks::spawn(async move {
             if let Err(status) = supervise(&call, handler, client_left, failure).await {
                 // This fails if the client has left.
-                let _ = sender.send(Batch { responses: vec![Err(status)], bytes: 0 }).await;
+                let _ =
+                    sender.send(Batch { responses: vec![Err(status)], bytes: 0, room: None }).await;
             }
         });
         let costly = self.call.uses_gzip().then(|| self.costly.clone());
-        let responses = Unbatched { batches, current: Vec::new().into_iter(), costly };
+        let responses = Unbatched { batches, current: Vec::new().into_iter(), room: None, costly };
         ready(Ok(tonic::Response::new(responses)))
     }
 }
@@ -228,9 +267,12 @@ mod tests {
         let (sender, batches) = mpsc::channel(2);
         let costly = CostFlag::default();
         let current = Vec::new().into_iter();
-        let mut responses = Unbatched { batches, current, costly: Some(costly.clone()) };
+        let mut responses =
+            Unbatched { batches, current, room: None, costly: Some(costly.clone()) };
         for (name, bytes) in [("large", 1 << 20), ("small", 20)] {
-            assert!(sender.try_send(Batch { responses: vec![Ok(name)], bytes }).is_ok());
+            assert!(
+                sender.try_send(Batch { responses: vec![Ok(name)], bytes, room: None }).is_ok()
+            );
         }
         let mut poll = || {
             let next = Pin::new(&mut responses).poll_next(&mut Context::from_waker(Waker::noop()));

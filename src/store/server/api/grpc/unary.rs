@@ -5,7 +5,6 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use http_body_util::BodyExt;
 use laconic_mvcc::Error;
 use prost::Message;
 use prost::bytes::Bytes;
@@ -13,7 +12,8 @@ use tonic::body::Body;
 use tonic::server::ClientStreamingService;
 use tonic::{Status, Streaming};
 
-use super::backlog::{Backlog, Reservation};
+use super::arriving::Arriving;
+use super::backlog::{Backlog, Reservation, Size};
 use super::call::{Answer, Call};
 use super::codec::{AnyResponse, decode};
 use super::encoding::{self, CostFlag};
@@ -21,7 +21,6 @@ use super::meter::{CallKind, Meter};
 use super::parts;
 use crate::api::context::Api;
 use crate::tasks::BoxFuture;
-use crate::telemetry::account::Account;
 use crate::telemetry::metrics::SERIES;
 
 /// Decodes a method's request, and returns its handler's future.
@@ -42,11 +41,11 @@ pub struct Input<'a> {
 pub struct Output {
     response: AnyResponse,
     bytes: usize,
-    reservation: Option<Reservation>,
+    reservation: Option<Box<Reservation>>,
 }
 
 impl Output {
-    fn new(response: impl Message + 'static, reservation: Option<Reservation>) -> Output {
+    fn new(response: impl Message + 'static, reservation: Option<Box<Reservation>>) -> Output {
         let bytes = response.encoded_len();
         Output { response: AnyResponse(Box::new(response)), bytes, reservation }
     }
@@ -70,7 +69,7 @@ impl Input<'_> {
     pub fn pass_to_large<Q, R, F>(
         self,
         handler: fn(Arc<Api>, Q) -> F,
-        only_reads: fn(&Q) -> bool,
+        size_of: fn(&Q) -> Size,
     ) -> Started
     where
         Q: Message + Default + Clone + 'static,
@@ -79,20 +78,27 @@ impl Input<'_> {
     {
         let request: Q = decode(self.message)?;
         let api = self.api.clone();
-        let backlog = self.backlog.clone();
-        let is_read = only_reads(&request);
-        if is_read {
-            self.meter.count_as_read();
-        }
-        Ok(Box::pin(async move {
-            if !is_read {
-                let (response, reserved) = backlog.around_write(handler(api, request)).await?;
-                return Ok(Output::new(response, reserved));
+        Ok(match size_of(&request) {
+            Size::Small => {
+                Box::pin(async move { Ok(Output::new(handler(api, request).await?, None)) })
             }
-            let read = || handler(api.clone(), request.clone());
-            let (response, reservation) = backlog.fit(read).await?;
-            Ok(Output::new(response, reservation))
-        }))
+            Size::LargeWrite => {
+                let backlog = self.backlog.clone();
+                Box::pin(async move {
+                    let (response, reserved) = backlog.around_write(handler(api, request)).await?;
+                    Ok(Output::new(response, reserved))
+                })
+            }
+            Size::LargeRead => {
+                self.meter.count_as_read();
+                let backlog = self.backlog.clone();
+                Box::pin(async move {
+                    let read = || handler(api.clone(), request.clone());
+                    let (response, reservation) = backlog.fit(read).await?;
+                    Ok(Output::new(response, reservation))
+                })
+            }
+        })
     }
 }
 
@@ -103,6 +109,7 @@ pub async fn serve(
     backlog: &Backlog,
     request: hyper::Request<Body>,
 ) -> Answer {
+    let request = request.map(|body| Arriving::new(body, &call));
     let unary = Unary { call: &call, start, backlog };
     // tonic's `unary` would read the request before the call's deadline and its metrics start.
     let service = Service(|requests| unary.answer(requests));
@@ -112,10 +119,7 @@ pub async fn serve(
     if answer.extensions_mut().remove::<Costly>().is_some() {
         answer = answer.map(|body| encoding::aside(body, CostFlag::always()));
     }
-    match answer.extensions_mut().remove::<Reservation>() {
-        Some(reservation) => keep_until_sent(answer, reservation, call.account().clone()),
-        None => answer,
-    }
+    answer
 }
 
 /// Marks a response that takes long to encode.
@@ -148,7 +152,9 @@ impl Unary<'_> {
             response.extensions_mut().insert(Costly);
         }
         if let Some(reservation) = output.reservation {
-            response.extensions_mut().insert(reservation);
+            response
+                .extensions_mut()
+                .insert(reservation.into_delivery(self.call.account().clone()));
         }
         Ok(response)
     }
@@ -160,6 +166,7 @@ impl Unary<'_> {
     ) -> Result<Output, Status> {
         let message = requests.message().await.map_err(|cause| self.call.unreadable(cause))?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
+        self.call.account().set_request_bytes(message.len() as u64);
         let api = self.call.api();
         if parts::are_too_many(self.call.path(), &message, api.flags.max_txn_ops) {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
@@ -185,26 +192,4 @@ where
     fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> F {
         (self.0)(request.into_inner())
     }
-}
-
-/// A part of a large response. The connection drops it when it has sent its last byte.
-struct Unsent {
-    bytes: Bytes,
-    _reservation: Reservation,
-    _account: Arc<Account>,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-/// Keeps the room in the backlog reserved, and the account open, until the client has the answer.
-fn keep_until_sent(answer: Answer, reservation: Reservation, account: Arc<Account>) -> Answer {
-    let attach = move |bytes| {
-        let unsent = Unsent { bytes, _reservation: reservation.clone(), _account: account.clone() };
-        Bytes::from_owner(unsent)
-    };
-    answer.map(|body| Body::new(body.map_frame(move |frame| frame.map_data(&attach))))
 }

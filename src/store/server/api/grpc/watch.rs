@@ -10,12 +10,14 @@ use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{Watchers, refusal};
+use prost::Message;
 use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
 use super::watch_requests::WatchRequests;
+use crate::api::answers::{self, Room};
 use crate::api::context::Api;
 use crate::member::values::Patience;
 use crate::tasks;
@@ -23,6 +25,9 @@ use crate::telemetry::account;
 use crate::telemetry::metrics::{SERIES, WatchStream};
 use crate::telemetry::sensors::held_locks::lock_of;
 use crate::telemetry::sensors::holdings::Holding;
+
+/// The old values of one revision can have any size, so only a few streams may load some at once.
+const OLD_VALUE_BYTES: u64 = answers::MAX_BYTES / 8;
 
 const TOO_MANY: &str = "too many watchers";
 
@@ -90,6 +95,10 @@ struct StreamWatchers<'a> {
     holding: Holding,
     /// The IDs of those that wait for a lock. The first one opens their holding.
     waiters: Option<(HashSet<i64>, Holding)>,
+    /// Whether any of them has asked for `prev_kv`.
+    wants_old_values: bool,
+    /// The room of the responses that the last poll has read from the disk.
+    room: Option<Box<Room>>,
 }
 
 /// Whether `request` is how etcd's client library waits for a lock or an election: it watches the
@@ -107,7 +116,16 @@ impl<'a> StreamWatchers<'a> {
             Watchers::new(&api.audience.watch_index, max_bytes, move || woken.notify_one());
         let guard = WatchGuard::new(&api.node.view().state);
         let holding = api.holding(Stock::Watchers);
-        StreamWatchers { api, watchers, guard, permits: Vec::new(), holding, waiters: None }
+        StreamWatchers {
+            api,
+            watchers,
+            guard,
+            permits: Vec::new(),
+            holding,
+            waiters: None,
+            wants_old_values: false,
+            room: None,
+        }
     }
 
     /// The responses that are due in the current view.
@@ -143,11 +161,11 @@ impl<'a> StreamWatchers<'a> {
         ready.iter().filter(|response| response.canceled).for_each(|it| self.on_canceled(it));
         let events = ready.iter().filter_map(|response| response.events.last()?.kv.as_ref());
         let Some(revision) = events.map(|version| version.mod_revision).min() else {
-            return responses.send_all(ready).await;
+            return responses.send_all(ready, self.room.take()).await;
         };
         let clock = self.api.profiler.clock;
         self.holding.begin_send(clock.now(), revision, self.watchers.behind());
-        responses.send_all(ready).await?;
+        responses.send_all(ready, self.room.take()).await?;
         self.holding.end_send(clock.now(), self.watchers.behind() > 0);
         Ok(())
     }
@@ -180,7 +198,16 @@ impl<'a> StreamWatchers<'a> {
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut patience = Patience::new(&self.api.node);
         loop {
+            let room = match self.wants_old_values {
+                true => Some(self.api.answers.room_for_stream(OLD_VALUE_BYTES).await),
+                false => None,
+            };
             let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
+            let bytes: usize = ready.iter().flatten().map(Message::encoded_len).sum();
+            self.room = room.filter(|_| bytes > 0).map(Box::new);
+            if let Some(room) = &mut self.room {
+                room.ticket.set_cost(bytes as u64);
+            }
             if !patience.waits_after(ready.as_ref().err().copied()).await {
                 return ready;
             }
@@ -227,6 +254,7 @@ impl<'a> StreamWatchers<'a> {
             return refusal(keys, TOO_MANY);
         };
         self.permits.push(permit);
+        self.wants_old_values |= request.prev_kv;
         self.holding.add(&request.key);
         let client = account::client();
         self.api.profiler.with_usage(|it| it.add_action(&client, "new watcher", &request.key));

@@ -129,7 +129,7 @@ impl Tracer {
         let span =
             self.messages.open(node, at, Passage { side: Side::Send, kind, why, peer }, &traced);
         if !traced.is_empty() {
-            frame.extend(Annex { meter: None, traced }.encode_to_vec());
+            frame.extend(Annex { traced, ..Annex::default() }.encode_to_vec());
         }
         span
     }

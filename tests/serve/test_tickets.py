@@ -1,0 +1,98 @@
+"""A request counts until its work has ended, and its answer until it is read (R87)."""
+
+import os
+import signal
+import struct
+
+import pytest
+from aetcd.rpc import rpc_pb2
+
+import http2
+from members import Lab, Member, until
+from rpc import ALL, PATIENCE, Watch
+
+MB = 1 << 20
+WAITING = "laconic_admission_waiting_requests"
+
+
+def filled(lab: Lab, megabytes: int) -> Member:
+    member = lab.single()
+    for key in range(megabytes):
+        member.client.put(b"%03d" % key, os.urandom(MB))
+    return member
+
+
+def ask_without_reading(lab: Lab, member: Member, method: str, body: bytes) -> http2.Connection:
+    """Makes a call whose stream has a window of one byte."""
+    connection = http2.Connection(lab, member.address)
+    connection.send(http2.frame(http2.SETTINGS, 0, struct.pack(">HI", 4, 1)))
+    flags = 0 if method == "Watch/Watch" else http2.END_STREAM
+    connection.send(http2.call(1, method), http2.message(1, body, flags))
+    return connection
+
+
+def test_r87_abandoned_writes_keep_their_tickets(lab: Lab) -> None:
+    leader, follower = lab.cluster("--election-timeout=20000", size=2)
+    before = leader.client.put(b"first")
+    leader.process.signal(signal.SIGSTOP)
+    start = follower.client.method("Put").future
+    for _ in range(40):
+        start({"key": b"flood", "value": bytes(MB)}, 0.02).exception()
+    leader.process.signal(signal.SIGCONT)
+    # No gate admits more than 24 MB.
+    assert follower.client.put(b"last") - before <= 25
+
+
+def test_r87_waiting_reads_count_with_their_size(lab: Lab) -> None:
+    leader, follower = lab.cluster("--election-timeout=20000", size=2)
+    leader.process.signal(signal.SIGSTOP)
+    compare = {"key": b"a", "target": "VALUE", "value": bytes(MB)}
+    start = follower.client.method("Txn").future
+    reads = [start({"compare": [compare]}, PATIENCE) for _ in range(80)]
+    refused = until(lambda: [call for call in reads if call.done()])[0]
+    assert "too many requests" in refused.details()
+    assert follower.metric(WAITING, "read") <= 64
+
+
+def test_r87_unfinished_requests_share_one_bound_and_block_nobody(lab: Lab) -> None:
+    member = lab.single()
+    connection = http2.Connection(lab, member.address)
+    for stream in range(1, 300, 2):
+        prefix = struct.pack(">BI", 0, MB)
+        connection.send(http2.call(stream, "KV/Put"), http2.frame(http2.DATA, stream, prefix))
+    until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") == 150 - 128)
+    assert member.client.put(b"a", bytes(MB))
+
+
+def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -> None:
+    """The responses have 960 MB."""
+    member = filled(lab, 24)
+    before = member.process.memory()
+    everything = rpc_pb2.RangeRequest(**ALL).SerializeToString()
+    stalled = []
+    for number in range(1, 41):
+        stalled.append(ask_without_reading(lab, member, "KV/Range", everything))
+        until(lambda n=number: member.metric("grpc_server_handled_total", "Range") >= n)
+    assert member.client.call("Range", **ALL).count == 24
+    assert member.process.memory() < before + 600 * MB
+    # Only the stream is reset, and its connection goes on.
+    assert (http2.RESET, 1) in ((kind, stream) for kind, stream, _ in stalled[0].frames())
+    stalled[0].send(http2.frame(http2.PING, 0, bytes(8)))
+    assert http2.PING in (kind for kind, _, _ in stalled[0].frames())
+
+
+@pytest.mark.extended
+def test_r87_watchers_of_old_values_share_one_bound(lab: Lab) -> None:
+    """The events have 960 MB."""
+    member = filled(lab, 24)
+    deleted_at = member.client.call("DeleteRange", **ALL).header.revision
+    # After a start, the old values are only on disk.
+    member.restart()
+    before = member.process.memory()
+    fields = {"prev_kv": True, "start_revision": deleted_at, **ALL}
+    request = rpc_pb2.WatchRequest(create_request=fields).SerializeToString()
+    for _ in range(40):
+        ask_without_reading(lab, member, "Watch/Watch", request)
+    until(lambda: member.metric(WAITING, "answer") > 0)
+    assert len(Watch(member.client, **fields).next().events) == 24
+    assert member.process.memory() < before + 600 * MB
