@@ -1,5 +1,6 @@
 """A request counts until its work has ended, and its answer until it is read (R87)."""
 
+import itertools
 import os
 import signal
 import struct
@@ -60,7 +61,9 @@ def test_r87_unfinished_requests_share_one_bound_and_block_nobody(lab: Lab) -> N
     for stream in range(1, 300, 2):
         prefix = struct.pack(">BI", 0, MB)
         connection.send(http2.call(stream, "KV/Put"), http2.frame(http2.DATA, stream, prefix))
-    until(lambda: member.metric("grpc_server_handled_total", "ResourceExhausted") == 150 - 128)
+    refused = (stream for kind, stream, _ in connection.frames() if kind == http2.HEADERS)
+    assert len(set(itertools.islice(refused, 150 - 128))) == 150 - 128
+    assert member.metric("grpc_server_handled_total", "ResourceExhausted") == 150 - 128
     assert member.client.put(b"a", bytes(MB))
 
 
