@@ -32,7 +32,7 @@ impl Numbered {
 /// The folder with all of a member's files, inside its data folder.
 pub const SUBFOLDER: &str = "laconic";
 /// A marker in the data folder has this name until it is complete.
-pub const UNFINISHED_MARKER: &str = "laconic.new";
+pub const UNFINISHED_MARKER: &str = ".laconic-unfinished-marker";
 /// etcd keeps its data in a folder of this name. A marker of this name keeps etcd from starting.
 pub const ETCD_DATA: &str = "member";
 

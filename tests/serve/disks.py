@@ -23,6 +23,7 @@ def add_foreign_files(folder: Path) -> Callable[[], None]:
     """Adds files whose names are like a member's. The result asserts that they have not changed."""
     names = ["log-20261229", "log-1", "state-00000000000020261229", "values-20261229"]
     names += ["damaged-copy.tar.gz", "salvage/notes", "outdated/notes", "forked/notes"]
+    names += ["laconic.new"]
     contents = {name: os.urandom(20_000) for name in names} | {"snapshot-20261229": b""}
     for name, content in contents.items():
         (folder / name).parent.mkdir(exist_ok=True)

@@ -1,5 +1,6 @@
 """An abandoned Lock or Campaign leaves its queue, and undoes no other call."""
 
+import signal
 from typing import Any
 
 import pytest
@@ -62,3 +63,17 @@ def test_only_the_last_call_with_a_lease_withdraws_its_key(lab: Lab, path: str) 
     member.client.call("LeaseRevoke", ID=1)
     repeated.result()
     assert member.client.get(b"l/2") is not None
+
+
+def test_a_call_that_is_cancelled_during_its_first_write_leaves_no_key(lab: Lab, path: str) -> None:
+    leader, follower = lab.cluster("--election-timeout=20000", size=2)
+    grant_leases(leader)
+    queue_up(leader, path, 1).result()
+    before = leader.client.put(b"before")
+    follower.process.signal(signal.SIGSTOP)
+    method: Any = leader.client.channel.unary_unary(path)
+    assert method.future(b"\x0a\x01l\x10\x02", 0.3).exception()
+    follower.process.signal(signal.SIGCONT)
+    # The key is written, and then deleted.
+    until(lambda: leader.client.call("Range", key=b"l/2").header.revision == before + 2)
+    assert leader.client.get(b"l/2") is None

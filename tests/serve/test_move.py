@@ -151,11 +151,11 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     output = moving.run("to-laconic", *NAMES)
     assert "the data goes to /var/lib/laconic" in output and "DO NOT PURGE" not in output
     assert "member" in machines.ssh("m1", "etcd --data-dir /var/lib/etcd/default", status=1)
-    machines.ssh("m1", "rm -r /var/lib/etcd; systemctl restart laconic")
-    moving.assert_served_by("laconic")
     report = machines.shell("./laconic doctor --json || true").splitlines()[0]
     names = {trouble["name"] for trouble in json.loads(report)["troubles"]}
     assert not names & {"corrupt_cluster", "lost_majority", "restart", "crash"}
+    machines.ssh("m1", "rm -r /var/lib/etcd; systemctl restart laconic")
+    moving.assert_served_by("laconic")
 
     machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
     machines.shell(blocks("recover", "From a backup"))
@@ -174,7 +174,7 @@ def test_r77_a_move_keeps_the_disk_and_is_undone_by_a_late_change_of_users(lab: 
     moving = Moving(lab)
     machines = moving.machines
     machines.ssh("m1", "mount -m -t tmpfs other-disk /var/lib/laconic")
-    machines.ssh("m2", "touch /var/lib/etcd/default/{notes,snapshot-20261229}")
+    machines.ssh("m2", "cd /var/lib/etcd/default; touch notes snapshot-20261229")
     # This comes after the last machine has compared the running store.
     late = "--endpoints=https://m1:2379 user delete app"
     ca, key, certificate = machines.files()

@@ -2,7 +2,9 @@
 
 import itertools
 import os
+import select
 import signal
+import socket
 import struct
 
 import pytest
@@ -29,6 +31,17 @@ def ask_without_reading(lab: Lab, member: Member, method: str, body: bytes) -> h
     connection.send(http2.frame(http2.SETTINGS, 0, struct.pack(">HI", 4, 1)))
     flags = 0 if method == "Watch/Watch" else http2.END_STREAM
     connection.send(http2.call(1, method), http2.message(1, body, flags))
+    return connection
+
+
+def post_without_reading(
+    lab: Lab, member: Member, path: str, body: bytes, size: int
+) -> socket.socket:
+    """Sends `body` to the gateway as the beginning of a request of this `size`."""
+    host, port = member.address.split(":")
+    connection = lab.cleanup.enter_context(socket.create_connection((host, int(port)), PATIENCE))
+    head = f"POST {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {size}\r\n\r\n"
+    connection.sendall(head.encode() + body)
     return connection
 
 
@@ -65,6 +78,34 @@ def test_r87_unfinished_requests_share_one_bound_and_block_nobody(lab: Lab) -> N
     assert len(set(itertools.islice(refused, 150 - 128))) == 150 - 128
     assert member.metric("grpc_server_handled_total", "ResourceExhausted") == 150 - 128
     assert member.client.put(b"a", bytes(MB))
+
+
+def test_r87_unfinished_requests_of_the_gateway_share_that_bound(lab: Lab) -> None:
+    member = lab.single()
+    start = b'{"key":"' + b"A" * 20_000
+    uploads = [post_without_reading(lab, member, "/v3/kv/put", start, 2 * MB) for _ in range(65)]
+    (refused, *_), _, _ = select.select(uploads, [], [], PATIENCE)
+    assert refused.recv(100).startswith(b"HTTP/1.1 429")
+
+
+@pytest.mark.extended
+def test_r87_uploads_that_have_stalled_give_way(lab: Lab) -> None:
+    member = lab.single()
+    start = b'{"key":"' + b"A" * 20_000
+    for _ in range(200):
+        post_without_reading(lab, member, "/v3/kv/put", start, 700_000)
+    until(lambda: member.client.put(b"a", bytes(1_400_000)))
+
+
+@pytest.mark.extended
+def test_r87_watchers_of_the_gateway_that_never_read_are_reset(lab: Lab) -> None:
+    member = filled(lab, 12)
+    watch = b'{"create_request":{"key":"AA==","range_end":"AA==","start_revision":1}}'
+    for _ in range(100):
+        post_without_reading(lab, member, "/v3/watch", watch, len(watch))
+    member.process.wait_for("stalled streams are reset")
+    assert member.client.call("Range", **ALL).count == 12
+    assert member.process.memory() < 600 * MB
 
 
 def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -> None:

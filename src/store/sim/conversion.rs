@@ -15,7 +15,8 @@ use laconic_wal::names::{
 use crate::cluster::Cluster;
 
 /// Names that have misled earlier versions, or come close to those of a member's files.
-const NAMES: [&str; 8] = [
+const NAMES: [&str; 9] = [
+    "laconic.new",
     "damaged-copy.tar.gz",
     "salvage/notes",
     "outdated/notes",

@@ -42,45 +42,42 @@ struct Put {
 struct Front {
     host: usize,
     gate: Gate<Put>,
-    /// The puts at the node, each with the time of its admission, and whether it was alone then.
-    admitted: BTreeMap<RequestId, (Put, Micros, bool)>,
+    /// The puts at the node, each with the time of its admission.
+    admitted: BTreeMap<RequestId, (Put, Micros)>,
 }
 
 impl Front {
     /// Returns the put's place, if it must wait.
     fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<Place> {
         let put = Put { flow, bytes, sent_at: cluster.now };
-        let is_alone = self.gate.is_idle();
         if !self.gate.try_admit(cost_of(bytes)) {
             return Some(self.gate.enqueue(flow, cost_of(bytes), bytes, put));
         }
-        self.pass_on(cluster, put, is_alone);
+        self.pass_on(cluster, put);
         None
     }
 
-    fn pass_on(&mut self, cluster: &mut Cluster, put: Put, is_alone: bool) {
+    fn pass_on(&mut self, cluster: &mut Cluster, put: Put) {
         let id = cluster.ask_now(self.host, put_of(put.bytes), Sender::Member);
-        self.admitted.insert(id, (put, cluster.now, is_alone));
+        self.admitted.insert(id, (put, cluster.now));
     }
 
     /// Returns the puts that were answered, and admits others in their place.
     fn take_answered(&mut self, cluster: &mut Cluster) -> Vec<Put> {
         let mut answered = Vec::new();
         let mut next = Vec::new();
-        self.admitted.retain(|id, &mut (put, since, is_alone)| {
+        self.admitted.retain(|id, &mut (put, since)| {
             let waits = cluster.process(self.host).asked.contains_key(id);
             if !waits {
                 let took = cluster.now.since(since);
-                if is_alone {
-                    self.gate.window().on_ended_alone(took);
-                }
+                self.gate.window().set_sync_time(cluster.node(self.host).sync_time());
                 self.gate.window().on_ended(cluster.now, took, cost_of(put.bytes));
                 self.gate.release(cost_of(put.bytes), |put| next.push(put));
                 answered.push(put);
             }
             waits
         });
-        next.into_iter().for_each(|put| self.pass_on(cluster, put, false));
+        next.into_iter().for_each(|put| self.pass_on(cluster, put));
         answered
     }
 }

@@ -24,8 +24,8 @@ pub struct Point {
     pub has_grace: bool,
     /// For each prefix whose last put exceeded its limit: the first revision of such a put.
     pub full_from: BTreeMap<Bytes, i64>,
-    /// What new keys have added to such a prefix since then, or since the last compaction.
-    pub new_key_bytes: BTreeMap<Bytes, u64>,
+    /// What such a prefix has drawn on its pool since then, or since the last compaction.
+    pub drawn: BTreeMap<Bytes, u64>,
 }
 
 pub struct Model {
@@ -55,17 +55,23 @@ const fn cost(key: &[u8], value: &[u8]) -> u64 {
     (key.len() + value.len()) as u64 + 36
 }
 
-/// The most that a branch of `op` puts under `prefix`, in keys that pass `counts`.
-fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, counts: &dyn Fn(&Bytes) -> bool) -> u64 {
+/// What a version that costs `bytes` draws on the pool of its prefix, if it replaces one in `keys`.
+fn drawn(keys: &Map, key: &Bytes, bytes: u64) -> u64 {
+    let old = keys.get(key).map_or(0, |old| cost(key, &old.value));
+    bytes.saturating_sub(old + (old / 4).min(256))
+}
+
+/// The most that a branch of `op` puts under `prefix`. Each key and its cost give one `part`.
+fn most_added(keys: &Map, prefix: &[u8], op: &RequestOp, part: &dyn Fn(&Bytes, u64) -> u64) -> u64 {
     match &op.request {
-        Some(Request::Put(put)) if put.key.starts_with(prefix) && counts(&put.key) => {
+        Some(Request::Put(put)) if put.key.starts_with(prefix) => {
             let kept = keys.get(&put.key).map(|old| &old.value);
             let value = if put.ignore_value { kept } else { Some(&put.value) };
-            value.map_or(0, |value| cost(&put.key, value))
+            value.map_or(0, |value| part(&put.key, cost(&put.key, value)))
         }
         Some(Request::Txn(txn)) => {
             let sum =
-                |ops: &[RequestOp]| ops.iter().map(|op| most_added(keys, prefix, op, counts)).sum();
+                |ops: &[RequestOp]| ops.iter().map(|op| most_added(keys, prefix, op, part)).sum();
             u64::max(sum(&txn.success), sum(&txn.failure))
         }
         _ => 0,
@@ -82,7 +88,7 @@ impl Default for Model {
             limits: BTreeMap::new(),
             has_grace: false,
             full_from: BTreeMap::new(),
-            new_key_bytes: BTreeMap::new(),
+            drawn: BTreeMap::new(),
         };
         Model { keys: vec![Map::new(); 2], points: vec![first] }
     }
@@ -125,7 +131,7 @@ impl Model {
                 point.limits.insert(prefix.clone(), max_bytes);
                 point.limits.retain(|_, max_bytes| *max_bytes > 0);
                 point.full_from.retain(|prefix, _| point.limits.contains_key(prefix));
-                point.new_key_bytes.retain(|prefix, _| point.limits.contains_key(prefix));
+                point.drawn.retain(|prefix, _| point.limits.contains_key(prefix));
                 Ok(None)
             }
             Write::BeginGrace(()) => {
@@ -138,7 +144,7 @@ impl Model {
             Write::Compact(revision) if revision > point.revision => Err(Error::FutureRevision),
             Write::Compact(revision) => {
                 point.compacted = revision;
-                point.new_key_bytes.clear();
+                point.drawn.clear();
                 Ok(None)
             }
             Write::Grant(ref new) if point.leases.contains_key(&new.id) => Err(Error::LeaseExists),
@@ -176,11 +182,11 @@ impl Model {
 
     fn exceeds_limit(&self, point: &Point, keys: &Map, op: &RequestOp) -> bool {
         point.limits.iter().any(|(prefix, max_bytes)| {
-            let added = most_added(keys, prefix, op, &|_| true);
+            let added = most_added(keys, prefix, op, &|_, bytes| bytes);
             let is_full = added > 0 && self.bytes_under(point, prefix) + added > *max_bytes;
-            let new_key_bytes = point.new_key_bytes.get(prefix).unwrap_or(&0)
-                + most_added(keys, prefix, op, &|key| !keys.contains_key(key));
-            let has_grace = point.has_grace && new_key_bytes <= 16 << 10;
+            let pool = point.drawn.get(prefix).unwrap_or(&0)
+                + most_added(keys, prefix, op, &|key, bytes| drawn(keys, key, bytes));
+            let has_grace = point.has_grace && pool <= 16 << 10;
             is_full && !(has_grace && self.is_in_grace(point, prefix, op))
         })
     }
@@ -194,16 +200,14 @@ impl Model {
             }
             _ => return true,
         };
+        let keys = &self.keys[point.revision as usize];
+        let is_small = most_added(keys, prefix, op, &|key, bytes| drawn(keys, key, bytes)) <= 1_024;
         let version = |revision: i64| self.keys[revision as usize].get(&put.key);
-        let added = most_added(&self.keys[point.revision as usize], prefix, op, &|_| true);
-        let Some(current) = version(point.revision) else {
-            return put.lease != 0 && added <= 1_024;
-        };
         let full_from = point.full_from.get(prefix).copied().unwrap_or(i64::MAX);
         let revisions = full_from.max(point.compacted + 1)..=point.revision;
         let updates =
             revisions.filter(|at| version(at - 1).is_some() && version(at - 1) != version(*at));
-        updates.count() < 4 && added <= cost(&current.key, &current.value) + 1_024
+        is_small && if keys.contains_key(&put.key) { updates.count() < 4 } else { put.lease != 0 }
     }
 
     fn note_full_prefixes(&self, point: &mut Point) {
@@ -217,12 +221,11 @@ impl Model {
                 continue;
             }
             if point.has_grace && self.bytes_under(point, &prefix) > max_bytes {
-                let new = puts.iter().filter(|it| !before.contains_key(&it.key));
-                let bytes: u64 = new.map(|it| cost(&it.key, &it.value)).sum();
-                *point.new_key_bytes.entry(prefix.clone()).or_default() += bytes;
+                let bytes = puts.iter().map(|it| drawn(before, &it.key, cost(&it.key, &it.value)));
+                *point.drawn.entry(prefix.clone()).or_default() += bytes.sum::<u64>();
                 point.full_from.entry(prefix).or_insert(revision);
             } else {
-                point.new_key_bytes.remove(&prefix);
+                point.drawn.remove(&prefix);
                 point.full_from.remove(&prefix);
             }
         }

@@ -59,11 +59,6 @@ impl<T> Gate<T> {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
-    /// Whether no request is in progress.
-    pub const fn is_idle(&self) -> bool {
-        self.in_progress == 0
-    }
-
     /// The window, to tell it how long requests take.
     pub const fn window(&mut self) -> &mut Window {
         &mut self.window

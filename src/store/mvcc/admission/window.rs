@@ -8,7 +8,7 @@ const SHORT_PATH: Micros = Micros::from_millis(10);
 /// would only delay the renewals of leases, which can expire after 2 s.
 const LONGEST_BACKLOG: Micros = Micros::from_millis(400);
 /// On a slow disk, a write needs longer than that: it waits for the sync in progress, for its own,
-/// and at times for the end of a segment. So the backlog may be this many times a lone write's time.
+/// and at times for the end of a segment. So the backlog may be this many syncs.
 const SYNCS_IN_A_ROW: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
@@ -26,8 +26,8 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
-    /// How long the latest request took that had no other before it, unless one was quicker since.
-    alone: Micros,
+    /// How long a sync of the log usually takes.
+    sync: Micros,
     /// The cost of the requests that have ended in this period.
     ended: u64,
     period_began: Micros,
@@ -42,7 +42,7 @@ impl Window {
             max,
             size: min,
             quickest: Micros::NEVER,
-            alone: zero,
+            sync: zero,
             ended: 0,
             period_began: zero,
         }
@@ -63,22 +63,22 @@ impl Window {
         self.size
     }
 
-    /// A request that had no other before it `took` this long. No backlog of this gate was in that.
-    pub fn on_ended_alone(&mut self, took: Micros) {
-        self.alone = took.min(LONGEST_BACKLOG);
+    /// The member's syncs now take this long. A disk that is slow for many bytes must not make the
+    /// window grow without end, so this has a bound.
+    pub fn set_sync_time(&mut self, sync: Micros) {
+        self.sync = sync.min(LONGEST_BACKLOG);
     }
 
     /// A request of this `cost` has ended `now`, after it `took` this long from its admission.
     pub fn on_ended(&mut self, now: Micros, took: Micros, cost: u64) {
         self.quickest = self.quickest.min(took);
-        self.alone = self.alone.min(took);
         self.ended += cost;
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
         if period < PERIOD.max(self.quickest) {
             return;
         }
-        let for_syncs = SYNCS_IN_A_ROW * self.alone.0;
+        let for_syncs = SYNCS_IN_A_ROW * self.sync.0;
         let wanted = self.min.saturating_mul(self.quickest.0 + for_syncs) / SHORT_PATH.0;
         let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
         // One stall must not let a whole flood in.

@@ -149,6 +149,8 @@ fn remove_if_present(files: &mut dyn Files, name: &str) -> io::Result<()> {
 /// # Errors
 /// Any I/O error.
 pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result<()> {
+    // If that name were a link, writing to it would change another file.
+    remove_if_present(files, UNFINISHED_MARKER)?;
     files.create(UNFINISHED_MARKER, 0)?;
     files.write(UNFINISHED_MARKER, 0, text.as_bytes())?;
     files.sync(UNFINISHED_MARKER)?;

@@ -104,6 +104,11 @@ impl Admission {
         self.requests.arrive(bytes, || (flow_of(&account.served()), bytes))
     }
 
+    /// Whether the large requests take more than half of their bound.
+    pub fn is_memory_short(&self) -> bool {
+        self.requests.waiting() > 0
+    }
+
     /// Runs `write`, which has this many `bytes`, in its turn.
     pub async fn write<T, F: Future<Output = Result<T, Error>>>(
         &self,

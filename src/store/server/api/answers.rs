@@ -6,19 +6,20 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::admission::Window;
 
 use super::admission::sender;
-use super::outlet::Outlet;
+use super::outlet::{Outlet, SMALL_BYTES};
 use crate::member::gate::{Gate, Ticket};
 use crate::tasks::locked;
 
 pub const MAX_BYTES: u64 = 256 << 20;
 /// A stream has stalled if its client has read no piece for this long.
 const STALL: Duration = Duration::from_secs(1);
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// The unsent answers of a member.
 pub struct Answers {
@@ -26,8 +27,8 @@ pub struct Answers {
     /// The outlet of each room whose answer is on its way.
     outlets: Mutex<BTreeMap<u64, Weak<Outlet>>>,
     rooms: AtomicU64,
-    /// Only one of the waiting answers looks for stalled streams.
-    resetting: tokio::sync::Mutex<()>,
+    /// Only one of the waiting answers looks for stalled streams. It has the time of the last warning.
+    resetting: tokio::sync::Mutex<Option<Instant>>,
 }
 
 /// The room of one answer. It must be kept until the answer is sent.
@@ -54,8 +55,7 @@ impl Answers {
 
     /// Asks for the room of an answer with this many `bytes`. Call [`Room::wait`] next.
     pub fn arrive(self: &Arc<Answers>, bytes: u64) -> Room {
-        let number = self.rooms.fetch_add(1, Ordering::Relaxed);
-        Room { answers: self.clone(), number, ticket: self.gate.arrive(bytes, sender) }
+        self.room(self.gate.arrive(bytes, sender))
     }
 
     /// Waits for room on behalf of a stream. A full queue must not end a stream, so it asks again.
@@ -69,6 +69,21 @@ impl Answers {
         }
     }
 
+    /// Counts a copy of an answer that has had its turn, unless the copy is small. Waiting for more
+    /// room could last for ever, because the answers behind this one have theirs.
+    pub fn count(self: &Arc<Answers>, bytes: usize, outlet: &Weak<Outlet>) -> Option<Room> {
+        if bytes < SMALL_BYTES {
+            return None;
+        }
+        let room = self.room(self.gate.pass(bytes as u64));
+        room.send_through(outlet.clone());
+        Some(room)
+    }
+
+    fn room(self: &Arc<Answers>, ticket: Ticket) -> Room {
+        Room { answers: self.clone(), number: self.rooms.fetch_add(1, Ordering::Relaxed), ticket }
+    }
+
     fn longest_stalled(&self) -> Option<Arc<Outlet>> {
         // An outlet can own rooms, so none may be dropped under this lock.
         let outlets = Vec::from_iter(locked(&self.outlets).values().filter_map(Weak::upgrade));
@@ -79,11 +94,16 @@ impl Answers {
 
     /// Resets stalled streams until it is dropped.
     async fn make_room(&self) -> ! {
-        let _turn = self.resetting.lock().await;
+        let mut warned_at = self.resetting.lock().await;
         loop {
             match self.longest_stalled() {
                 Some(outlet) => {
-                    tracing::debug!("unread answers take too much memory, so a stream is reset");
+                    if warned_at.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
+                        *warned_at = Some(Instant::now());
+                        tracing::warn!(
+                            "unread answers take too much memory, so stalled streams are reset"
+                        );
+                    }
                     outlet.reset();
                     tokio::task::yield_now().await;
                 }

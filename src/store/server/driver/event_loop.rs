@@ -421,7 +421,9 @@ impl Driver {
                 }
             }
             Action::Apply(job) => self.apply(job),
-            Action::Written(id, result, timeline) => self.waiting.on_written(id, result, timeline),
+            Action::Written(id, result, timeline) => {
+                self.waiting.on_written(id, result, timeline, self.node.sync_time());
+            }
             Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
             Action::Record(_) if self.telemetry.profiler.is_off => {}
             Action::Record(record) => self.record(record),

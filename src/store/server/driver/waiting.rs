@@ -5,6 +5,7 @@ use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::state::Outcome;
+use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
@@ -15,14 +16,16 @@ use crate::telemetry::metrics::SERIES;
 
 /// The node's answer to one client.
 enum Answer {
-    Write(Waiter<Outcome>, Result<Outcome, Error>, Timeline),
+    Write(Waiter<Outcome>, Result<Outcome, Error>, Timeline, Micros),
     Read(Waiter<ReadResult>, Result<ReadResult, Error>, Timeline),
 }
 
 impl Answer {
     fn deliver(self) {
         match self {
-            Answer::Write(waiter, result, timeline) => waiter.answer_write(result, timeline),
+            Answer::Write(waiter, result, timeline, sync) => {
+                waiter.answer_write(result, timeline, sync)
+            }
             Answer::Read(waiter, result, timeline) => waiter.answer_read(result, timeline),
         }
     }
@@ -90,6 +93,7 @@ impl Waiting {
         id: RequestId,
         result: Result<Outcome, Error>,
         timeline: Timeline,
+        sync: Micros,
     ) {
         let is_overloaded = matches!(result, Err(Error::Timeout | Error::TooManyRequests));
         if is_overloaded || self.is_abandoned(id) {
@@ -97,7 +101,7 @@ impl Waiting {
         }
         // The node's own writes have no client.
         if let Some(waiter) = self.writes.remove(&id) {
-            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline));
+            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline, sync));
         }
     }
 

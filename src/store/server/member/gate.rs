@@ -35,7 +35,7 @@ pub struct Ticket {
 
 enum Stage {
     Waiting(Place, oneshot::Receiver<()>),
-    Admitted { at: Instant, is_alone: bool },
+    Admitted { at: Instant },
     Ended,
 }
 
@@ -52,14 +52,20 @@ impl Gate {
     /// A request of this `cost` arrives. If it must wait, `sender` gives its flow and its size.
     pub fn arrive(&self, cost: u64, sender: impl FnOnce() -> (Flow, u64)) -> Ticket {
         let mut state = locked(&self.0);
-        let is_alone = state.is_idle();
         let stage = if state.try_admit(cost) {
-            Stage::Admitted { at: Instant::now(), is_alone }
+            Stage::Admitted { at: Instant::now() }
         } else {
             let (flow, bytes) = sender();
             let (sender, receiver) = oneshot::channel();
             Stage::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
         };
+        Ticket { gate: self.clone(), cost, stage }
+    }
+
+    /// Counts this `cost` at once, also if the window is full.
+    pub fn pass(&self, cost: u64) -> Ticket {
+        locked(&self.0).charge(cost);
+        let stage = Stage::Admitted { at: Instant::now() };
         Ticket { gate: self.clone(), cost, stage }
     }
 }
@@ -78,7 +84,7 @@ impl Ticket {
     pub fn poll_turn(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
         if let Stage::Waiting(_, receiver) = &mut self.stage {
             self.stage = match ready!(Pin::new(receiver).poll(context)) {
-                Ok(()) => Stage::Admitted { at: Instant::now(), is_alone: false },
+                Ok(()) => Stage::Admitted { at: Instant::now() },
                 Err(_) => Stage::Ended,
             };
         }
@@ -94,19 +100,17 @@ impl Ticket {
         state.release(std::mem::replace(&mut self.cost, cost), wake);
     }
 
-    /// Its request has succeeded, so the window learns how long that took.
-    pub fn finish(mut self) {
-        let Stage::Admitted { at, is_alone } = std::mem::replace(&mut self.stage, Stage::Ended)
-        else {
+    /// Its request has succeeded, so the window learns how long that took, and how long a `sync`
+    /// takes.
+    pub fn finish(mut self, sync: Micros) {
+        let Stage::Admitted { at } = std::mem::replace(&mut self.stage, Stage::Ended) else {
             unreachable!("a request has run before its turn")
         };
         let micros = |time: Duration| Micros(time.as_micros() as u64);
         let now = Instant::now();
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
-        if is_alone {
-            state.window().on_ended_alone(took);
-        }
+        state.window().set_sync_time(sync);
         state.window().on_ended(micros(now - *ORIGIN), took, self.cost);
         state.release(self.cost, wake);
     }

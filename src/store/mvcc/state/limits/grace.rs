@@ -10,14 +10,21 @@ use prost::Message;
 use super::{cost_of, most_of};
 use crate::api::{PutRequest, Request};
 use crate::state::keys::{Keys, quota_bytes};
-use crate::values::Revision;
+use crate::values::{Revision, Version};
 
 /// How often each key may be updated, until a compaction hides those updates.
 const UPDATES: usize = 4;
-/// By how much one put may add to the current data.
-const GROWTH_BYTES: u64 = 1 << 10;
-/// How much new keys may take between two compactions.
-const NEW_KEY_BYTES: u64 = 16 << 10;
+/// An update may add a quarter to its key, up to this much, without drawing on the pool.
+const FREE_GROWTH_BYTES: u64 = 256;
+/// What new keys and all further growth may take between two compactions, and in one put.
+const POOL_BYTES: u64 = 16 << 10;
+const MAX_DRAWN_BYTES: u64 = 1 << 10;
+
+/// What a version of this many `bytes` draws on the pool, if it replaces `old`.
+pub fn drawn(bytes: u64, old: Option<&Version>) -> u64 {
+    let old_bytes = old.map_or(0, quota_bytes);
+    bytes.saturating_sub(old_bytes + FREE_GROWTH_BYTES.min(old_bytes / 4))
+}
 
 /// What one prefix has used of its grace. Snapshots store this, so field numbers must never change.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -25,43 +32,41 @@ pub struct Grace {
     /// The revision before the first put beyond the limit; 0 if the latest put was within it.
     #[prost(int64, tag = "1")]
     since: Revision,
+    /// What was drawn on the pool since then, or since the last compaction.
     #[prost(uint64, tag = "2")]
-    new_key_bytes: u64,
+    drawn: u64,
 }
 
 impl Grace {
     /// Whether this covers all that any branch of `request` puts under `prefix`.
     pub fn covers(self, keys: &Keys, prefix: &[u8], request: &Request) -> bool {
+        let drawn_by = |put: &PutRequest| drawn(cost_of(keys, put), keys.get(&put.key));
         let is_refused = |part: &Request| match part {
-            Request::Put(put) => put.key.starts_with(prefix) && !self.allows(keys, put),
+            Request::Put(put) if put.key.starts_with(prefix) => {
+                drawn_by(put) > MAX_DRAWN_BYTES || !self.allows_key(keys, put)
+            }
             _ => false,
         };
-        let of_new_key =
-            |put: &PutRequest| if keys.get(&put.key).is_none() { cost_of(keys, put) } else { 0 };
-        let new_key_bytes = self.new_key_bytes + most_of(prefix, request, &of_new_key);
-        !request.any(is_refused) && new_key_bytes <= NEW_KEY_BYTES
+        let pool_left = POOL_BYTES.saturating_sub(self.drawn);
+        !request.any(is_refused) && most_of(prefix, request, &drawn_by) <= pool_left
     }
 
-    fn allows(self, keys: &Keys, put: &PutRequest) -> bool {
-        let current = keys.get(&put.key);
-        let is_small = cost_of(keys, put) <= current.map_or(0, quota_bytes) + GROWTH_BYTES;
-        match current {
-            Some(_) => {
-                is_small && (self.since == 0 || !keys.was_replaced(&put.key, UPDATES, self.since))
-            }
-            None => is_small && put.lease != 0,
+    fn allows_key(self, keys: &Keys, put: &PutRequest) -> bool {
+        match keys.get(&put.key) {
+            Some(_) => self.since == 0 || !keys.was_replaced(&put.key, UPDATES, self.since),
+            None => put.lease != 0,
         }
     }
 
-    /// The puts of `revision` have exceeded the limit. Their new keys have this many bytes.
-    pub const fn on_used(&mut self, revision: Revision, new_key_bytes: u64) {
+    /// The puts of `revision` have exceeded the limit, and have `drawn` that much on the pool.
+    pub const fn on_used(&mut self, revision: Revision, drawn: u64) {
         if self.since == 0 {
             self.since = revision - 1;
         }
-        self.new_key_bytes += new_key_bytes;
+        self.drawn += drawn;
     }
 
     pub const fn on_compaction(&mut self) {
-        self.new_key_bytes = 0;
+        self.drawn = 0;
     }
 }

@@ -12,7 +12,7 @@ use prost::Message;
 use super::keys::{Change, Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};
 use crate::api::{Bytes, Limit, LimitUse, PutRequest, Request, RequestOp};
 use crate::error::Error;
-use grace::Grace;
+use grace::{Grace, drawn};
 use sums::Sums;
 
 /// Each put is compared with all of them.
@@ -196,8 +196,8 @@ impl Limits {
             used.bytes += put_bytes;
             used.writes += 1;
             if self.has_grace && (1..used.bytes).contains(&used.limit.max_bytes) {
-                let created = own.iter().filter(|change| change.old.is_none());
-                grace.on_used(keys.revision(), created.map(added_by).sum());
+                let drawn = own.iter().map(|it| drawn(added_by(it), it.old.as_ref()));
+                grace.on_used(keys.revision(), drawn.sum());
             } else {
                 *grace = Grace::default();
             }

@@ -79,7 +79,7 @@ fn r87_a_window_does_not_grow_on_its_own_backlog() {
 fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() {
     let mut window = Window::new(100, 4_000);
     let sync = Micros::from_millis(300);
-    window.on_ended_alone(sync);
+    window.set_sync_time(sync);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
         window.on_ended(Micros(round * sync.0), sync + sync, window.size() / 2);

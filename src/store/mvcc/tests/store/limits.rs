@@ -89,6 +89,9 @@ fn r86_a_full_prefix_takes_a_few_small_keys_with_leases() {
     assert_eq!(write(&mut state, put_with("/a/large", 2_000, 7)), Err(Error::PrefixFull));
     let lock = |number| put_with(&format!("/a/{number:05}"), 84, 7);
     assert_eq!(accepted(&mut state, lock), (16 << 10) / 128);
+    // With the pool used up, a key can grow only a little.
+    assert_eq!(write(&mut state, put_with("/a/00000", 84 + 33, 0)), Err(Error::PrefixFull));
+    assert_eq!(write(&mut state, put_with("/a/00000", 84 + 32, 0)), Ok(()));
 }
 
 #[test]

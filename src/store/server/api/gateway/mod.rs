@@ -10,6 +10,9 @@ mod streams;
 mod tests;
 
 use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, ready};
 
 use http_body_util::{Full, StreamBody};
 use hyper::body::{Frame, Incoming};
@@ -19,13 +22,14 @@ use percent_encoding::percent_decode_str;
 use prost::bytes::Bytes;
 use serde_json::json;
 use tokio::sync::mpsc;
+use tokio_stream::Stream;
 use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::grpc::{self, Backlog, Call, max_message_bytes};
-use super::outlet::Delivery;
+use super::answers::{Answers, Room};
+use super::grpc::{self, Arriving, Backlog, Call, max_message_bytes};
+use super::outlet::{Delivery, Outlet};
 use crate::tasks;
 use schema::{Method, SCHEMA};
 use streams::Responses;
@@ -138,20 +142,23 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
         // The caller comes first, because it decides how much of the body may be kept.
         let call = open(uri, metadata(request.headers())).await?;
         let request = Request::new(translate(method, request.into_body(), &call).await?);
+        let answers = call.api().answers.clone();
         let (mut head, body) = grpc::route(call, backlog, request).await.into_parts();
         if let Some(status) = Status::from_header_map(&head.headers) {
             return Err(status);
         }
         let mut responses = Responses::new(body, method.response);
         // The first message decides the HTTP status, also for a stream.
+        let delivery = head.extensions.remove::<Delivery>();
+        let outlet = delivery.as_ref().map_or_else(Weak::new, |it| Arc::downgrade(&it.outlet));
         let body = match responses.next().await? {
-            Some(json) if method.returns_stream => stream(json, responses),
+            Some(json) if method.returns_stream => stream(json, responses, answers, outlet),
             Some(json) => Body::new(Full::new(Bytes::from(json))),
             None => Body::empty(),
         };
         let mut answer = response(StatusCode::OK, body);
         // The JSON takes the room that the gRPC response has reserved.
-        if let Some(delivery) = head.extensions.remove::<Delivery>() {
+        if let Some(delivery) = delivery {
             answer.extensions_mut().insert(delivery);
         }
         Ok(answer)
@@ -170,7 +177,12 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
 async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body, Status> {
     let name = method.request;
     // Base64 and the names of fields make JSON longer. The call checks the exact size.
-    let mut requests = streams::requests(body, 2 * call.max_message_bytes());
+    let max_bytes = 2 * call.max_message_bytes();
+    let mut body = Body::new(body);
+    if !method.takes_stream {
+        body = Body::new(Arriving::of_json(body, call, max_bytes));
+    }
+    let mut requests = streams::requests(body, max_bytes);
     if method.takes_stream {
         let frames = requests.map(move |object| streams::to_frame(name, object).map(Frame::data));
         return Ok(Body::new(StreamBody::new(frames)));
@@ -189,11 +201,21 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
 }
 
 /// A line for each message, starting with `first`. The call ends when the client leaves.
-fn stream(first: String, mut responses: Responses) -> Body {
+fn stream(
+    first: String,
+    mut responses: Responses,
+    answers: Arc<Answers>,
+    outlet: Weak<Outlet>,
+) -> Body {
     let (lines, body) = mpsc::channel(1);
     tasks::spawn(async move {
         let mut json = first;
-        while lines.send(format!("{{\"result\":{json}}}\n")).await.is_ok() {
+        loop {
+            let line = format!("{{\"result\":{}}}\n", std::mem::take(&mut json));
+            let room = answers.count(line.len(), &outlet);
+            if lines.send((line, room)).await.is_err() {
+                return;
+            }
             let next = tokio::select! {
                 () = lines.closed() => return,
                 next = responses.next() => next,
@@ -203,12 +225,31 @@ fn stream(first: String, mut responses: Responses) -> Body {
                 Ok(None) => return,
                 Err(status) => {
                     // This fails if the client has left.
-                    let _ = lines.send(error_line(&status)).await;
+                    let _ = lines.send((error_line(&status), None)).await;
                     return;
                 }
             }
         }
     });
-    let data = |line: String| Ok::<_, Infallible>(Frame::data(Bytes::from(line)));
-    Body::new(StreamBody::new(ReceiverStream::new(body).map(data)))
+    Body::new(StreamBody::new(Lines { lines: body, _room: None }))
+}
+
+/// The lines of a stream, each with its room among the member's unsent answers.
+struct Lines {
+    lines: mpsc::Receiver<(String, Option<Room>)>,
+    /// The room of the last line. The outlet asks for more only when that line has left.
+    _room: Option<Room>,
+}
+
+impl Stream for Lines {
+    type Item = Result<Frame<Bytes>, Infallible>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<Option<Self::Item>> {
+        self._room = None;
+        let Some((line, room)) = ready!(self.lines.poll_recv(context)) else {
+            return Poll::Ready(None);
+        };
+        self._room = room;
+        Poll::Ready(Some(Ok(Frame::data(line.into()))))
+    }
 }

@@ -4,7 +4,6 @@ use std::io;
 use std::pin::Pin;
 
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use prost::bytes::{Buf, Bytes, BytesMut};
 use tokio::io::AsyncReadExt;
 use tokio_stream::Stream;
@@ -106,7 +105,7 @@ pub type Requests = FramedRead<StreamReader<BoxedBytes, Bytes>, Objects>;
 type BoxedBytes = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
 /// Splits `body` into objects of at most `max_bytes`.
-pub fn requests(body: Incoming, max_bytes: usize) -> Requests {
+pub fn requests(body: Body, max_bytes: usize) -> Requests {
     let bytes: BoxedBytes = Box::pin(body.map_err(io::Error::other).into_data_stream());
     FramedRead::new(StreamReader::new(bytes), Objects::new(max_bytes))
 }
@@ -123,7 +122,10 @@ pub async fn discard(requests: Requests, max_bytes: usize) {
 pub fn to_frame(name: Name, object: io::Result<BytesMut>) -> Result<Bytes, Status> {
     let object = object.map_err(|error| match error.kind() {
         io::ErrorKind::FileTooLarge => Status::out_of_range(error.to_string()),
-        _ => Status::cancelled(error.to_string()),
+        _ => match error.get_ref().and_then(|cause| cause.downcast_ref::<Status>()) {
+            Some(refusal) if refusal.code() == Code::ResourceExhausted => refusal.clone(),
+            _ => Status::cancelled(error.to_string()),
+        },
     })?;
     let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
     to_protobuf(name, &object).map(|message| frame(&message)).map_err(invalid)
@@ -149,7 +151,12 @@ impl Responses {
         if self.unread.len() < size {
             return None;
         }
-        Some(self.unread.split_to(size))
+        let frame = self.unread.split_to(size);
+        if self.unread.is_empty() {
+            // An idle stream must not keep the buffer of its largest message.
+            self.unread = BytesMut::new();
+        }
+        Some(frame)
     }
 
     /// The next message as JSON; `None` after the last.
@@ -160,6 +167,7 @@ impl Responses {
                 let write = || to_json(self.name, &frame[FRAME_HEADER_BYTES..], &mut json);
                 let written = tasks::aside_if_many(frame.len() / ITEM_BYTES, write).await;
                 written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
+                json.shrink_to_fit();
                 return Ok(Some(json));
             }
             let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };

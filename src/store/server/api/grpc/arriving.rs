@@ -5,10 +5,13 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use hyper::body::Frame;
+use laconic_mvcc::Error;
 use prost::bytes::Bytes;
+use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -21,6 +24,18 @@ use crate::telemetry::account::Account;
 
 /// A message begins with a flag, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
+/// While memory is short, a request is refused if none of its bytes has arrived for this long.
+const STALL: Duration = Duration::from_secs(10);
+
+/// How a body tells its size.
+enum Size {
+    /// The bytes of a gRPC prefix so far, as a number, and how many they are.
+    Prefix(u64, usize),
+    /// How much JSON has arrived, and the most that will.
+    Json { arrived: usize, most: usize },
+    /// The body has its ticket, or needs none.
+    Counted,
+}
 
 /// The body of a unary call. The call keeps it, and so the ticket, until its work has ended.
 pub struct Arriving {
@@ -28,34 +43,76 @@ pub struct Arriving {
     api: Arc<Api>,
     account: Arc<Account>,
     max_bytes: usize,
-    /// The bytes of the prefix so far, as a number, and how many they are.
-    prefix: (u64, usize),
-    ticket: Option<Ticket>,
+    size: Size,
+    /// Its ticket, and the end of the wait for its next bytes.
+    counted: Option<(Ticket, Pin<Box<Sleep>>)>,
 }
 
 impl Arriving {
-    pub fn new(body: Body, call: &Call) -> Arriving {
+    pub fn of_grpc(body: Body, call: &Call) -> Arriving {
         Arriving {
             body,
             api: call.api().clone(),
             account: call.account().clone(),
             max_bytes: call.max_message_bytes(),
-            prefix: (0, 0),
-            ticket: None,
+            size: Size::Prefix(0, 0),
+            counted: None,
         }
     }
 
-    fn read_prefix(&mut self, data: &[u8]) {
-        let (number, count) = &mut self.prefix;
-        for byte in data.iter().take(PREFIX_BYTES - *count) {
-            *number = *number << 8 | u64::from(*byte);
-            *count += 1;
+    /// A body of which at most `max_bytes` are kept.
+    pub fn of_json(body: Body, call: &Call, max_bytes: usize) -> Arriving {
+        let stated = hyper::body::Body::size_hint(&body).upper();
+        let most = stated.map_or(max_bytes, |bytes| max_bytes.min(bytes as usize));
+        Arriving {
+            max_bytes,
+            size: Size::Json { arrived: 0, most },
+            ..Arriving::of_grpc(body, call)
         }
-        let bytes = *number as u32 as usize;
+    }
+
+    /// The size of the request, as soon as `data` shows it.
+    fn learn_size(&mut self, data: &[u8]) -> Option<usize> {
+        match &mut self.size {
+            Size::Prefix(number, count) => {
+                for byte in data.iter().take(PREFIX_BYTES - *count) {
+                    *number = *number << 8 | u64::from(*byte);
+                    *count += 1;
+                }
+                (*count == PREFIX_BYTES).then_some(*number as u32 as usize)
+            }
+            Size::Json { arrived, most } => {
+                *arrived += data.len();
+                (*arrived >= SMALL_BYTES).then_some(*most)
+            }
+            Size::Counted => None,
+        }
+    }
+
+    fn on_data(&mut self, data: &[u8]) {
+        if let Some((_, stall)) = &mut self.counted {
+            stall.as_mut().reset(Instant::now() + STALL);
+        }
+        let Some(bytes) = self.learn_size(data) else { return };
+        self.size = Size::Counted;
         // tonic refuses a message that is too large without reading it.
-        if *count == PREFIX_BYTES && (SMALL_BYTES..=self.max_bytes).contains(&bytes) {
-            self.ticket = Some(self.api.admission.request(&self.account, bytes as u64));
+        if (SMALL_BYTES..=self.max_bytes).contains(&bytes) {
+            let ticket = self.api.admission.request(&self.account, bytes as u64);
+            self.counted = Some((ticket, Box::pin(sleep(STALL))));
         }
+    }
+
+    /// Whether the unfinished request must give up its memory. It is read without its turn, or a
+    /// client that stops sending would block others. So only a full queue refuses its ticket.
+    fn is_refused(&mut self, context: &mut Context) -> bool {
+        let Some((ticket, stall)) = &mut self.counted else { return false };
+        while stall.as_mut().poll(context).is_ready() {
+            if self.api.admission.is_memory_short() {
+                return true;
+            }
+            stall.as_mut().reset(Instant::now() + STALL);
+        }
+        matches!(ticket.poll_turn(context), Poll::Ready(Err(_)))
     }
 }
 
@@ -67,19 +124,16 @@ impl hyper::body::Body for Arriving {
         mut self: Pin<&mut Self>,
         context: &mut Context,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        // A request is read without its turn, or a client that stops sending would block others.
-        // So only a full queue has an effect.
-        if let Some(Poll::Ready(Err(error))) = self.ticket.as_mut().map(|it| it.poll_turn(context))
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        if let Poll::Ready(Some(Ok(frame))) = &frame
+            && let Some(data) = frame.data_ref()
         {
-            self.account.fail(error.into());
-            return Poll::Ready(Some(Err(status(error))));
+            self.on_data(data);
         }
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
-        if self.prefix.1 < PREFIX_BYTES
-            && let Some(data) = frame.iter().flatten().find_map(Frame::data_ref)
-        {
-            self.read_prefix(data);
+        if self.is_refused(context) {
+            self.account.fail(Error::TooManyRequests.into());
+            return Poll::Ready(Some(Err(status(Error::TooManyRequests))));
         }
-        Poll::Ready(frame)
+        frame
     }
 }

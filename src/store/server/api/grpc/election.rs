@@ -11,7 +11,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Keys, Revision, Version};
 use laconic_mvcc::watch::Subscription;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::stream::{Requests, Responses};
@@ -19,6 +19,7 @@ use super::{kv, lease};
 use crate::api::context::Api;
 use crate::member::values;
 use crate::tasks;
+use crate::telemetry::account;
 
 /// The lease of a candidate that brings none, in seconds.
 const DEFAULT_TTL: i64 = 60;
@@ -248,6 +249,23 @@ async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Erro
     Ok(Claim { candidate, revision })
 }
 
+/// Runs [`enqueue`] in a task of its own. If the client leaves meanwhile, the write may still take
+/// effect, and only its result tells which key to withdraw.
+async fn join_queue(
+    api: &Arc<Api>,
+    request: CampaignRequest,
+) -> Result<(LeaderKey, Withdrawal), Error> {
+    let (done, joined) = oneshot::channel();
+    let api = api.clone();
+    let join = CREDENTIALS.scope(CREDENTIALS.get(), async move {
+        let claim = enqueue(&api, request).await;
+        // If this fails, the withdrawal is dropped, and so begins.
+        let _ = done.send(claim.map(|it| (it.candidate.clone(), Withdrawal::of(&api, it))));
+    });
+    tasks::spawn(account::current().expect("a call has an account").run(join));
+    joined.await.map_err(|_| Error::Stopped)?
+}
+
 /// Waits until the key of `rival` is gone. A member that is cut off would never see that.
 async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
@@ -269,9 +287,7 @@ async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
 pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<CampaignResponse, Error> {
     let queue = Queue::of(&request.name);
     access::require(&api, queue.need()).await?;
-    let claim = enqueue(&api, request).await?;
-    let own = claim.candidate.clone();
-    let withdrawal = Withdrawal::of(&api, claim);
+    let (own, withdrawal) = join_queue(&api, request).await?;
     let waiting = api.holding(Stock::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.

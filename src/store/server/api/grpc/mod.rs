@@ -38,6 +38,7 @@ use laconic_history::{ErrorKind, RequestError};
 use tonic::Status;
 use tonic::body::Body;
 
+pub use arriving::Arriving;
 pub use backlog::Backlog;
 pub use call::{
     Answer, Call, Client, max_message_bytes, needs_no_quorum, operation, requires_leader,

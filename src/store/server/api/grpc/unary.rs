@@ -109,7 +109,7 @@ pub async fn serve(
     backlog: &Backlog,
     request: hyper::Request<Body>,
 ) -> Answer {
-    let request = request.map(|body| Arriving::new(body, &call));
+    let request = request.map(|body| Arriving::of_grpc(body, &call));
     let unary = Unary { call: &call, start, backlog };
     // tonic's `unary` would read the request before the call's deadline and its metrics start.
     let service = Service(|requests| unary.answer(requests));
