@@ -30,6 +30,9 @@ pub struct DoctorArguments {
     pub(super) paths: Vec<PathBuf>,
     #[command(flatten)]
     pub(super) period: PeriodFlags,
+    /// Also print the tables of members, errors and levels, and what could be saved
+    #[arg(long)]
+    pub(super) full: bool,
     /// Print one JSON object
     #[arg(long, conflicts_with = "format")]
     pub(super) json: bool,
@@ -61,7 +64,7 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
     use laconic_history::unix_now;
-    use laconic_store_budget::{Report, doctor, folder};
+    use laconic_store_budget::{Report, doctor, doctor_tables, folder};
     use serde_json::json;
 
     use super::live::Source;
@@ -105,7 +108,11 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
         answer["problems"] = json!(report.problems);
         print(&format!("{answer}\n"))?;
     } else {
-        print_styled(&laconic_budget::text(&doctor(&report)))?;
+        let mut blocks = doctor(&report);
+        if arguments.full {
+            blocks.extend(doctor_tables(&report));
+        }
+        print_styled(&laconic_budget::text(&blocks))?;
     }
     Ok(match report.diagnosis.verdict.status {
         _ if arguments.exit_zero => ExitStatus::Good,

@@ -18,7 +18,8 @@ pub fn postmortem(endpoints: &Endpoints, is_json: bool) -> Result<ExitStatus, Fa
     let remote = find(endpoints)?;
     let evidence = fetch(&remote, Period::ALWAYS, remote.storage_counter())?;
     let problems = &evidence.problems;
-    let changes = leader_changes(&evidence.observations(Period::ALWAYS));
+    let changes =
+        leader_changes(&evidence.observations(Period::ALWAYS), |rank| evidence.name_of(rank));
     let diagnosis = Diagnosis::of(&evidence, Period::ALWAYS);
     let mut states = evidence.members.iter().map(|member| &member.state);
     let leader = states.find(|state| state.is_leader).map(|state| state.name());

@@ -14,7 +14,10 @@ pub fn markdown(blocks: &[Block]) -> String {
             }
             Block::Paragraph(words) => out += &format!("{}\n\n", escape(words)),
             Block::List(items) => {
-                items.iter().for_each(|item| out += &format!("- {}\n", escape(item)));
+                for item in items {
+                    let lines = Vec::from_iter(item.split('\n').map(escape));
+                    out += &format!("- {}\n", lines.join("\n  "));
+                }
                 out.push('\n');
             }
             Block::Table(table) => write_table(&mut out, table),

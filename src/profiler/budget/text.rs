@@ -28,7 +28,8 @@ pub fn text(blocks: &[Block]) -> String {
     out
 }
 
-/// An item of a list. A command in backticks stays on one line, so that it can be pasted.
+/// An item of a list. A command in backticks stays on one line, so that it can be pasted. Further
+/// lines of the item are numbered steps.
 fn list_item(item: &str) -> String {
     const KEPT_SPACE: &str = "\0";
     let mut parts = Vec::from_iter(item.split('`').map(str::to_owned));
@@ -36,7 +37,11 @@ fn list_item(item: &str) -> String {
     for command in parts[..closed].iter_mut().skip(1).step_by(2) {
         *command = command.replace(' ', KEPT_SPACE);
     }
-    wrap(&parts.join("`"), WIDTH, "  - ", "    ").replace(KEPT_SPACE, " ")
+    let item = parts.join("`");
+    let mut lines = item.split('\n');
+    let mut out = wrap(lines.next().unwrap_or_default(), WIDTH, "  - ", "    ");
+    out.extend(lines.map(|step| wrap(step, WIDTH, "    ", "       ")));
+    out.replace(KEPT_SPACE, " ")
 }
 
 fn write_table(out: &mut String, table: &Table) {

@@ -172,12 +172,15 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
 
 /// The answer of `laconic doctor`.
 pub fn doctor(report: &Report) -> Vec<Block> {
-    let diagnosis = &report.diagnosis;
-    let mut blocks = answer(diagnosis);
+    let mut blocks = answer(&report.diagnosis);
     blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
-    blocks.extend(list("What could be saved", report.findings.iter().map(finding).collect()));
-    blocks.extend(overview(diagnosis));
     blocks
+}
+
+/// What `laconic doctor --full` adds to that answer.
+pub fn doctor_tables(report: &Report) -> Vec<Block> {
+    let savings = list("What could be saved", report.findings.iter().map(finding).collect());
+    [savings, overview(&report.diagnosis)].concat()
 }
 
 /// A list under its `title`, or nothing if it is empty.

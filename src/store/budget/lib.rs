@@ -26,7 +26,9 @@ mod totals;
 pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use diff::{Difference, diff};
-pub use document::{CHARTS, brief, busiest, chart, details, doctor, document, messages_and_advice};
+pub use document::{
+    CHARTS, brief, busiest, chart, details, doctor, doctor_tables, document, messages_and_advice,
+};
 pub use findings::{Finding, Verified};
 pub use minimum::{Coverage, min_messages};
 pub use price::{Latency, Settings};

@@ -260,7 +260,7 @@ impl Report {
     pub fn new(all: &[Observation], evidence: &Evidence, period: Period) -> Report {
         let recent = Slice::sum(evidence.members.iter().flat_map(|member| member.during(period)));
         let totals = Totals::of(all);
-        let changes = leader_changes(all);
+        let changes = leader_changes(all, |rank| evidence.name_of(rank));
         let purposes = purposes(&totals);
         let with_storage = all.iter().filter(|one| one.storage.is_some());
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);

@@ -4,6 +4,7 @@ use laconic_budget::words::counted;
 use laconic_history::{Ending, ErrorKind, Event, Link, Period, Sign};
 use laconic_raft::Micros;
 
+use crate::advice::Advice;
 use crate::kind::Kind;
 use crate::phrases::{rejection, time};
 use crate::restarts::{self, advice_after, failed_start, last_words, stalemate};
@@ -109,7 +110,7 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
             None => (failure, advice_after(failure)),
         };
         suspect.words = format!("{name} does not answer, because it cannot start: {cause}.");
-        suspect.advice = advice;
+        suspect.advice = advice.into();
         return;
     }
     if latest.rejections > latest.refusals + latest.timeouts + latest.unanswered {
@@ -119,18 +120,18 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
              calls end with: {}.",
             latest.error
         );
-        suspect.advice = advice;
+        suspect.advice = advice.into();
         suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
         return;
     }
     match (last_words(scene, rank), link) {
         (Some((_, Ending::Failure(failure))), _) => {
             suspect.add(&format!("It ended with: {failure}."));
-            suspect.advice = advice_after(&failure);
+            suspect.advice = advice_after(&failure).into();
         }
         (Some(_), _) => {
             suspect.add("It was asked to stop.");
-            suspect.advice = format!("Start {name}.");
+            suspect.advice = format!("Start {name}.").into();
             if latest.timeouts + latest.unanswered > latest.refusals {
                 suspect.add(&what_peers_saw(&latest));
             }
@@ -149,17 +150,20 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
     let unstarted = scene.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
         suspect.words = format!("The member {name} was added, but has never joined.");
-        suspect.advice = format!("Start it, or run `etcdctl member remove {:x}`.", peer.id);
+        suspect.advice = format!("Start it, or run `etcdctl member remove {:x}`.", peer.id).into();
         if let Some(link) = link.filter(|link| !link.error.is_empty()) {
             suspect.add(&format!("Calls to it end with: {}.", link.error));
         }
         return suspect;
     }
     suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");
-    suspect.advice = format!(
-        "Start {name}. If it runs, check that its address is still that in `etcdctl member \
-         list`. Its log and `laconic doctor FOLDER` may say more."
-    );
+    suspect.advice = Advice::from([
+        format!("Start {name}."),
+        format!(
+            "If {name} runs, check that its address is still the one in `etcdctl member list`. \
+             If it does not start, read its log."
+        ),
+    ]);
     let latest = scene.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
     // An idle link carries nothing, but it would have closed if the process had ended.
@@ -177,13 +181,14 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
             "{name} does not answer: it is running, and the other members reach it, but its client \
              URL fails ({reason})."
         );
-        suspect.advice = if is_misdirected {
+        let step = if is_misdirected {
             format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
         } else if Sign::of(reason).is_some_and(Sign::is_about_certificates) {
             format!("Check --cert-file and --trusted-ca-file of {name}.")
         } else {
             format!("Look for a firewall or a proxy in front of the client port of {name}.")
         };
+        suspect.advice = step.into();
     } else {
         add_why(scene, &mut suspect, link);
     }
@@ -201,7 +206,7 @@ fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
         suspect.add("Its history ends without a stop, so it crashed or was killed.");
     } else {
         suspect.add(&what_peers_saw(&silence.link));
-        suspect.advice = "Its own folder knows more: run `laconic doctor FOLDER` there.".into();
+        suspect.advice = "Give the doctor the data folder of that member too.".into();
     }
     suspect
 }
@@ -212,7 +217,7 @@ fn failed(scene: &Scene, rank: u8) -> Option<Suspect> {
     let period = Period::new(at.since(SECOND), at + Micros(1));
     let mut suspect = Suspect::of_process(Kind::Crash, scene, rank, [period]);
     suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
-    suspect.advice = advice_after(&failure);
+    suspect.advice = advice_after(&failure).into();
     Some(suspect)
 }
 

@@ -69,7 +69,10 @@ fn headline(trouble: &Trouble) -> String {
 fn entries(troubles: &[Trouble], verdict: &Verdict) -> Vec<Block> {
     let entry = |trouble| {
         let lines = details(trouble, verdict).into_iter();
-        let lines = lines.map(|(label, words)| format!("{label}: {words}"));
+        let lines = lines.map(|(label, words)| {
+            let separator = if words.contains('\n') { '\n' } else { ' ' };
+            format!("{label}:{separator}{words}")
+        });
         [heading(&headline(trouble)), Block::List(lines.collect())]
     };
     troubles.iter().flat_map(entry).collect()

@@ -7,16 +7,19 @@ use laconic_history::counts::part;
 use laconic_history::{Event, Period, Slice, Stock, Use};
 
 use crate::kind::Kind;
-use crate::phrases::{largest, rate, time, under};
-use crate::scene::Scene;
-use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
-use crate::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS};
+use crate::past::{HABIT_AGE, goes_on, is_loop, is_new};
+use crate::phrases::{about, largest, rate, time, under};
+use crate::scene::{MINUTE, Scene};
+use crate::suspect::{Resource, Severity, Sighting, Suspect, runs, span, warning_if};
+use crate::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS, REPEATED_READS};
 
 /// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
 const SLOWED_FLOOD_REQUESTS: f64 = 250.0;
 const SLOWED_FLOOD_WAITING: f64 = 16.0;
 /// A burst brings its threshold within this many seconds.
 const BURST_SECONDS: f64 = 5.0;
+/// A client whose work has stopped may still send this part of its requests, while it starts.
+const LEFTOVER: f64 = 0.1;
 
 /// Whether `client` floods its member in `slice`.
 fn is_flooding(client: &Use, slice: &Slice) -> bool {
@@ -67,6 +70,49 @@ fn floods(scene: &Scene) -> Vec<Suspect> {
     found
 }
 
+/// Raises the `suspect` of the huge reads in these `slices`, if one client keeps repeating the same
+/// read and did not do so before. If its other work has stopped, it never gets past that read.
+fn judge_repeats(scene: &Scene, slices: &[&Slice], suspect: &mut Suspect) {
+    let reader = |slice: &Slice| {
+        let row = largest(&slice.sources, |tally| tally.bytes_returned)?;
+        Some((row.who.clone(), row.what.clone()))
+    };
+    let Some(last) = slices.last().and_then(|slice| reader(slice)) else { return };
+    let is_same = |slice: &Slice| reader(slice).as_ref() == Some(&last);
+    let times = Vec::from_iter(slices.iter().filter(|it| is_same(it)).map(|it| it.period));
+    let period = span(times.iter().copied()).joined(scene.end());
+    let has_it = |slice: &Slice| {
+        is_same(slice) && slice.events.iter().any(|(_, it)| matches!(it, Event::HugeRead { .. }))
+    };
+    let is_habit = scene.past().any(|it| has_it(it) && it.period.from + HABIT_AGE < period.until);
+    let is_repeated = is_loop(times.iter().map(|time| time.from), REPEATED_READS);
+    if is_habit || !is_repeated || !goes_on(scene, &times) {
+        return;
+    }
+    let (who, what) = &last;
+    let other_work = |period: Period| {
+        let rows = scene.sum(period).sources.into_iter().filter(|row| row.who == *who);
+        let others = rows.filter(|row| row.what != *what && !row.what.is_empty());
+        others.map(|row| row.tally.requests).sum::<u64>() as f64 / period.seconds()
+    };
+    let before = other_work(Period::new(period.from.since(MINUTE), period.from));
+    let has_stopped = other_work(Period::new(times[0].until, period.until)) < LEFTOVER * before;
+    suspect.culprit = who.clone().into();
+    suspect.add(&format!(
+        "The same read came {} times in {}.",
+        times.len(),
+        about(period.seconds())
+    ));
+    if has_stopped {
+        suspect.is_normal = false;
+        suspect.severity = Some(Severity::Hurt);
+        suspect.harm = format!("{who} does not get past that read: its other work has stopped.");
+        suspect.advice.first("Raise that client's limit on the size of a response.");
+    } else if is_new(scene, period, has_it) {
+        suspect.is_normal = false;
+    }
+}
+
 /// Single requests that are large enough to delay others.
 fn huge_requests(scene: &Scene) -> Vec<Suspect> {
     let mut found = Vec::new();
@@ -79,24 +125,30 @@ fn huge_requests(scene: &Scene) -> Vec<Suspect> {
                     Event::HugeWrite { words } => (Kind::HugeWrite, words),
                     _ => continue,
                 };
-                by_kind.entry(kind).or_default().push((slice.period, words));
+                by_kind.entry(kind).or_default().push((slice, words));
             }
         }
         let name = member.state.name();
         for (kind, all) in by_kind {
-            let sightings = all.iter().map(|(period, _)| Sighting::of(*period)).collect();
+            let sightings = all.iter().map(|(slice, _)| Sighting::of(slice.period)).collect();
             let (_, request) = all[all.len() - 1];
             let advice = match kind {
                 Kind::HugeRange => "Let that client read in pages of 500 keys.",
                 _ => "Let that client write or delete in smaller parts.",
             };
-            found.push(Suspect {
+            let mut suspect = Suspect {
+                is_normal: true,
                 resource: Resource::Load,
                 words: format!("{} was served by {name}.", capital(request)),
-                advice: advice.to_owned(),
+                advice: advice.into(),
                 severity: warning_if(true),
                 ..Suspect::new(kind, name.clone(), sightings)
-            });
+            };
+            if kind == Kind::HugeRange {
+                let slices = Vec::from_iter(all.iter().map(|(slice, _)| *slice));
+                judge_repeats(scene, &slices, &mut suspect);
+            }
+            found.push(suspect);
         }
     }
     found
@@ -141,6 +193,9 @@ fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
 
 /// A burst that hurts nobody is the work that a cluster is there for.
 pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let found = [floods(scene), mass_expiries(scene), huge_requests(scene)].into_iter().flatten();
-    found.map(|suspect| Suspect { is_normal: true, ..suspect }).collect()
+    let bursts = floods(scene).into_iter().chain(mass_expiries(scene));
+    bursts
+        .map(|suspect| Suspect { is_normal: true, ..suspect })
+        .chain(huge_requests(scene))
+        .collect()
 }

@@ -53,12 +53,13 @@ fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
         "The network between the client {client} and {members} {seen}. That delays its requests, \
          although the members do not see it in their times."
     );
-    suspect.advice = format!("Check the route to {client} with `mtr`, and any proxy in between.");
+    suspect.advice =
+        format!("Check the route with `mtr {client}`, and any proxy in between.").into();
     if is_local_client(client) {
         // A process that lacks the CPU acknowledges late, and TCP takes that for a loss.
         suspect.is_normal = true;
         suspect.advice = "That client is on the member's machine. Look there for a lack of CPU, \
-                          or for a rule of `tc`."
+                          or for a rule of tc."
             .into();
     } else if kind == Kind::DistantClient {
         suspect.is_normal = !is_new(scene, period, |it| it.client_links.contains_key(client));
@@ -100,7 +101,7 @@ pub fn blame_download(scene: &Scene, suspect: &mut Suspect) {
         byte_rate(bytes, seconds),
     );
     suspect.advice = "Take backups and large lists from a follower, limit their rate, or give the \
-                      peer port a higher priority with `tc`."
+                      peer port a higher priority with tc."
         .into();
 }
 

@@ -1,16 +1,18 @@
-//! Finds the `laconic limit` that would contain a writer, and spare all others.
+//! Finds the `laconic limit` that would contain a writer, and spare all others. It also
+//! knows what the present limits let through.
 
+use laconic_history::counts::{Tally, bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{Slice, Stock, Use};
+use laconic_history::{PrefixLimit, Slice, Stock, Use};
 
+use crate::advice::quoted;
 use crate::scene::Scene;
 use crate::suspect::Suspect;
 use crate::thresholds::Percent;
+use crate::trend::Growth;
 
 /// A prefix may take this part of the room that the others leave. There may be several culprits.
 const SHARE_OF_ROOM: Percent = Percent(25);
-/// A prefix is a writer's own if it writes this part of the bytes there.
-const OWN_SHARE: Percent = Percent(80);
 
 /// What a writer writes to.
 pub enum Target<'a> {
@@ -19,25 +21,23 @@ pub enum Target<'a> {
     Key(&'a str),
 }
 
-/// Whether a shell passes `word` on as it is.
-pub fn is_plain(word: &str) -> bool {
-    let is_safe = |letter: char| letter.is_alphanumeric() || "/:._-+=@,".contains(letter);
-    !word.is_empty() && !word.starts_with('-') && word.chars().all(is_safe)
-}
-
-/// Whether a limit on `prefix` would hit only the culprits of `suspect`, by the writes in `sum`.
-fn is_own(suspect: &Suspect, prefix: &str, sum: &Slice) -> bool {
-    let under = || sum.sources.iter().filter(|row| row.what.starts_with(prefix));
-    let bytes = |row: &Use| row.tally.bytes_written;
-    let own = under().filter(|row| suspect.culprit.overlap(&row.who.clone().into()));
+/// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
+/// as the members remember.
+fn is_own(scene: &Scene, suspect: &Suspect, prefix: &str) -> bool {
     // The store of Kubernetes, and its leases, serve all controllers.
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
-    !is_shared && OWN_SHARE.is_reached(own.map(bytes).sum(), under().map(bytes).sum())
+    let rows = scene.past().flat_map(|slice| &slice.sources);
+    // A deletion names no controller, and no limit refuses it.
+    let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != "delete");
+    let is_of_other = |row: &Use| !suspect.culprit.overlap(&row.who.clone().into());
+    !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
 }
 
-/// A limit on `job1` would hit `job10` too.
-fn begins_other_key(key: &str, sum: &Slice) -> bool {
-    sum.keys.iter().any(|row| row.what != key && row.what.starts_with(key))
+/// Whether the members have found no other key that begins with `key`, each time in `sum`.
+fn is_lone(key: &str, sum: &Slice) -> bool {
+    let mut rows =
+        sum.keys.iter().filter(|row| row.what == key && row.tally.commits > 0).peekable();
+    rows.peek().is_some() && rows.all(|row| row.is_lone_key)
 }
 
 /// The bytes that `prefix` may hold, as a round size.
@@ -63,21 +63,79 @@ pub fn command(
     sum: &Slice,
 ) -> Option<Vec<String>> {
     let (prefix, rate) = match target {
-        Target::Prefix(prefix) if is_own(suspect, prefix, sum) => (prefix, None),
-        Target::Key(key) if !is_lease_of_kubernetes(key) && !begins_other_key(key, sum) => {
+        Target::Prefix(prefix) if is_own(scene, suspect, prefix) => (prefix, None),
+        Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
             (key, Some("--writes=1".to_owned()))
         }
         Target::Prefix(_) | Target::Key(_) => return None,
     };
-    let authority = scene.evidence.authority()?;
-    let is_contained = authority.prefix_limits.iter().any(|limit| limit.prefix == prefix);
-    if is_contained || !is_plain(prefix) {
+    if limits(scene).iter().any(|limit| limit.prefix == prefix) {
         return None;
     }
-    let mut words = Vec::from(["laconic", "limit", prefix].map(str::to_owned));
-    words.push(format!("--bytes={}", allowance(scene, prefix)?));
-    words.extend(rate);
-    let urls = &authority.state.members.get(&authority.state.rank)?.client_urls;
-    words.extend(urls.iter().find(|url| is_plain(url)).map(|url| format!("--endpoints={url}")));
+    let mut flags = vec![format!("--bytes={}", allowance(scene, prefix)?)];
+    flags.extend(rate);
+    flags.extend(scene.endpoint().map(|url| format!("--endpoints={url}")));
+    // JSON cannot hold other bytes, and no argument can hold a zero.
+    let prefix = String::from_utf8(bytes_of(prefix)).ok().filter(|text| !text.contains('\0'))?;
+    let mut words = vec!["laconic".to_owned(), "limit".to_owned()];
+    if prefix.starts_with('-') {
+        words.extend(flags.into_iter().chain(["--".to_owned(), prefix]));
+    } else {
+        words.extend([prefix].into_iter().chain(flags));
+    }
     Some(words)
+}
+
+/// The step of the advice that runs the command with these `words`.
+pub fn step(words: &[String]) -> String {
+    let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
+    format!(
+        "Until that writer is corrected, contain it with `{command}`. Puts beyond that limit fail."
+    )
+}
+
+fn limits<'a>(scene: &Scene<'a>) -> &'a [PrefixLimit] {
+    scene.evidence.authority().map_or(&[], |member| &member.prefix_limits)
+}
+
+/// In how many seconds the store's `growth` reaches the `quota`, if the limits let it get there.
+pub fn seconds_until_full(scene: &Scene, growth: &Growth, quota: u64) -> Option<f64> {
+    let all = limits(scene);
+    let is_nested = |inner: &PrefixLimit| {
+        let contains = |it: &PrefixLimit| it != inner && inner.prefix.starts_with(&it.prefix);
+        all.iter().any(|outer| outer.max_bytes > 0 && contains(outer))
+    };
+    let mut outermost = all.iter().filter(|limit| !is_nested(limit)).peekable();
+    if outermost.peek().is_none() {
+        return growth.seconds_until(quota);
+    }
+    let sum = scene.sum(growth.period);
+    // The first figure includes the limited prefixes, and the second is for when they are full.
+    let (mut first, mut later) = (*growth, *growth);
+    for limit in outermost {
+        let rows = || sum.sources.iter().filter(|row| row.what.starts_with(&limit.prefix));
+        let keys = sum.keys.iter().filter(|row| row.what.starts_with(&limit.prefix));
+        let mut tally = Tally::default();
+        if rows().next().is_some() {
+            rows().for_each(|row| tally.add(&row.tally));
+        } else {
+            keys.for_each(|row| tally.add(&row.tally));
+        }
+        let rate = growth.per_second * part(tally.bytes_written, sum.total.bytes_written).min(1.0);
+        let allowed = limit.max_writes_per_second as f64 * growth.period.seconds();
+        let passing = if allowed > 0.0 { (allowed / tally.commits as f64).min(1.0) } else { 1.0 };
+        first.per_second -= rate * (1.0 - passing);
+        if limit.max_bytes > 0 {
+            later.per_second -= rate;
+            later.value = later.value.saturating_add(limit.max_bytes.saturating_sub(limit.bytes));
+        } else {
+            later.per_second -= rate * (1.0 - passing);
+        }
+    }
+    let forecast = |it: Growth| Some(it).filter(|it| it.per_second > 0.0)?.seconds_until(quota);
+    if later.value >= quota {
+        forecast(first)
+    } else {
+        Some(forecast(first)?.max(forecast(later)?))
+    }
 }

@@ -14,7 +14,8 @@ use crate::trouble::Trouble;
 use crate::verdict::Verdict;
 use crate::{
     absence, blame, bursts, client_links, disks, effects, groups, links, load, locks, losses,
-    outages, piles, processor, refusals, settings, silence, space, splits, triggers, watches,
+    outages, piles, processor, refusals, settings, silence, space, splits, stalls, triggers,
+    watches,
 };
 
 /// What is wrong with a cluster in a period.
@@ -39,7 +40,7 @@ pub struct Diagnosis {
 }
 
 /// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
-const FINDERS: [fn(&Scene) -> Vec<Suspect>; 11] = [
+const FINDERS: [fn(&Scene) -> Vec<Suspect>; 12] = [
     absence::suspects,
     processor::suspects,
     disks::suspects,
@@ -49,6 +50,7 @@ const FINDERS: [fn(&Scene) -> Vec<Suspect>; 11] = [
     bursts::suspects,
     piles::suspects,
     locks::suspects,
+    stalls::suspects,
     losses::suspects,
     watches::suspects,
 ];

@@ -90,7 +90,7 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         members: vec![rank],
         resource: Resource::Disk(rank),
         words: format!("{name}, {role}, has {seen}."),
-        advice: ADVICE.to_owned(),
+        advice: ADVICE.into(),
         severity: warning_if(is_lasting || longest >= scene.us(LONG_SYNC)),
         may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,
         ..Suspect::new(kind, name, run)
@@ -129,7 +129,7 @@ fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         members: vec![rank],
         resource: Resource::Reads(rank),
         words,
-        advice: format!("Leave that machine more memory for its page cache. {ADVICE}"),
+        advice: format!("Leave that machine more memory for its page cache. {ADVICE}").into(),
         ..Suspect::new(Kind::SlowDiskReads, name, run)
     }
 }
@@ -145,7 +145,7 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     let mut suspect = Suspect {
         members: vec![rank],
         resource: Resource::Applying(rank),
-        advice: "Split large transactions and deletions, and compact more often.".to_owned(),
+        advice: "Split large transactions and deletions, and compact more often.".into(),
         may_be_load: true,
         ..Suspect::new(Kind::SlowApply, name, run)
     };

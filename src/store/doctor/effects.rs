@@ -21,12 +21,14 @@ enum Common {
 const BAD_NETWORK: &[Kind] =
     &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
 /// In each row, any of the first suspects says all that any of the second does.
-const IMPLIED: [(&[Kind], &[Kind], Common); 13] = [
+const IMPLIED: [(&[Kind], &[Kind], Common); 15] = [
     (&[Kind::HugeRange], &[Kind::HugeRange], Common::Nothing),
     (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], Common::Nothing),
     (&[Kind::SaturatedLink], &[Kind::HeavyWriter, Kind::HotKey, Kind::HugeWrite], Common::Nothing),
     (&[Kind::CertificateExpired], &[Kind::PeerUnreachable], Common::Nothing),
     (&[Kind::StuckLock], &[Kind::LockQueue], Common::Nothing),
+    (&[Kind::OverdueLeases], &[Kind::LeaseLeak], Common::Nothing),
+    (&[Kind::FailingRetries], &[Kind::WriteConflicts], Common::Client),
     (&[Kind::MtuMismatch], &[Kind::Partition], Common::Nothing),
     (&[Kind::HugeRange, Kind::WriteConflicts], &[Kind::FloodingClient], Common::Client),
     (&[Kind::HotKey], &[Kind::HeavyWriter], Common::Client),
@@ -80,9 +82,7 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
             let is_told = effect.severity.is_some() && cause.effects.is_empty();
             Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
         }
-        Kind::MassDeletion if cause.kind == Kind::HugeWrite => {
-            Some(format!("{} {}", effect.words, effect.advice))
-        }
+        Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.words.clone()),
         // It is running, or its resource would be its process.
         Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
@@ -103,6 +103,9 @@ fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
     if !words.is_empty() {
         cause.add(words);
         cause.effects.push(effect.kind);
+    }
+    if effect.kind == Kind::MassDeletion {
+        cause.advice.extend(&effect.advice);
     }
     if effect.concern() > Some(Severity::Note) {
         cause.is_normal = false;
@@ -181,7 +184,7 @@ fn add_changes(scene: &Scene, suspect: &mut Suspect, changes: &[&ExplainedChange
     if state.goals.failover.is_none() && state.timeout < SECOND {
         let timeout = time(state.timeout.0);
         suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
-        suspect.advice += " Remove --election-timeout and --heartbeat-interval.";
+        suspect.advice.then("Remove --election-timeout and --heartbeat-interval.");
     }
 }
 
@@ -198,7 +201,8 @@ pub fn fold(scene: &Scene, suspects: &mut Vec<Suspect>) {
         }
     }
 
-    let changes = leader_changes(&scene.evidence.observations(scene.period));
+    let changes =
+        leader_changes(&scene.evidence.observations(scene.period), |rank| scene.name(rank));
     let causes = Vec::from_iter(changes.iter().map(|it| cause_of_change(scene, suspects, it)));
     for (index, suspect) in suspects.iter_mut().enumerate() {
         let own = changes.iter().zip(&causes).filter(|(_, cause)| **cause == Some(index));

@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_history::{Event, Period, Wait};
+use laconic_history::{Event, Period, Wait, error_without_times};
 use laconic_raft::Micros;
 
+use crate::advice::Advice;
 use crate::blame::{assign, reaches};
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
@@ -122,16 +123,20 @@ fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
         "The cause was not found. Requests waited mostly for {stage}, but no disk, link, CPU or \
          client accounts for that."
     );
-    suspect.advice = "See single requests with `laconic trace --endpoints URL`. Save the evidence \
-                      for a bug report with `laconic doctor --out FILE`."
-        .into();
+    let endpoints = scene.endpoints_flag();
+    suspect.advice = Advice::from([
+        format!("See single requests with `laconic trace{endpoints} -o trace.json`."),
+        format!(
+            "Save the evidence for a bug report with `laconic doctor{endpoints} --out bug.gz`."
+        ),
+    ]);
     if worst.wait == Wait::Send {
         suspect.kind = Kind::SlowReader;
         suspect.words = "A client is slow to read its large responses.".into();
         suspect.advice = "Let it read in pages, and check the network to it.".into();
     }
     if let Some(failures) = run.iter().flat_map(|it| &it.failures).max_by_key(|it| it.count) {
-        suspect.add(&format!("The error was \"{}\".", failures.text));
+        suspect.add(&format!("The error was \"{}\".", error_without_times(&failures.text)));
     }
     let events = scene.during(worst.member, worst.period).iter().flat_map(|it| &it.events);
     for (_, event) in events {

@@ -128,6 +128,8 @@ pub enum Kind {
     HeavyWriter,
     /// Writers contend
     WriteConflicts,
+    /// Retries no longer succeed
+    FailingRetries,
     /// Watchers get very many events
     WatchFanOut,
     /// A client keeps logging in
@@ -146,6 +148,8 @@ pub enum Kind {
     ManyConnections,
     /// Leases pile up
     LeaseLeak,
+    /// Leases outlive their time
+    OverdueLeases,
     /// Many wait for a lock
     LockQueue,
     /// A lock is not released
@@ -216,7 +220,7 @@ impl Kind {
             Kind::MemoryFull => Stock::Memory,
             Kind::WatcherLeak | Kind::ManyWatchers => Stock::Watchers,
             Kind::SlowWatcher | Kind::LateWatchEvents => Stock::UnsentEvents,
-            Kind::LeaseLeak => Stock::Leases,
+            Kind::LeaseLeak | Kind::OverdueLeases => Stock::Leases,
             Kind::LockQueue | Kind::StuckLock => Stock::Waiters,
             Kind::ConnectionLeak | Kind::ManyConnections => Stock::Connections,
             Kind::StreamsUsedUp => Stock::Streams,

@@ -8,17 +8,20 @@
 //! 3. `load` and `bursts` find the clients that ask for much, and `silence` those that no longer
 //!    do. `space`, `quota`, `piles`, `locks`, `watches`, `rewinds`, `losses` and `settings` find
 //!    what is full, piles up (with its `trend`), is stuck or gone, or is set up badly.
+//!    `stalls` finds work that should have finished.
 //! 4. `effects` folds the suspects that follow from others into those. `blame` follows each symptom
 //!    along the request's path, to a suspect that was there at the time and is large enough.
 //!    `refusals` takes the errors that name their own cause. What is left is unexplained.
 //! 5. `groups` puts the suspects of one cause together, and each group becomes a `trouble` of some
-//!    `kind`. `triggers` adds who has set it off. The worst trouble decides the `verdict`.
+//!    `kind`, with its `advice`. `triggers` adds who has set it off. The worst trouble decides
+//!    the `verdict`.
 //!
 //! `diagnosis` runs these steps. All of them read the evidence through a `scene`, compare it with
 //! the `thresholds`, and ask the `past` what is normal. None reads a sentence. Beside them,
 //! `changes` lists what differs from before. `answer`, `document` and `prometheus` show the result.
 
 mod absence;
+mod advice;
 mod answer;
 mod blame;
 mod bursts;
@@ -52,6 +55,7 @@ mod settings;
 mod silence;
 mod space;
 mod splits;
+mod stalls;
 mod summary;
 mod suspect;
 mod symptoms;

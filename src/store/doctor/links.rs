@@ -247,7 +247,7 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
                  and then go silent while TCP repeats a segment. That happened {}.",
                 counted(link.closes, "time", "times"),
             );
-            let advice = "Find the largest packet that passes with `ping -M do -s SIZE`, and lower \
+            let advice = "Find the largest packet that passes, with ping's options -M do and -s. Lower \
                           the MTU of the interface or the tunnel to that.";
             (Kind::MtuMismatch, words, advice.to_owned())
         }
@@ -278,14 +278,14 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
                 "The network {links} loses packets: TCP had to repeat {loss} of the segments from \
                  {from} to {to}."
             );
-            let advice = "Look for errors and drops with `ip -s link` and `mtr` on both machines.";
+            let advice = "Look for errors and drops with `ip -s link` on both machines.";
             (Kind::LossyLink, words, advice.to_owned())
         }
         Fault::Distant => {
             let trip = time(link.fastest_probe_us);
             let words = format!("A round trip over the network {links} takes {trip}.");
             let advice = "If the distance is intended, start the members with --profile=regions. \
-                          Otherwise check the route with `mtr`.";
+                          Otherwise check the route with mtr.";
             (Kind::DistantMember, words, advice.to_owned())
         }
     }
@@ -331,12 +331,14 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
     let is_short = worst.fault == Fault::Cut
         && worst.link.down_us == 0
         && worst.link.longest_probe_us < scene.us(LONG_SILENCE);
+    // Loopback drops nothing. A process that lacks the CPU acknowledges late, and TCP repeats.
+    let is_false_loss = worst.fault == Fault::Lossy && scene.is_on_one_machine();
     let mut suspect = Suspect {
         members,
         resource: Resource::Links(pairs.into_iter().collect()),
         words,
-        advice,
-        severity: warning_if(!is_short),
+        advice: advice.into(),
+        severity: warning_if(!is_short && !is_false_loss),
         errors: if worst.fault == Fault::Rejected {
             &[ErrorKind::Tls, ErrorKind::Stranger]
         } else {
@@ -349,10 +351,9 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         suspect.add("It is the leader, so every request depends on that.");
         let mut others = scene.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);
         if let Some((_, Peer { id, name, .. })) = others.next() {
-            let advice = format!(
-                "Make {name} the leader: send `etcdctl move-leader {id:x}` to the leader. "
-            );
-            suspect.advice.insert_str(0, &advice);
+            suspect.advice.first(format!(
+                "Make {name} the leader: send `etcdctl move-leader {id:x}` to the leader."
+            ));
         }
     }
     if matches!(worst.fault, Fault::Distant | Fault::Lossy) {

@@ -304,7 +304,7 @@ impl Habit {
             resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
             words: (self.words)(&seen),
             subject: seen.all.what.clone(),
-            advice: self.advice.to_owned(),
+            advice: self.advice.into(),
             severity: warning_if(is_notable),
             is_normal: !is_alarming,
             ..Suspect::new(self.kind, culprit, periods.into_iter().map(Sighting::of).collect())

@@ -5,13 +5,52 @@ use std::collections::BTreeMap;
 use laconic_budget::words::counted;
 use laconic_history::{HeldLock, Period};
 
+use crate::advice::{Advice, argument};
 use crate::kind::Kind;
 use crate::phrases::time;
 use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Sighting, Suspect};
 use crate::thresholds::MANY_WAITERS;
 
+/// The step that shows which key holds the lock with this `prefix`.
+pub fn holder_step(prefix: &str) -> String {
+    let read = "etcdctl get --prefix --sort-by=CREATE --limit=1 --keys-only";
+    format!("See which key holds the lock with `{read} {}`.", argument(prefix))
+}
+
+/// A lock that is held by a key of some other program.
+fn stray(sighting: Sighting, lock: &HeldLock) -> Suspect {
+    let HeldLock { what, lease, stray_key, waiters, waited_us, .. } = lock;
+    let fate = if *lease == 0 { "It has no lease, so it never expires." } else { "" };
+    let mut suspect = Suspect {
+        words: format!(
+            "The key {stray_key} holds the lock {}, because it is the oldest key under that \
+             prefix. No client of the lock has put it.",
+            what.trim_end_matches('/'),
+        ),
+        harm: waiting(*waiters, *waited_us),
+        subject: what.clone(),
+        advice: Advice::from([
+            format!("If that key is not needed, run `etcdctl del {}`.", argument(stray_key)),
+            "Keep other keys out of the lock's prefix.".to_owned(),
+        ]),
+        severity: Some(Severity::Hurt),
+        ..Suspect::new(Kind::StuckLock, stray_key.clone(), vec![sighting])
+    };
+    suspect.add(fate);
+    suspect
+}
+
+/// A sentence about this many `waiters`.
+pub fn waiting(waiters: u64, waited_us: u64) -> String {
+    let clients = counted(waiters, "client has waited", "clients have waited");
+    format!("{clients} for the lock, for up to {}.", time(waited_us))
+}
+
 fn suspect(sighting: Sighting, lock: &HeldLock, holder: Option<&str>) -> Suspect {
+    if !lock.stray_key.is_empty() {
+        return stray(sighting, lock);
+    }
     let HeldLock { what, lease, waiters, waited_us, .. } = lock;
     let who = holder.unwrap_or("An unknown client");
     Suspect {
@@ -25,7 +64,8 @@ fn suspect(sighting: Sighting, lock: &HeldLock, holder: Option<&str>) -> Suspect
         advice: format!(
             "If that client hangs, stop it. Then `etcdctl lease revoke {lease:x}` frees the lock \
              at once, and deletes all keys of that lease."
-        ),
+        )
+        .into(),
         severity: Some(if *waiters >= MANY_WAITERS { Severity::Warning } else { Severity::Note }),
         ..Suspect::new(Kind::StuckLock, holder.unwrap_or_default().to_owned(), vec![sighting])
     }

@@ -7,7 +7,7 @@ use laconic_budget::words::{count, counted};
 use laconic_history::{Event, Period, Slice, Stock};
 use laconic_raft::Micros;
 
-use crate::containment::is_plain;
+use crate::advice::argument;
 use crate::kind::Kind;
 use crate::past::{HABIT_AGE, SHORTEST_PAST};
 use crate::phrases::under;
@@ -29,9 +29,8 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
     let slices = scene.evidence.authority().map_or(&[][..], |member| &member.slices);
     let (before, since) =
         slices.split_at(slices.partition_point(|it| it.period.until < at).saturating_sub(1));
-    let prefix = if is_plain(what) { what } else { "''" };
-    let read = format!("`etcdctl get --prefix {prefix} --rev={}`", revision - 1);
-    suspect.advice = if since.is_sorted_by_key(history) {
+    let read = format!("`etcdctl get --prefix --rev={} {}`", revision - 1, argument(what));
+    let step = if since.is_sorted_by_key(history) {
         format!(
             "If that was a mistake, stop all compaction. Until the next one, {read} reads them."
         )
@@ -41,6 +40,7 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
              be only in a backup."
         )
     };
+    suspect.advice = step.into();
     suspect.subject.clone_from(what);
     // A job that cleans up does so again and again.
     suspect.is_normal = scene.past().flat_map(|slice| &slice.events).any(|(then, other)| {
@@ -75,9 +75,10 @@ fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
     if scene.peers().any(|(it, peer)| peer.name == name && (it != rank || scene.is_now())) {
         suspect.words = format!("{name} was replaced.");
     } else {
-        suspect.advice = "If that was a mistake, run `etcdctl member add`, and start it with an \
+        suspect.advice =
+            "If that was a mistake, add it with etcdctl member add, and start it with an \
                           empty folder. Otherwise take it out of the clients' endpoints."
-            .into();
+                .into();
     }
     if voters < MIN_VOTERS {
         let left = counted(voters as u64, "voting member is", "voting members are");

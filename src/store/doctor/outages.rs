@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use laconic_budget::words::counted;
 use laconic_history::Period;
 
+use crate::advice::Advice;
 use crate::kind::Kind;
 use crate::phrases::{list, time};
 use crate::restarts::{failed_start, stalemate};
@@ -36,11 +37,12 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
         let mut failures =
             missing.iter().filter_map(|rank| failed_start(scene, *rank, scene.period));
         suspect.advice = match failures.find_map(stalemate) {
-            Some((_, advice)) => advice,
-            None => format!(
-                "Start {all} with the same data folder. If that is lost for good, follow \
-                 docs/recover.md, and delete no folder."
-            ),
+            Some((_, advice)) => advice.into(),
+            None => Advice::from([
+                format!("Start {all} with the same data folder."),
+                "If that folder is lost for good, follow docs/recover.md, and delete no folder."
+                    .to_owned(),
+            ]),
         };
         suspect.members = missing;
         suspect

@@ -3,13 +3,14 @@
 
 use laconic_budget::words::{count, number, percent};
 use laconic_history::counts::part;
-use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Period, Stock};
+use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::kind::Kind;
-use crate::past::HABIT_AGE;
+use crate::locks::holder_step;
+use crate::past::{HABIT_AGE, is_new};
 use crate::phrases::{about, size, under};
-use crate::scene::{MINUTE, SECOND, Scene};
+use crate::scene::{GAP, MINUTE, SECOND, Scene};
 use crate::suspect::{Suspect, span};
 use crate::thresholds::*;
 use crate::trend::{Growth, growth, time_above};
@@ -18,8 +19,9 @@ use crate::trend::{Growth, growth, time_above};
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
 /// A pile is of a usual height if it has had this part of it before.
 const USUAL_HEIGHT: Percent = Percent(67);
-const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it. `etcdctl get PREFIX \
-                           --prefix --sort-by=CREATE --limit=1` shows the holder.";
+const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
+/// A pile grows if it gains this part of its height, or keeps gaining for a minute.
+const CLEAR_GROWTH: Percent = Percent(5);
 
 /// One thing that clients can pile up.
 struct Pile {
@@ -30,6 +32,8 @@ struct Pile {
     height: Height,
     /// The flag that sets their limit.
     flag: Option<&'static str>,
+    /// What a client does to get one more, if the history counts that.
+    action: Option<&'static str>,
     /// What clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
@@ -44,6 +48,7 @@ const PILES: [Pile; 4] = [
         things: "watchers",
         height: WATCHERS,
         flag: Some("--max-watchers"),
+        action: None,
         errors: &[ErrorKind::TooManyWatchers],
         advice: "Let that client cancel the watchers that it no longer reads. Its restart frees \
                  them for now.",
@@ -55,6 +60,7 @@ const PILES: [Pile; 4] = [
         things: "leases",
         height: LEASES,
         flag: None,
+        action: None,
         errors: &[],
         advice: "Let that client reuse or revoke its leases, or give them a shorter time. \
                  `etcdctl lease list` shows them.",
@@ -66,6 +72,7 @@ const PILES: [Pile; 4] = [
         things: "clients that wait for a lock or an election",
         height: WAITERS,
         flag: None,
+        action: None,
         errors: &[],
         advice: LOCK_ADVICE,
         crowd: (Kind::LockQueue, LOCK_ADVICE),
@@ -76,6 +83,7 @@ const PILES: [Pile; 4] = [
         things: "client connections",
         height: CONNECTIONS,
         flag: Some("--max-connections"),
+        action: Some("connect"),
         errors: &[ErrorKind::TooManyConnections],
         advice: "Let that client close its connections, or share one. A restart of it frees them \
                  for now.",
@@ -114,9 +122,46 @@ struct Peak<'a> {
     /// Whether many clients hold it, and none a large part.
     is_crowd: bool,
     is_nearly_full: bool,
+    /// How many new ones its holder takes in a second, if only their ends keep it from growing.
+    inflow: Option<f64>,
+}
+
+/// The median time to live of the leases at the end of `period`, if the evidence has it.
+pub fn lease_ttl(scene: &Scene, period: Period) -> Option<Micros> {
+    let ttl_us =
+        scene.sum(Period::new(period.until.since(GAP), period.until)).standing.lease_ttl_us;
+    (ttl_us > 0).then_some(Micros(ttl_us))
+}
+
+/// For how long `member` has seen more leases than a tenth of `peak`.
+fn pile_age(member: &MemberHistory, peak: &Peak) -> Micros {
+    let is_high = |slice: &&Slice| {
+        slice.levels.get(&Stock::Leases).is_some_and(|it| 10 * it.value > peak.level.peak)
+    };
+    let slices = member.during(Period::new(Micros(0), peak.period.until)).iter();
+    span(slices.rev().take_while(is_high).map(|slice| slice.period)).length()
 }
 
 impl Pile {
+    /// How many new ones the largest holder of `level` takes in a second, if it has lately taken as
+    /// many as it holds. The member closes idle connections, so their leak levels off.
+    fn inflow(&self, scene: &Scene, member: &MemberHistory, level: &Level) -> Option<f64> {
+        let action = self.action?;
+        let holder = level.holders.first().filter(|it| it.amount >= self.height.growing)?;
+        let taken = |slice: &Slice| -> u64 {
+            let own = slice.sources.iter().filter(|row| row.who == holder.who);
+            own.filter(|row| row.operation == action).map(|row| row.tally.requests).sum()
+        };
+        let last_minute = member.during(scene.end().widened(MINUTE, Micros(0)));
+        let period = span(last_minute.iter().filter(|it| taken(it) > 0).map(|it| it.period));
+        let count: u64 = last_minute.iter().map(taken).sum();
+        let is_high = |slice: &Slice| {
+            slice.levels.get(&self.stock).is_some_and(|it| it.peak >= self.height.growing)
+        };
+        let is_fed = count >= holder.amount && last_minute.last().is_some_and(is_high);
+        (is_fed && is_new(scene, period, is_high)).then(|| count as f64 / period.seconds())
+    }
+
     fn peak<'a>(&self, scene: &Scene, member: &'a MemberHistory) -> Option<Peak<'a>> {
         let level_of = |place: usize| member.slices[place].levels.get(&self.stock);
         let places = 0..member.slices.len();
@@ -128,7 +173,8 @@ impl Pile {
         let growth = growth(&member.slices[..=top], self.stock);
         let is_growing = growth.is_some() && level.peak >= self.height.growing;
         let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
-        if !is_growing && !is_nearly_full && level.peak < self.height.many {
+        let inflow = self.inflow(scene, member, level);
+        if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.height.many {
             return None;
         }
 
@@ -146,17 +192,28 @@ impl Pile {
             holder.as_ref().is_some_and(|it| !LARGE_SHARE.is_reached(it.amount, level.peak));
         let growth = growth.filter(|it| it.period.until + SECOND + SECOND >= period.until);
         let holder = holder.filter(|_| !is_crowd);
-        Some(Peak { level, period, growth, holder, is_crowd, is_nearly_full })
+        Some(Peak { level, period, growth, holder, is_crowd, is_nearly_full, inflow })
     }
 
     /// Whether `peak` needs nobody: it has room, and does not grow beyond what the member knows.
     fn is_normal(&self, scene: &Scene, member: &MemberHistory, peak: &Peak) -> bool {
-        if peak.is_nearly_full {
+        if peak.is_nearly_full || peak.inflow.is_some() {
             return false;
         }
         let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(scene.end())) else {
             return true;
         };
+        let gained = (growth.per_second * growth.period.seconds()) as u64;
+        if growth.period.length() < MINUTE && !CLEAR_GROWTH.is_reached(gained, peak.level.peak) {
+            return true;
+        }
+        if self.stock == Stock::Leases && peak.level.peak < self.height.many {
+            // Nothing has leaked before the first of these leases could have expired.
+            let is_young = |ttl: Micros| pile_age(member, peak) <= ttl + GAP;
+            if lease_ttl(scene, peak.period).is_some_and(is_young) {
+                return true;
+            }
+        }
         // A slow leak was nearly as high an hour ago, but has not fallen since.
         let earlier = member.during(Period::new(Micros(0), growth.period.from));
         let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.stock));
@@ -185,6 +242,9 @@ impl Pile {
         } else if peak.is_crowd {
             words += &format!(" They {are} from many clients, and none has a large part.");
         }
+        if let Some(rate) = peak.inflow.filter(|_| peak.growth.is_none()) {
+            words += &format!(" That client keeps opening {} a second.", number(rate, 1));
+        }
         let left = peak.growth.and_then(|growth| growth.seconds_until(limit));
         if let Some(seconds) = left.filter(|seconds| lasts && *seconds > 0.0) {
             words +=
@@ -202,18 +262,27 @@ impl Pile {
         let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
         let mut suspect = Suspect {
             words: self.words(&name, &peak, peak.period.overlaps(scene.end())),
-            advice: advice.to_owned(),
+            advice: advice.into(),
             errors: self.errors,
             is_normal: self.is_normal(scene, member, &peak),
             ..Suspect::warning(kind, culprit, peak.period)
         };
+        if let Some(ttl) = lease_ttl(scene, peak.period).filter(|_| self.stock == Stock::Leases) {
+            suspect.add(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
+        }
+        if let Some(holder) = peak.level.holders.first().filter(|_| self.stock == Stock::Waiters) {
+            suspect.advice.then(holder_step(&holder.what));
+        }
         let Some(flag) = self.flag.filter(|_| peak.is_nearly_full) else { return Some(suspect) };
         if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
             suspect
                 .add(&format!("That is because the process may open only {} files.", count(files)));
-            suspect.advice += " LimitNOFILE= or `ulimit -n` raises the limit.";
+            let doubled = 2 * files;
+            suspect.advice.then(format!(
+                "Raise the limit with LimitNOFILE={doubled} or `ulimit -n {doubled}`."
+            ));
         } else {
-            suspect.advice += &format!(" `{flag}={}` doubles the limit.", 2 * peak.level.limit);
+            suspect.advice.then(format!("`{flag}={}` doubles the limit.", 2 * peak.level.limit));
         }
         Some(suspect)
     }
@@ -263,7 +332,8 @@ fn full_connection(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
         "Let that client put its watchers on one stream, and cancel those that it no longer reads. \
          Or set `--max-concurrent-streams={}`.",
         2 * limit
-    );
+    )
+    .into();
     Some(suspect)
 }
 
@@ -294,7 +364,7 @@ fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> 
     } else {
         "That client cannot connect again without one."
     };
-    suspect.advice = format!("Give it a new certificate. {then}");
+    suspect.advice = format!("Give it a new certificate. {then}").into();
     Some(suspect)
 }
 

@@ -97,7 +97,7 @@ fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
         members: vec![rank],
         resource: Resource::Processor(rank),
         words: format!("{name} {words}"),
-        advice: advice.to_owned(),
+        advice: advice.into(),
         severity: warning_if(is_lasting || figures.longest_pause_us >= scene.us(LONG_PAUSE)),
         may_be_load: kind == Kind::BusyMember || (kind == Kind::StarvedProcess && is_busy),
         ..Suspect::new(kind, name, run.iter().map(|(_, sighting)| *sighting).collect())

@@ -4,8 +4,10 @@ use laconic_budget::words::percent;
 use laconic_history::counts::{Storage, part};
 use laconic_history::{MemberHistory, Period, Slice, Stock};
 
+use crate::advice::Advice;
 use crate::containment::{self, Target};
 use crate::kind::Kind;
+use crate::past::{SHORTEST_PAST, work};
 use crate::phrases::{about, top_writer};
 use crate::scene::{SECOND, Scene};
 use crate::suspect::Suspect;
@@ -26,6 +28,8 @@ const RETENTIONS: [(&str, f64); 7] = [
 ];
 /// A history grows to twice its retention before it is compacted, and should fill half of the room.
 const RETENTIONS_IN_ROOM: f64 = 4.0;
+/// A client has changed if it writes this many times as much as before.
+const RISE: f64 = 2.0;
 
 /// How the last third of the store was written.
 struct Filling {
@@ -76,69 +80,115 @@ fn add_storage(suspect: &mut Suspect, storage: &Storage) {
     }
 }
 
-/// The steps in their order. If the quota `is_full`, its alarm must be disarmed too.
-fn advice(filling: &Filling, storage: Option<&Storage>, writer: &str, is_full: bool) -> String {
-    let [then, disarm] = [" and", ", and run"]
-        .map(|words| if is_full { format!("{words} {DISARM}") } else { String::new() });
-    let stop = format!("The quota fills up again unless you limit or stop {writer}.");
-    let retention = filling.retention(storage.map_or(0, |storage| storage.live));
-    let keep = retention.map(|time| {
-        format!("`--auto-compaction-mode=periodic --auto-compaction-retention={time}`")
-    });
-    match (storage, keep) {
-        (Some(storage), _) if storage.live > storage.old => format!(
-            "{stop} Delete what is not needed under {}, and run {COMPACT}{then}. If all is needed, \
-             set `--quota-backend-bytes={}` on all members{disarm}.",
-            storage.prefixes.first().map_or("any prefix", |(prefix, ..)| prefix),
-            2 * filling.quota,
-        ),
-        (Some(_), Some(keep)) => format!(
-            "Run {COMPACT}{then}. Then slow {writer} down, or set {keep} on all members: that much \
-             history fits at this rate."
-        ),
-        (Some(_), None) => {
-            format!("{stop} No useful history fits at its rate. Then run {COMPACT}{then}.")
-        }
-        (None, _) => format!(
-            "{stop} Delete what is not needed, and run {COMPACT}{then}. `laconic doctor \
-             --endpoints URL` shows what fills the quota now."
-        ),
+/// The steps that make room, and then those that keep it. `writer` is the client to blame.
+fn advice(
+    filling: &Filling,
+    storage: Option<&Storage>,
+    writer: Option<&str>,
+    is_full: bool,
+) -> Advice {
+    let disarm = if is_full { format!(" Then run {DISARM}.") } else { String::new() };
+    let stop = format!(
+        "The quota fills up again unless you limit or stop {}.",
+        writer.unwrap_or("the busiest writers")
+    );
+    let Some(storage) = storage else {
+        return Advice::from([
+            format!("Delete what is not needed, and run {COMPACT}.{disarm}"),
+            stop,
+        ]);
+    };
+    if storage.live > storage.old {
+        let prefix = storage.prefixes.first().map_or("any prefix", |(prefix, ..)| prefix);
+        let quota = 2 * filling.quota;
+        return Advice::from([
+            format!("Delete what is not needed under {prefix}, and run {COMPACT}.{disarm}"),
+            format!(
+                "If all is needed, set `--quota-backend-bytes={quota}` on all members.{disarm}"
+            ),
+            stop,
+        ]);
     }
+    let lasting = match filling.retention(storage.live) {
+        Some(time) => format!(
+            "{} `--auto-compaction-mode=periodic --auto-compaction-retention={time}` on all \
+             members: that much history fits at this rate.",
+            writer.map_or("Set".to_owned(), |writer| format!("Slow {writer} down, or set")),
+        ),
+        None => format!("{stop} No useful history fits at this rate."),
+    };
+    Advice::from([format!("Run {COMPACT}.{disarm}"), lasting])
+}
+
+/// The writes during `filling` that their clients did not make at the same rate before. `None` if
+/// the members remember too little to compare with.
+fn new_writes(scene: &Scene, filling: &Filling, written: &Slice) -> Option<Slice> {
+    let began = scene.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+    let past = Period::new(began, filling.period.from);
+    if past.length() < SHORTEST_PAST {
+        return None;
+    }
+    // The writer may have been at it for most of the past, so its start counts by itself too.
+    let sums = [Period::new(began, began + SHORTEST_PAST), past].map(|period| scene.sum(period));
+    let rate = |sum: &Slice, who: &str| {
+        let own = sum.sources.iter().filter(|row| row.who == who);
+        own.map(|row| row.tally.bytes_written).sum::<u64>() as f64 / sum.period.seconds()
+    };
+    let has_risen = |who: &str| sums.iter().any(|sum| rate(written, who) >= RISE * rate(sum, who));
+    let mut new = written.clone();
+    new.sources.retain(|row| has_risen(&row.who));
+    Some(new)
 }
 
 /// Adds what fills the quota of `member`, who has written it, and the advice that fits.
 pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
     let is_full = suspect.kind == Kind::QuotaFull;
-    let Some(filling) = Filling::of(while_growing(scene, member, is_full)) else { return };
+    let growing = while_growing(scene, member, is_full);
+    let Some(filling) = Filling::of(growing) else { return };
     let storage = scene.members().find_map(|member| member.state.storage.as_ref());
     // What fills it now says nothing about an earlier time.
     let is_present = scene.is_now() && suspect.was_seen_in(scene.end());
     let storage = storage.filter(|it| it.live + it.old > 0 && is_present);
-    if let Some(storage) = storage {
-        add_storage(suspect, storage);
-    }
-    let mut writer = "the busiest writers".to_owned();
-    let written = scene.sum(filling.period.widened(SECOND, SECOND));
-    if let Some((source, words)) = top_writer(&written) {
-        suspect.add(&words);
-        writer.clone_from(&source.who);
-        suspect.culprit = source.who.into();
-        // History that a retention can hold needs no limit.
-        if storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none()) {
-            suspect.containment =
-                containment::command(scene, suspect, Target::Prefix(&source.what), &written);
-        }
-    }
-    suspect.advice = advice(&filling, storage, &writer, is_full);
-    if let Some((interval, pause)) = stopped_compaction(scene.so_far(member)) {
+    // A full quota stops the compactions of Kubernetes, and that is an effect.
+    let stopped = stopped_compaction(growing).and(stopped_compaction(scene.so_far(member)));
+    if let Some((interval, pause)) = stopped {
         suspect.add(&format!(
             "Compaction has stopped: it ran every {}, and last {} ago.",
             about(interval.as_seconds()),
             about(pause.as_seconds())
         ));
-        suspect.advice.insert_str(0, "Start the job again that compacted the history. ");
+    }
+    if let Some(storage) = storage {
+        add_storage(suspect, storage);
+    }
+    // History that a retention can hold needs no limit, and is no fault of its steady writers.
+    let needs_limit =
+        storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none());
+    let written = scene.sum(filling.period.widened(SECOND, SECOND));
+    let writer = match new_writes(scene, &filling, &written) {
+        Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| needs_limit)),
+        None => top_writer(&written).filter(|_| needs_limit || stopped.is_none()),
+    };
+    if let Some((source, words)) = &writer {
+        suspect.add(words);
+        suspect.culprit = source.who.clone().into();
+    } else {
+        suspect.add("No single client has begun to write much more.");
     }
     if !suspect.was_seen_in(scene.end()) {
-        suspect.advice = "Nothing now. The doctor warns if it fills up again.".into();
+        suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();
+        return;
+    }
+    if let Some((source, _)) = writer.as_ref().filter(|_| needs_limit) {
+        suspect.containment =
+            containment::command(scene, suspect, Target::Prefix(&source.what), &written);
+    }
+    let name = writer.as_ref().map(|(source, _)| source.who.as_str());
+    suspect.advice = advice(&filling, storage, name, is_full);
+    if is_full && written.sources.iter().any(|row| row.is_controller) {
+        suspect.add("Kubernetes cannot compact by itself now, because it begins that with a put.");
+    }
+    if stopped.is_some() {
+        suspect.advice.then("Start the job again that compacted the history.");
     }
 }

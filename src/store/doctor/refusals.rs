@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::counted;
-use laconic_history::{ErrorKind, Failures, Sign, is_same_error};
+use laconic_history::{ErrorKind, Failures, Sign, error_without_times, is_same_error};
 use laconic_raft::Micros;
 
+use crate::advice::argument;
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
 use crate::phrases::{few, list, under};
@@ -67,7 +68,7 @@ const fn meaning(error: ErrorKind) -> Meaning {
             Kind::PermissionDenied,
             1,
             "A user lacks a permission",
-            "See its roles with `etcdctl user get NAME --detail`, and `role grant-permission`.",
+            "Give one of its roles the permission, with etcdctl role grant-permission.",
         ),
         ErrorKind::LeaseLost => (
             Kind::LeaseExpired,
@@ -115,7 +116,7 @@ const fn meaning(error: ErrorKind) -> Meaning {
             Kind::RequestsAtLearner,
             1,
             "Clients use a learner, which serves only serializable reads",
-            "Take it out of their endpoints.",
+            "Take the learner out of those clients' endpoints.",
         ),
         ErrorKind::Unserved => (
             Kind::UnservedApi,
@@ -151,7 +152,7 @@ const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
         Sign::OwnCertificateRejected => (
             "A client rejects the member's own certificate, which may lack the host name that the \
              client uses, come from a CA that it does not trust, or have expired",
-            "Compare `openssl x509 -text` of --cert-file with that client's endpoints and CA.",
+            "Compare the certificate in --cert-file with that client's endpoints and CA.",
         ),
         Sign::WrongKeyUsage => (
             "A client's certificate is not meant for clients",
@@ -160,6 +161,12 @@ const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
         Sign::ExpiredCertificate => {
             ("A client's certificate has expired", "Give that client a new certificate.")
         }
+        Sign::EarlyCertificate => (
+            "A client's certificate is not valid yet, so the clock of its issuer is ahead of the \
+             member's clock",
+            "Run `timedatectl` on the member's machine and where the certificate was issued. \
+             Correct the wrong clock, and issue the certificate again.",
+        ),
         Sign::BadCertificate => (
             "The member rejects a client's certificate, or gets none",
             "Give that client a current certificate from the CA in --trusted-ca-file.",
@@ -221,11 +228,12 @@ fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures
     let keys = scene.sum(span(errors.iter().map(|symptom| symptom.period))).keys;
     let key = keys.iter().find(|key| key.who == *who && 2 * key.tally.failed > *count);
     let mut words = format!(
-        "{} ({operation}{}) from {} at {} ended with \"{text}\".",
+        "{} ({operation}{}) from {} at {} ended with \"{}\".",
         counted(*count, "attempt", "attempts"),
         key.map_or_else(|| under(what), |key| format!(" of the key {}", key.what)),
         if who.is_empty() { "many clients" } else { who },
         list(BTreeSet::from_iter(errors.iter().map(|symptom| scene.name(symptom.member)))),
+        error_without_times(text),
     );
     let (same, different): (Vec<_>, _) = rows.iter().partition(|it| is_same_error(&it.text, text));
     let others = same.iter().map(|row| row.who.clone()).filter(|it| it != who && !it.is_empty());
@@ -235,6 +243,7 @@ fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures
     }
     // The rows begin with the latest error.
     if let Some(Failures { count, text, .. }) = different.first() {
+        let text = error_without_times(text);
         words += &format!(" {} ended with \"{text}\".", counted(*count, "other", "others"));
     }
     words
@@ -253,13 +262,18 @@ fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect>
     let mut suspect = Suspect::new(class.kind(), main.who.clone(), sightings);
     suspect.words = format!("{cause}: {}", evidence(scene, &errors, main, &rows));
     suspect.subject = cause.to_owned();
-    suspect.advice = advice.to_owned();
+    suspect.advice = advice.into();
     if class.error == ErrorKind::FutureRevision {
         rewinds::explain(scene, &mut suspect);
     }
     let learner = scene.peers().find(|(rank, peer)| *rank == errors[0].member && peer.is_learner);
     if let Some((_, peer)) = learner.filter(|_| class.error == ErrorKind::Learner) {
-        suspect.advice += &format!(" Or run `etcdctl member promote {:x}` at a voter.", peer.id);
+        let promote = format!("etcdctl member promote {:x}", peer.id);
+        suspect.advice.then(format!("If the learner should vote, run `{promote}` at a voter."));
+    }
+    if class.error == ErrorKind::Denied && !main.who.is_empty() {
+        let look = format!("etcdctl user get --detail {}", argument(&main.who));
+        suspect.advice.first(format!("See the roles of that user with `{look}`."));
     }
     // The operator has asked for these errors, so they must not page.
     if class.error == ErrorKind::Limited {

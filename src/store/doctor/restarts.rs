@@ -195,7 +195,7 @@ fn add_memory(suspect: &mut Suspect, last: &Restart) {
     }
     suspect.advice = "Raise its memory limit.".into();
     match last.memory {
-        _ if full.is_some() => suspect.advice += " Its keys, history and watchers take the memory.",
+        _ if full.is_some() => suspect.add("Its keys, history and watchers take the memory."),
         Some((used, _)) => {
             suspect.add(&format!(
                 "Its history ends at only {}, so something took the rest in a short time, and has \
@@ -245,7 +245,7 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
         }
         Ending::Failure(failure) => {
             suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
-            suspect.advice = format!("{}.", remedy(failure));
+            suspect.advice = format!("{}.", remedy(failure)).into();
         }
         Ending::Crash | Ending::Never | Ending::Unknown => {
             suspect.words = format!("{name} crashed or was killed{how_often}.");

@@ -3,6 +3,7 @@
 use laconic_history::{Ending, Event, MemberHistory, Stock};
 use laconic_raft::Micros;
 
+use crate::advice::Advice;
 use crate::phrases::time_of_day;
 use crate::scene::Scene;
 use crate::suspect::Suspect;
@@ -27,18 +28,17 @@ pub fn explain(scene: &Scene, suspect: &mut Suspect) {
             "This store was founded empty at {}, so the client has known another one.",
             time_of_day(founded)
         ));
-        suspect.advice =
-            "Keep the clients running: their caches may be the last copy of the data. \
-                          Look for the old data folder, as on a disk that is not mounted. \
-                          Otherwise restore a backup, or save the data from a client."
-                .into();
+        suspect.advice = Advice::from([
+            "Keep the clients running: their caches may be the last copy of the data.",
+            "Look for the old data folder, as on a disk that is not mounted.",
+            "If that folder is lost, restore a backup, or save the data from a client.",
+        ]);
     } else {
         suspect.add("That happens after a restore from a backup, or a start with an old folder.");
-        suspect.advice =
-            "Its cache may be the last copy of the newer writes, so save those first. \
-                          Then restart it. A restore with \
-                          `--bump-revision=1000000000 --mark-compacted` makes all clients drop \
-                          their caches by themselves."
-                .into();
+        suspect.advice = Advice::from([
+            "Save the newer writes from that client, whose cache may be their last copy.",
+            "Restart that client. A restore with `--bump-revision=1000000000 --mark-compacted` \
+             makes all clients drop their caches by themselves.",
+        ]);
     }
 }

@@ -1,11 +1,13 @@
 //! The evidence about one period, and the questions that every part of a diagnosis asks of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::Peer;
+use laconic_history::names::is_local_url;
 use laconic_history::{Ending, Event, Evidence, Link, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 
+use crate::advice::quoted;
 use crate::thresholds::{Delay, LONG_PAUSE};
 
 pub const SECOND: Micros = Micros::from_seconds(1);
@@ -165,6 +167,29 @@ impl<'a> Scene<'a> {
         leaders.sort_unstable();
         leaders.dedup();
         leaders
+    }
+
+    /// Whether the members reach each other through loopback: each has a local URL of its own.
+    pub fn is_on_one_machine(&self) -> bool {
+        let urls = self.peers().filter_map(|(_, peer)| peer.client_urls.first());
+        BTreeSet::from_iter(urls.filter(|url| is_local_url(url))).len() == self.peers().count()
+    }
+
+    /// The first client URL of the member that knows most.
+    pub fn endpoint(&self) -> Option<&'a str> {
+        let state = &self.evidence.authority()?.state;
+        state.members.get(&state.rank)?.client_urls.first().map(String::as_str)
+    }
+
+    /// The flag that leads a command to this cluster, after a space; empty if no URL is known.
+    pub fn endpoints_flag(&self) -> String {
+        let flag = |url: &str| format!(" --endpoints={}", quoted(url.as_bytes()));
+        self.endpoint().map(flag).unwrap_or_default()
+    }
+
+    /// Whether a new member joined at about `time`. It replays the cluster's former members then.
+    pub fn is_near_a_join(&self, time: Micros) -> bool {
+        self.joined_at.values().any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + GAP)
     }
 
     /// How many members the cluster can do without.

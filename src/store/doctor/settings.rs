@@ -39,7 +39,7 @@ fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     // The delays vary, so a goal that is just met would soon be missed again.
     let enough = (2 * plan.failover.0).div_ceil(SECOND.0);
     suspect.advice =
-        format!("Set `--failover-goal={enough}s` on all members, or shorten those delays.");
+        format!("Set `--failover-goal={enough}s` on all members, or shorten those delays.").into();
     Some(suspect)
 }
 

@@ -88,7 +88,14 @@ fn with_lapsed_leases(scene: &Scene) -> Vec<Suspect> {
         suspect.harm = format!("{lapsed} of their leases expired, with all their keys.");
         Some(suspect)
     };
-    all.iter().filter(|pause| pause.overlaps(scene.period)).filter_map(outage).collect()
+    // Clients that renew every three seconds are silent for two seconds each time.
+    let is_unusual = |pause: &&Period| {
+        let before = Period::new(pause.from.since(MINUTE), pause.from);
+        let usual = all.iter().filter(|it| it.overlaps(before)).map(|it| it.length()).max();
+        pause.length().0 >= 2 * (usual.unwrap_or_default().max(SECOND) + SECOND).0
+    };
+    let current = all.iter().filter(|pause| pause.overlaps(scene.period));
+    current.filter(is_unusual).filter_map(outage).collect()
 }
 
 /// Silences of Kubernetes, whose leases are ordinary keys.
@@ -124,6 +131,17 @@ fn unusual(scene: &Scene) -> Option<Suspect> {
     Some(suspect)
 }
 
+/// Whether the cluster had worked with at most this many `leases`, before it got more until `time`.
+/// The clients that are gone were then only a surplus, as in a scale-in.
+fn has_worked_with(scene: &Scene, leases: u64, time: Micros) -> bool {
+    let earlier = Period::new(time.since(DAY), time);
+    let slices = scene.evidence.authority().map_or(&[][..], |member| member.during(earlier));
+    let had_as_few = |slice: &&Slice| {
+        slice.levels.get(&Stock::Leases).is_some_and(|level| (1..=leases).contains(&level.value))
+    };
+    slices.iter().filter(had_as_few).map(|slice| slice.period.length().0).sum::<u64>() >= GAP.0
+}
+
 /// Whether a large part of all leases lapsed soon after `time`, and no new ones took their place.
 fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
     let period = Period::new(time.since(SECOND), time + MINUTE);
@@ -134,7 +152,8 @@ fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
         return false;
     };
     let lost = before.saturating_sub(after).min(lapsed);
-    lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before)
+    let is_many = lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before);
+    is_many && !has_worked_with(scene, after, time)
 }
 
 /// Leases whose clients have stopped to renew them.
@@ -186,7 +205,8 @@ fn lapsed_leases(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
         suspect.advice = format!(
             "Let {who} take a new lease and put its keys again when a lease is gone. Give its \
              leases a longer time than its pauses."
-        );
+        )
+        .into();
         suspect.culprit = who.into();
     }
     Some(suspect)

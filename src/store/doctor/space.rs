@@ -6,7 +6,9 @@ use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Event, Level, MemberHistory, Period, Slice, Stock};
 
+use crate::containment;
 use crate::kind::Kind;
+use crate::past::goes_on;
 use crate::phrases::{about, byte_rate, size};
 use crate::quota::{DISARM, add_holders};
 use crate::scene::Scene;
@@ -82,7 +84,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
              and refuses all puts.",
             suspect.culprit
         );
-        suspect.advice = format!("Run {DISARM}.");
+        suspect.advice = format!("Run {DISARM}.").into();
     } else if let Some((member, level)) = was_full {
         suspect.kind = Kind::DiskFull;
         suspect.culprit = member.state.name().into();
@@ -90,7 +92,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         let words = disk_words(scene, member, level);
         suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
         suspect.advice =
-            format!("Free space on that disk, outside the data folder. Then run {DISARM}.");
+            format!("Free space on that disk, outside the data folder. Then run {DISARM}.").into();
     } else if lasts && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.words = format!(
@@ -99,7 +101,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
             size(quota.value),
             size(quota.limit),
         );
-        suspect.advice = format!("Run {DISARM}.");
+        suspect.advice = format!("Run {DISARM}.").into();
     } else {
         let state = if lasts { format!("is full, {alarm}") } else { "was full".to_owned() };
         suspect.words = format!("The quota of {} {state}.", size(quota.limit));
@@ -114,10 +116,18 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
 }
 
 /// The last level of `stock`, and its growth and the seconds left if it is full soon.
-fn outlook(slices: &[Slice], stock: Stock) -> Option<(&Level, Option<(Growth, f64)>)> {
+fn outlook<'a>(
+    scene: &Scene,
+    slices: &'a [Slice],
+    stock: Stock,
+) -> Option<(&'a Level, Option<(Growth, f64)>)> {
     let level = slices.last()?.levels.get(&stock).filter(|level| level.limit > 0)?;
     let growth = lasting_growth(slices, stock, level.limit);
-    let forecast = growth.and_then(|growth| Some((growth, growth.seconds_until(level.limit)?)));
+    let seconds_left = |growth: &Growth| match stock {
+        Stock::Quota => containment::seconds_until_full(scene, growth, level.limit),
+        _ => growth.seconds_until(level.limit),
+    };
+    let forecast = growth.and_then(|growth| Some((growth, seconds_left(&growth)?)));
     Some((level, forecast.filter(|(_, seconds)| *seconds <= FORECAST_HOURS * 3_600.0)))
 }
 
@@ -125,7 +135,7 @@ fn outlook(slices: &[Slice], stock: Stock) -> Option<(&Level, Option<(Growth, f6
 fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     let limit = |it: &&MemberHistory| Some(it.slices.last()?.levels.get(&Stock::Quota)?.limit);
     let member = scene.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
-    let (level, forecast) = outlook(scene.so_far(member), Stock::Quota)?;
+    let (level, forecast) = outlook(scene, scene.so_far(member), Stock::Quota)?;
     let share = part(level.value, level.limit);
     let is_nearly_full = FULL_QUOTA.is_reached(level.value, level.limit);
     if !is_nearly_full && forecast.is_none() {
@@ -169,7 +179,7 @@ fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
 
 fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let slices = scene.so_far(member);
-    let (level, forecast) = outlook(slices, Stock::Disk)?;
+    let (level, forecast) = outlook(scene, slices, Stock::Disk)?;
     let free = level.limit.saturating_sub(level.value);
     let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < PLENTY_BYTES;
     let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
@@ -244,7 +254,7 @@ fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
         suspect.culprit
     );
     suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
-                      `etcdctl snapshot save FILE` now. Then replace that member, or restore all \
+                      `etcdctl snapshot save backup.db` now. Then replace that member, or restore all \
                       as in docs/recover.md."
         .into();
     Some(suspect)
@@ -276,10 +286,10 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
         suspect.add(&format!("It logged: {line}."));
     }
     suspect.advice =
-        "Check that disk with `smartctl` and `dmesg`. Replace it if this repeats.".into();
+        "Check that disk with smartctl and `dmesg`. Replace it if this repeats.".into();
     if lost > 0 {
         suspect.add(&format!("{} no good copy.", counted(lost, "value has", "values have")));
-        suspect.advice += " Put or delete the lost keys, which its log names.";
+        suspect.advice.first("Put or delete the lost keys, which its log names.");
     }
     Some(suspect)
 }
@@ -289,8 +299,12 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     let mut full = no_space(scene);
     let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(scene.end()));
     if let Some(full) = full.as_mut().filter(|full| full.kind == Kind::QuotaFull) {
-        let writers = Vec::from_iter(suspects.extract_if(.., |other| is_writer(other, full)));
-        if full.containment.is_none() {
+        // A writer that goes on after the quota has room again is a trouble of its own.
+        let is_told = |other: &mut Suspect| {
+            is_writer(other, full) && (is_full_now || !goes_on(scene, &[other.span()]))
+        };
+        let writers = Vec::from_iter(suspects.extract_if(.., is_told));
+        if full.containment.is_none() && is_full_now {
             full.containment = writers.into_iter().find_map(|writer| writer.containment);
         }
     }

@@ -9,10 +9,13 @@ use crate::phrases::list;
 use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
 
-const ADVICE: &str = "Save a backup of each side, and compare their revisions and sizes with \
-                      `etcdctl endpoint status -w fields`. Keep clients away from the side with \
-                      the wrong data. Then replace its members: `etcdctl member remove`, \
-                      `member add`, and an empty folder with --initial-cluster-state=existing.";
+const ADVICE: [&str; 3] = [
+    "Compare the revisions and sizes of both sides with `etcdctl endpoint status -w fields`, and \
+     keep clients away from the side with the wrong data.",
+    "Save a backup of each side.",
+    "Replace the members of the wrong side with etcdctl member remove and member add. Start each \
+     with an empty folder and --initial-cluster-state=existing.",
+];
 
 /// One refusal between two clusters.
 struct Refusal<'a> {

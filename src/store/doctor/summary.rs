@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::{Peer, part};
-use laconic_history::{Holder, Link, MemberHistory, Slice, Stock};
+use laconic_history::{Holder, Link, MemberHistory, Slice, Stock, error_without_times};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::containment;
 use crate::piles::lease_holder;
 use crate::scene::Scene;
 use crate::trend::{growth, lasting_growth};
@@ -55,7 +56,8 @@ impl SymptomRow {
                 let failed = errors().map(|failures| failures.count).sum();
                 let mut by_text = BTreeMap::new();
                 for failures in errors() {
-                    *by_text.entry(failures.text.clone()).or_default() += failures.count;
+                    *by_text.entry(error_without_times(&failures.text).to_owned()).or_default() +=
+                        failures.count;
                 }
                 let commonest = by_text.iter().max_by_key(|(_, count)| **count);
                 rows.push(SymptomRow {
@@ -194,6 +196,7 @@ impl LevelRow {
         let growth = growth.filter(|_| !is_stopped);
         let forecast = growth.and_then(|growth| match stock {
             Stock::Disk => growth.seconds_until_disk_is_full(level.limit),
+            Stock::Quota => containment::seconds_until_full(scene, &growth, level.limit),
             _ => growth.seconds_until(level.limit),
         });
         let mut holders = level.holders.clone();

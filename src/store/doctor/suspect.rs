@@ -4,6 +4,7 @@ use laconic_history::{ErrorKind, Period};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::advice::Advice;
 use crate::culprits::Culprits;
 use crate::kind::Kind;
 use crate::scene::{GAP, Scene};
@@ -89,7 +90,7 @@ pub struct Suspect {
     /// What clients have suffered, if no symptom shows that.
     pub harm: String,
     /// What to do.
-    pub advice: String,
+    pub advice: Advice,
     /// The words of the command that would contain its culprit.
     pub containment: Option<Vec<String>>,
     /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
@@ -126,7 +127,7 @@ impl Suspect {
             sightings,
             words: String::new(),
             harm: String::new(),
-            advice: String::new(),
+            advice: Advice::default(),
             containment: None,
             severity: None,
             is_normal: false,

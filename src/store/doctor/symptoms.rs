@@ -54,6 +54,11 @@ impl Symptom {
     }
 }
 
+/// Whether `failures` are the calls of a new member to a former one, whose URL now has a successor.
+fn calls_former_member(scene: &Scene, slice: &Slice, failures: &Failures) -> bool {
+    Sign::of(&failures.text) == Some(Sign::WrongMember) && scene.is_near_a_join(slice.period.from)
+}
+
 fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
     let slowest = slice.slow.iter().max_by_key(|row| row.longest_us);
     let longest = slowest.map_or(0, |row| row.longest_us).max(slice.standing.longest_wait_us);
@@ -91,6 +96,7 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
             // Another client has just done that compaction.
             (ErrorKind::Compacted, _) if failures.operation == "compact" => continue,
             (ErrorKind::Unavailable, _) if was_joining => continue,
+            (ErrorKind::Stranger, _) if calls_former_member(scene, slice, failures) => continue,
             (ErrorKind::TimedOut, Some(row)) => {
                 symptom.wait = row.wait;
                 symptom.delay = row.longest_us;

@@ -151,6 +151,14 @@ pub const KUBERNETES_LEASE_SECONDS: u64 = 40;
 pub const SILENCE_SECONDS: u64 = 30;
 pub const SILENCE_FACTOR: u64 = 5;
 
+// Stalls
+
+/// Work has a rhythm after this many steps.
+pub const RHYTHM_STEPS: usize = 5;
+pub const OVERDUE_LEASES: u64 = 5;
+/// A client that starts reads everything once, and again after a reconnection.
+pub const REPEATED_READS: usize = 3;
+
 // Errors in a row. Fewer are part of normal work.
 
 pub const REPEATED_ERRORS: u64 = 2;

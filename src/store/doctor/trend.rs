@@ -13,6 +13,7 @@ const REACH: f64 = 1_000.0;
 const DISK_REACH: f64 = 20.0;
 /// Compactions have stopped after this many of their intervals.
 const OVERDUE: u64 = 3;
+const LAST_INTERVALS: usize = 7;
 /// Kubernetes compacts this often.
 pub const USUAL_COMPACTION: Micros = Micros::from_seconds(300);
 
@@ -83,11 +84,21 @@ pub fn compactions(slices: &[Slice]) -> Vec<usize> {
     (1..slices.len()).filter(|at| history(&slices[*at]) < history(&slices[at - 1])).collect()
 }
 
+/// The median time between the last of these `compactions`. An operator's compaction by hand must
+/// not hide that the regular ones have stopped.
+fn usual_interval(slices: &[Slice], compactions: &[usize]) -> Option<Micros> {
+    let length = |pair: &[usize]| slices[pair[1]].period.until.since(slices[pair[0]].period.until);
+    let mut intervals =
+        Vec::from_iter(compactions.windows(2).rev().take(LAST_INTERVALS).map(length));
+    intervals.sort();
+    intervals.get(intervals.len() / 2).copied()
+}
+
 /// The interval of regular compactions and the time since the last, if they are overdue.
 pub fn stopped_compaction(slices: &[Slice]) -> Option<(Micros, Micros)> {
-    let [.., before, last] = compactions(slices)[..] else { return None };
-    let interval = slices[last].period.until.since(slices[before].period.until);
-    let pause = slices.last()?.period.until.since(slices[last].period.until);
+    let compactions = compactions(slices);
+    let interval = usual_interval(slices, &compactions)?;
+    let pause = slices.last()?.period.until.since(slices[*compactions.last()?].period.until);
     (pause.0 > OVERDUE * interval.0).then_some((interval, pause))
 }
 
@@ -105,10 +116,7 @@ pub fn lasting_growth(slices: &[Slice], stock: Stock, limit: u64) -> Option<Grow
     let compactions = compactions(slices);
     let Some(&last) = compactions.last() else { return growth(slices, stock) };
     let time_of = |place: usize| slices[place].period.until;
-    let interval = match compactions[..] {
-        [.., before, _] => time_of(last).since(time_of(before)),
-        _ => USUAL_COMPACTION,
-    };
+    let interval = usual_interval(slices, &compactions).unwrap_or(USUAL_COMPACTION);
     let has_stopped = time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE * interval.0);
     let is_too_fast =
         |growth: &Growth| growth.seconds_until(limit).is_some_and(|it| it < interval.as_seconds());

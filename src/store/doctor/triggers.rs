@@ -22,7 +22,7 @@ fn trigger_of(kind: Kind) -> Option<(Act, &'static str)> {
     Some(match kind {
         Kind::CompactedRevision => (Act::Compaction, "compacted the history"),
         Kind::SaturatedLink => (Act::Backup, "began a backup"),
-        Kind::Transfer => (Act::LeaderMove, "moved the leadership"),
+        Kind::Transfer | Kind::OverdueLeases => (Act::LeaderMove, "moved the leadership"),
         Kind::PeerUnreachable | Kind::MemberRemoved => (Act::MemberChange, "changed the members"),
         Kind::WrongPassword | Kind::InvalidToken => {
             (Act::UserChange, "changed a password or deleted a user")
@@ -69,10 +69,10 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
         ),
     };
     let is_repeated = is_loop(acts.iter().map(|(at, _)| *at), MANY_MOVES);
-    if act == Act::LeaderMove && is_repeated && !trouble.is_expected {
+    if trouble.kind == Kind::Transfer && is_repeated && !trouble.is_expected {
         trouble.severity = trouble.severity.max(Severity::Warning);
         trouble.is_ongoing =
             goes_on(scene, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
-        trouble.advice = "Stop that client: requests wait during each move.".into();
+        trouble.advise(&format!("Stop {clients}: requests wait during each move.").into());
     }
 }

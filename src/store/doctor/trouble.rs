@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use laconic_history::Period;
 use serde::Serialize;
 
+use crate::advice::Advice;
+use crate::containment;
 use crate::culprits::Culprits;
 use crate::groups::Group;
 use crate::kind::Kind;
@@ -31,8 +33,10 @@ pub struct Trouble {
     pub severity: Severity,
     /// What clients have suffered from it; empty if nothing.
     pub effect: String,
-    /// What to do; empty if nothing.
+    /// The `steps` as one text; empty if there are none.
     pub advice: String,
+    /// What to do, in order. The step that ends an outage comes first.
+    pub steps: Vec<String>,
     /// The words of the command that would contain the culprit, if there is one.
     pub containment: Option<Vec<String>>,
     /// The members that it is about.
@@ -92,12 +96,15 @@ fn words(group: &Group, culprits: &Culprits) -> String {
     words
 }
 
-fn advice(group: &Group) -> String {
-    let commands = told(group).flat_map(|suspect| &suspect.containment);
-    let first = Vec::from_iter(
-        commands.map(|it| format!("Contain it with `{}`; puts beyond that fail.", it.join(" "))),
-    );
-    join(first.iter().chain(told(group).map(|suspect| &suspect.advice)))
+fn advice(group: &Group, is_over: bool) -> Advice {
+    let mut advice = Advice::default();
+    for suspect in told(group) {
+        advice.extend(&suspect.advice);
+    }
+    for command in told(group).flat_map(|suspect| &suspect.containment).filter(|_| !is_over) {
+        advice.then(containment::step(command));
+    }
+    advice
 }
 
 impl Trouble {
@@ -124,6 +131,9 @@ impl Trouble {
             Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
             _ => kind.headline(),
         };
+        let is_over = !is_ongoing && !is_suffered;
+        let advice = advice(group, is_over);
+        let containment = told(group).find_map(|suspect| suspect.containment.clone());
         Trouble {
             kind,
             headline: match culprit.names() {
@@ -134,8 +144,9 @@ impl Trouble {
             culprit,
             severity,
             effect: join([&suspects[0].harm].into_iter().chain(&effect)),
-            advice: advice(group),
-            containment: told(group).find_map(|suspect| suspect.containment.clone()),
+            advice: advice.to_string(),
+            steps: advice.steps().to_vec(),
+            containment: containment.filter(|_| !is_over),
             members: members.into_iter().map(|rank| scene.name(*rank)).collect(),
             periods: runs(seen, |period| *period).into_iter().map(span).collect(),
             has_unknown_start: suspects.iter().any(|suspect| suspect.has_unknown_start),
@@ -146,6 +157,12 @@ impl Trouble {
             slow: symptoms.iter().map(|symptom| symptom.slow).sum(),
             resources: suspects.iter().map(|suspect| suspect.resource.clone()).collect(),
         }
+    }
+
+    /// Replaces its advice.
+    pub(crate) fn advise(&mut self, advice: &Advice) {
+        self.advice = advice.to_string();
+        self.steps = advice.steps().to_vec();
     }
 
     /// Whether it needs someone now.

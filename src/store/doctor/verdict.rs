@@ -100,7 +100,7 @@ fn figures(scene: &Scene, sum: &Slice) -> String {
     // Logins and large requests may take longer before they count as slow.
     let longer = sum.requests_longer_than(Micros(scene.goal)).max(sum.total.slow);
     let mut words = format!(
-        " In {}, it had {}: {} failed, and {} took longer than {}.",
+        " In {}, the members got {}: {} failed, and {} took longer than {}.",
         about(scene.period.seconds()),
         counted(sum.total.requests.max(failed), "request", "requests"),
         count(failed.max(sum.total.failed)),
@@ -148,8 +148,7 @@ impl Verdict {
         });
         if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
             let ago = about(scene.period.until.since(last).as_seconds());
-            words +=
-                &format!(" A request was last slow or failed {ago} before its end; see --since.");
+            words += &format!(" The last slow or failed request was {ago} earlier; see --since.");
         }
         Verdict {
             status,

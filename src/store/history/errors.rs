@@ -99,6 +99,11 @@ pub fn is_same_error(one: &str, other: &str) -> bool {
     one.bytes().filter(is_kept).eq(other.bytes().filter(is_kept))
 }
 
+/// The `text` of an error without the times that the TLS library adds to each attempt.
+pub fn error_without_times(text: &str) -> &str {
+    text.split_once(": verification time").map_or(text, |(cause, _)| cause)
+}
+
 /// Why one request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestError {

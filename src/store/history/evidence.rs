@@ -148,13 +148,12 @@ impl Evidence {
 
     /// The name of the member with this rank.
     pub fn name_of(&self, rank: u8) -> String {
-        let knower = self.member(rank).or(self.authority());
-        if knower.is_some_and(|member| !member.state.members.contains_key(&rank))
-            && let Some((_, _, name)) = self.removals().filter(|(_, it, _)| *it == rank).last()
-        {
-            return name.to_owned();
+        let mut knowers = self.member(rank).into_iter().chain(self.authority());
+        if let Some(knower) = knowers.find(|member| member.state.members.contains_key(&rank)) {
+            return knower.state.name_of(rank);
         }
-        knower.map_or_else(|| rank.to_string(), |member| member.state.name_of(rank))
+        let removal = self.removals().filter(|(_, removed, _)| *removed == rank).last();
+        removal.map_or("a former member", |(.., name)| name).to_owned()
     }
 
     /// The content of a file with this evidence.

@@ -194,6 +194,11 @@ figures! {
         sum lapsed_leases: u64,
         /// Those of the latter that had no key.
         sum lapsed_without_keys: u64,
+        /// The median time to live of the store's leases.
+        latest lease_ttl_us: u64,
+        /// The leases that are more than twice as old as their time to live. A renewed lease counts
+        /// too, because only the leader knows of renewals.
+        max aged_leases: u64,
         /// How long it let writes wait for the budget, as the leader.
         max batch_wait_us: u64,
     }

@@ -102,6 +102,7 @@ impl Aliases {
         }
         for row in &mut slice.locks {
             self.hide_pair(&mut row.who, &mut row.what);
+            self.hide_key(&mut row.stray_key);
         }
         for holder in slice.levels.values_mut().flat_map(|level| &mut level.holders) {
             self.hide_pair(&mut holder.who, &mut holder.what);

@@ -162,6 +162,9 @@ pub struct HeldLock {
     pub what: String,
     /// The holder's lease.
     pub lease: i64,
+    /// The holder's key if no client of the lock has put it, and otherwise empty.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stray_key: String,
     /// How many clients wait.
     pub waiters: u64,
     /// For how long some have waited for this holder.

@@ -31,7 +31,7 @@ mod tests;
 mod usage;
 mod uses;
 
-pub use errors::{ErrorKind, Failures, RequestError, is_same_error};
+pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
 pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
 pub use evidence::{Absent, Evidence, MemberHistory};
 pub use figures::{Disk, Link, Processor, Standing, Work};

@@ -16,6 +16,8 @@ pub enum Sign {
     TooManyOperations,
     /// A certificate has expired.
     ExpiredCertificate,
+    /// A certificate is not valid yet.
+    EarlyCertificate,
     /// The other end does not trust the CA of this end's certificate.
     OwnAuthorityRejected,
     /// The other end rejects this end's certificate for another reason.
@@ -34,13 +36,15 @@ pub enum Sign {
     NoInode,
     /// It has no space left.
     NoSpace,
+    /// A member has called another, and reached a third.
+    WrongMember,
     /// A URL leads to no process, or to the wrong member.
     Misdirected,
 }
 
 /// The first phrase that a text contains decides. Members of all versions refuse each other with
 /// the phrases of a split, so those must not change.
-const PHRASES: [(&str, Sign); 23] = [
+const PHRASES: [(&str, Sign); 25] = [
     ("called one of cluster", Sign::Split),
     ("has separated these", Sign::Split),
     ("started from different states", Sign::Split),
@@ -48,6 +52,7 @@ const PHRASES: [(&str, Sign); 23] = [
     ("user name is empty", Sign::NoUser),
     ("too many operations", Sign::TooManyOperations),
     ("certificate expired", Sign::ExpiredCertificate),
+    ("certificate not valid yet", Sign::EarlyCertificate),
     ("fatal alert: UnknownCA", Sign::OwnAuthorityRejected),
     ("fatal alert: Certificate", Sign::OwnCertificateRejected),
     ("fatal alert: BadCertificate", Sign::OwnCertificateRejected),
@@ -62,6 +67,7 @@ const PHRASES: [(&str, Sign); 23] = [
     ("no free inode", Sign::NoInode),
     ("No space left", Sign::NoSpace),
     ("quota exceeded", Sign::NoSpace),
+    ("reached member", Sign::WrongMember),
     ("refused", Sign::Misdirected),
     ("another member", Sign::Misdirected),
 ];
@@ -86,6 +92,7 @@ impl Sign {
         matches!(
             self,
             Sign::ExpiredCertificate
+                | Sign::EarlyCertificate
                 | Sign::OwnAuthorityRejected
                 | Sign::OwnCertificateRejected
                 | Sign::WrongKeyUsage

@@ -25,6 +25,9 @@ pub struct Use {
     /// Their key or prefix.
     #[serde(skip_serializing_if = "is_default")]
     pub what: String,
+    /// Whether the member has checked that `what` is a key, and that no other key begins with it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_lone_key: bool,
     /// What they have done.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub tally: Tally,
@@ -49,7 +52,10 @@ impl Use {
             (&row.what, &row.who, &row.operation) == (&self.what, &self.who, &self.operation)
         };
         match rows.iter_mut().find(is_same) {
-            Some(row) => row.tally.add(&self.tally),
+            Some(row) => {
+                row.tally.add(&self.tally);
+                row.is_lone_key &= self.is_lone_key;
+            }
             None => rows.push(self.clone()),
         }
     }
@@ -213,6 +219,7 @@ impl UseTable {
             is_controller: row.is_controller,
             operation: row.operation.to_owned(),
             what: printable(&row.what),
+            is_lone_key: false,
             tally: row.tally,
         });
         named.collect()

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use laconic_history::Period;
+use laconic_history::{Period, error_without_times, is_same_error};
 use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
@@ -16,6 +16,7 @@ const STEPS_PER_AGE: u64 = 30;
 const WARM_UP: Micros = Micros::from_seconds(10);
 /// A history with endless names must not take endless memory.
 const MAX_SERIES: usize = 20_000;
+const MAX_ERRORS: usize = 100;
 /// A wrong clock can make a period of any length.
 const MAX_STEPS: usize = 500;
 
@@ -105,6 +106,18 @@ fn uptime(scene: &Scene, axis: &Axis) -> Vec<f64> {
     longest
 }
 
+/// The text that stands for `error`: the first of the `known` ones that differs only in its numbers.
+fn class_of<'a>(error: &'a str, known: &mut Vec<&'a str>) -> &'a str {
+    let error = error_without_times(error);
+    if let Some(same) = known.iter().find(|text| is_same_error(text, error)) {
+        return same;
+    }
+    if known.len() < MAX_ERRORS {
+        known.push(error);
+    }
+    error
+}
+
 pub type AllSeries<'a> = FxHashMap<(Figure, Subject<'a>), Series>;
 
 pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
@@ -116,6 +129,7 @@ pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
     slices.sort_by_key(|(_, slice)| std::cmp::Reverse(slice.period));
     // The weights of an amount stay empty.
     let mut steps = FxHashMap::<_, (Vec<f64>, Vec<f64>)>::default();
+    let mut errors = Vec::new();
     for (rank, slice) in slices {
         let parts = axis.parts(slice.period);
         let spread = |values: &mut Vec<f64>, value: f64| {
@@ -124,7 +138,10 @@ pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
                 values[*step] += value * part;
             }
         };
-        figures::each(rank, slice, |figure, subject, sample| {
+        figures::each(rank, slice, |figure, mut subject, sample| {
+            if figure == Figure::Errors {
+                subject.error = class_of(subject.error, &mut errors);
+            }
             if steps.len() >= MAX_SERIES && !steps.contains_key(&(figure, subject)) {
                 return;
             }

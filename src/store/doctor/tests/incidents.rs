@@ -87,3 +87,47 @@ fn healthy_clusters_are_healthy() {
     assert!(replay("ok_registry", &[]).troubles.is_empty());
     assert_eq!(replay("ok_rolling", &[]).verdict.status, Status::Healthy);
 }
+
+#[test]
+fn work_that_should_have_finished_is_found() {
+    let incidents: [(&str, &[Kind], &str); 4] = [
+        ("stray_lock_key", &[StuckLock], "--keys-only /locks/deploy/`"),
+        ("leases_outlive_ttl", &[OverdueLeases, Transfer], "10.9.0.9 moved the leadership"),
+        ("connection_leak", &[ConnectionLeak], "from 127.0.1.66"),
+        ("vault_list", &[HugeRange], "127.0.1.60 does not get past"),
+    ];
+    for (name, kinds, words) in incidents {
+        let trouble = &replay(name, kinds).troubles[0];
+        assert!(trouble.is_current() && format!("{trouble:?}").contains(words), "{trouble:?}");
+    }
+}
+
+#[test]
+fn only_a_writer_that_has_changed_is_blamed_for_the_quota() {
+    let steady = &replay("compaction_stopped", &[QuotaFull]).troubles[0];
+    assert!(!format!("{steady:?}").contains("10.9.0."), "{steady:?}");
+    let burst = &replay("nospace_blocks_compaction", &[QuotaFull]).troubles[0];
+    assert_eq!(burst.culprit.to_string(), "report-operator");
+    for trouble in [steady, burst] {
+        assert!(trouble.steps[0].contains("alarm disarm") && trouble.advice.starts_with("1. Run"));
+    }
+}
+
+#[test]
+fn an_error_is_classified_before_it_is_counted() {
+    let diagnosis = replay("cert_not_yet_valid", &[TlsRejected]);
+    assert!(diagnosis.troubles[0].advice.contains("clock"));
+    assert_eq!(diagnosis.changes.iter().filter(|it| it.figure == Figure::Errors).count(), 1);
+    assert!(!format!("{diagnosis:?}").contains("UNIX"));
+}
+
+#[test]
+fn loopback_loses_no_packets() {
+    replay("learner_in_endpoints", &[RequestsAtLearner]);
+}
+
+#[test]
+fn planned_changes_are_healthy_and_have_names() {
+    replay("ok_scale_in", &[]);
+    assert!(replay("ok_replace_member", &[]).troubles[0].headline.ends_with("moved: m0"));
+}

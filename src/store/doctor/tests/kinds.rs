@@ -99,6 +99,8 @@ fn example(kind: Kind) -> Example {
         ManyWatchers => of(many_watchers, [84, 85], Warning),
         ManyConnections => of(many_connections, [84, 85], Warning),
         LeaseLeak => of(lease_leak, [299, 300], Warning),
+        OverdueLeases => of(overdue_leases, [4, 5], Hurt),
+        FailingRetries => of(failing_retries, [14, 15], Warning),
         LockQueue => of(lock_queue, [4, 5], Warning),
         StuckLock => of(stuck_lock, [2, 3], Warning),
         MassExpiry => of(mass_expiry, [499, 500], Note),

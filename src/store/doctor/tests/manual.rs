@@ -47,7 +47,9 @@ fn threshold(kind: Kind) -> String {
             )
         }
         MemberRemoved => format!("a note; a warning below {MIN_VOTERS} voters"),
-        HugeRange => format!("{READ_MEGABYTES} MB a second; a habit"),
+        HugeRange => format!(
+            "{READ_MEGABYTES} MB a second, or the same huge read {REPEATED_READS} times; a habit"
+        ),
         HugeWrite => "a note".to_owned(),
         FloodingClient => format!("{FLOOD_REQUESTS} a second; a note"),
         HotKey => format!(
@@ -70,9 +72,13 @@ fn threshold(kind: Kind) -> String {
         ManyWatchers | ManyConnections => {
             format!("as for the leak, if no client has {LARGE_SHARE}; a note below the limit")
         }
-        LeaseLeak => format!("{LEASES}"),
+        LeaseLeak => format!("{LEASES}; a note while they are younger than their time to live"),
+        OverdueLeases => format!("{OVERDUE_LEASES} leases at twice their time to live"),
+        FailingRetries => format!("no success for {SILENCE_FACTOR} times the longest earlier gap"),
         LockQueue => format!("{WAITERS}"),
-        StuckLock => format!("a note; a warning with {MANY_WAITERS} waiters"),
+        StuckLock => {
+            format!("a note; a warning with {MANY_WAITERS} waiters; always for a stray key")
+        }
         MassExpiry => format!("{EXPIRED_KEYS} keys or {EXPIRED_LEASES} leases; a note"),
         LeaseExpired => {
             format!("a note; a warning for {MANY_LAPSED_LEASES} that are {LAPSED_SHARE} of all")

@@ -4,6 +4,7 @@ mod changes;
 mod incidents;
 mod judging;
 mod kinds;
+mod limits;
 mod manual;
 mod members;
 mod normal;

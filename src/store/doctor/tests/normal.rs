@@ -86,3 +86,14 @@ fn an_expected_culprit_hides_no_other() {
     assert_eq!(expecting("TLS-rejected").verdict.status, Status::Healthy);
     assert!("tls".parse::<Expected>().is_err());
 }
+
+#[test]
+fn leases_leak_only_once_they_could_have_expired() {
+    let severity = |ttl_seconds: u64| {
+        let mut world = World::new();
+        super::requests::lease_leak(&mut world, 800);
+        world.each(ALL, 0..100, |_, it| it.standing.lease_ttl_us = ttl_seconds * 1_000_000);
+        world.trouble().severity
+    };
+    assert_eq!([600, 30].map(severity), [Note, Warning]);
+}

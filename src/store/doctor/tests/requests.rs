@@ -129,6 +129,19 @@ pub fn lease_leak(world: &mut World, last: u64) {
     pile_up(world, Stock::Leases, last);
 }
 
+pub fn overdue_leases(world: &mut World, leases: u64) {
+    world.each(LEADER, 0..10, |_, it| add_use(it, CLIENT, "lease grant", "", requests(1)));
+    world.each(ALL, 0..100, |_, slice| slice.standing.lease_ttl_us = 20_000_000);
+    world.each(ALL, LATE, |_, slice| slice.standing.aged_leases = leases);
+}
+
+pub fn failing_retries(world: &mut World, seconds: u64) {
+    world.each(LEADER, 0..100, |second, slice| {
+        let conflicts = (second + seconds >= 100).into();
+        add_use(slice, CLIENT, "txn", "/jobs/", Tally { commits: 1, conflicts, ..requests(1) });
+    });
+}
+
 pub fn lock_queue(world: &mut World, last: u64) {
     pile_up(world, Stock::Waiters, last);
 }
@@ -138,6 +151,7 @@ pub fn stuck_lock(world: &mut World, waiters: u64) {
         who: CLIENT.into(),
         what: "/lock/".into(),
         lease: 7,
+        stray_key: String::new(),
         waiters,
         waited_us: 6_000_000,
     };

@@ -149,8 +149,9 @@ impl Evidence {
     }
 }
 
-/// The changes of leader that any of these members has seen, oldest first.
-pub fn leader_changes(all: &[Observation]) -> Vec<ExplainedChange> {
+/// The changes of leader that any of these members has seen, oldest first. `name` gives a member's
+/// name, also after its removal.
+pub fn leader_changes(all: &[Observation], name: impl Fn(u8) -> String) -> Vec<ExplainedChange> {
     let mut by_term = BTreeMap::<Term, Vec<(&Observation, LeaderChange)>>::new();
     for one in all {
         for (_, event) in &one.events {
@@ -160,7 +161,7 @@ pub fn leader_changes(all: &[Observation]) -> Vec<ExplainedChange> {
         }
     }
     let explained = by_term.into_values().map(|views| {
-        let (observer, first) = views[0];
+        let (_, first) = views[0];
         let unix_times = views.iter().map(|(one, view)| one.started_us + view.at.0);
         let at_us = unix_times.min().unwrap_or_default();
         let last_heard_us = at_us.saturating_sub(first.silence.0);
@@ -168,7 +169,7 @@ pub fn leader_changes(all: &[Observation]) -> Vec<ExplainedChange> {
             all.iter().any(|one| one.rank == first.from && one.started_us > last_heard_us);
         let views = views.into_iter().map(|(_, view)| view).collect();
         let evidence = Evidence { views, has_restarted };
-        ExplainedChange { at_us, ..evidence.explain(|rank| observer.name_of(rank)) }
+        ExplainedChange { at_us, ..evidence.explain(&name) }
     });
     explained.collect()
 }

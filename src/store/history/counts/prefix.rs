@@ -68,3 +68,46 @@ pub fn printable_in_full(name: &[u8]) -> String {
     }
     text
 }
+
+/// The bytes that [`printable_in_full`] has turned into `text`.
+pub fn bytes_of(mut text: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while let Some((plain, escaped)) = text.split_once('\\') {
+        bytes.extend(plain.as_bytes());
+        let (meant, rest) = unescape(escaped).unwrap_or((vec![b'\\'], escaped));
+        bytes.extend(meant);
+        text = rest;
+    }
+    bytes.extend(text.as_bytes());
+    bytes
+}
+
+/// What the `text` behind a backslash stands for, and the rest of that text.
+fn unescape(text: &str) -> Option<(Vec<u8>, &str)> {
+    let (first, rest) = text.split_at_checked(1)?;
+    let byte = match first {
+        "u" => {
+            let (digits, rest) = rest.strip_prefix('{')?.split_once('}')?;
+            let letter = char::from_u32(u32::from_str_radix(digits, 16).ok()?)?;
+            return Some((letter.to_string().into_bytes(), rest));
+        }
+        "x" => {
+            let (digits, rest) = rest.split_at_checked(2)?;
+            return Some((vec![u8::from_str_radix(digits, 16).ok()?], rest));
+        }
+        "0" => 0,
+        "n" => b'\n',
+        "r" => b'\r',
+        "t" => b'\t',
+        "\\" => b'\\',
+        _ => return None,
+    };
+    Some((vec![byte], rest))
+}
+
+#[test]
+fn a_printable_name_gives_its_bytes_back() {
+    for name in [&b"/a b/'c\""[..], b"\\n\n\t\r\0\x1b\xff\xc3", "größe\u{202e}".as_bytes()] {
+        assert_eq!(bytes_of(&printable_in_full(name)), name);
+    }
+}

@@ -6,11 +6,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use laconic_history::counts::bytes_of;
 use laconic_history::{
     Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Packed, Period, Processor,
     Save, SaveSchedule, Slice, Stock, file, unix_now,
 };
 use laconic_mvcc::node::Node;
+use laconic_mvcc::state::Keys;
 use laconic_raft::Micros;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
@@ -25,6 +27,7 @@ use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{DiskFigures, families};
 use crate::telemetry::sensors::client_links;
 use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills, memory_kills};
+use crate::telemetry::sensors::lease_ages::LeaseAges;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
 const SECOND: u64 = 1_000_000;
@@ -107,6 +110,7 @@ struct Sampler {
     schedule: SaveSchedule,
     keeper: Keeper,
     kernel: Kernel,
+    lease_ages: LeaseAges,
     /// The Unix time at which the member's clock showed 0.
     started: Micros,
     /// When the last slice ended, on the member's clock.
@@ -141,6 +145,7 @@ impl Sampler {
             history,
             keeper,
             kernel: Kernel::new(),
+            lease_ages: LeaseAges::default(),
             peers: sources.peers,
             max_connections: sources.max_connections,
             compacts_within: sources.compacts_within,
@@ -274,6 +279,9 @@ impl Sampler {
         measure_disk(&mut slice);
         self.adopt_locks();
         self.measure_holdings(now, &mut slice);
+        let state = self.handle.view().state.clone();
+        self.lease_ages.measure(&state, now, &mut slice.standing);
+        find_lone_keys(&state.keys, &mut slice);
         slice
     }
 
@@ -375,6 +383,16 @@ fn is_only_local(flags: &Flags) -> bool {
     let mut listened = flags.listen_client_urls.iter();
     listened.all(|url| url.host == "localhost" || is_loopback(url) == Some(true))
         && flags.advertise_client_urls.iter().any(|url| is_loopback(url) == Some(false))
+}
+
+/// Marks the written keys with which no other key begins. A limit on `job1` would hit `job10` too.
+fn find_lone_keys(keys: &Keys, slice: &mut Slice) {
+    for row in slice.keys.iter_mut().filter(|row| row.tally.commits > 0) {
+        let key = bytes_of(&row.what);
+        let end = [&key[..], &[u8::MAX; 8]].concat();
+        let found = Vec::from_iter(keys.range(&key, &end, keys.revision()).take(2));
+        row.is_lone_key = matches!(found[..], [only] if only.key() == &key[..]);
+    }
 }
 
 fn measure_client_links(latency_goal: Micros, slice: &mut Slice) {

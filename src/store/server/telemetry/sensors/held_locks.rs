@@ -1,15 +1,16 @@
 //! Finds the locks that stay with one holder while others wait.
 //!
 //! A lock is only a convention: each candidate puts an empty key `NAME/LEASE`, and the oldest one
-//! holds it. The state has the queue, and only the candidate's member knows which client it is.
+//! holds it. Any other key under `NAME/` takes a place in the queue too.
+//! The state has the queue, and only the candidate's member knows which client it is.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use laconic_history::HeldLock;
-use laconic_history::counts::printable;
+use laconic_history::counts::{printable, printable_in_full};
 use laconic_mvcc::api::{Bytes, Request};
-use laconic_mvcc::state::{Keys, Revision, State};
+use laconic_mvcc::state::{Keys, State, Version};
 use laconic_raft::Micros;
 
 use crate::tasks::locked;
@@ -26,7 +27,7 @@ const LONG_WAIT: Micros = Micros::from_seconds(5);
 
 struct Candidate {
     who: Arc<str>,
-    /// Since when it holds the lock while others wait.
+    /// Since when it holds the lock while others wait, or waits for a stray key.
     blocks_since: Option<Micros>,
 }
 
@@ -52,12 +53,14 @@ pub fn candidate_key(request: &Request) -> Option<Bytes> {
     request.any(is_candidate).then(|| Bytes::copy_from_slice(key))
 }
 
-/// The revision at which the holder of the lock `name` was created, and how many wait.
-fn queue(keys: &Keys, name: &[u8]) -> (Revision, u64) {
-    let (start, end) = (name, [&name[..name.len() - 1], b"0"].concat());
-    let created = keys.range(start, &end, keys.revision()).map(|it| it.create_revision());
-    let all = Vec::from_iter(created.take(MAX_QUEUE));
-    (all.iter().copied().min().unwrap_or(0), all.len().saturating_sub(1) as u64)
+/// The key that holds the lock `name`, and how many wait.
+fn queue<'a>(keys: &'a Keys, name: &[u8]) -> Option<(&'a Version, u64)> {
+    let end = [&name[..name.len() - 1], b"0"].concat();
+    let all = Vec::from_iter(keys.range(name, &end, keys.revision()).take(MAX_QUEUE));
+    let first = keys.get(all.iter().min_by_key(|version| version.create_revision())?.key())?;
+    let waiting = all.iter().filter(|version| version.create_revision() > first.create_revision());
+    let candidates = waiting.filter(|version| lock_of(version.key(), version.lease()).is_some());
+    Some((first, candidates.count() as u64))
 }
 
 impl Locks {
@@ -93,16 +96,26 @@ impl Locks {
         let mut found = Vec::new();
         candidates.retain(|key, Candidate { who, blocks_since }| {
             let Some(version) = keys.get(key) else { return false };
-            let lease = version.lease();
-            let Some(name) = lock_of(key, lease) else { return false };
-            let (first, waiters) =
-                *queues.entry(name.to_vec()).or_insert_with(|| queue(keys, name));
-            let blocks = first == version.create_revision() && waiters > 0;
+            let Some(name) = lock_of(key, version.lease()) else { return false };
+            let queue = *queues.entry(name.to_vec()).or_insert_with(|| queue(keys, name));
+            let Some((holder, waiters)) = queue else { return false };
+            let lease = holder.lease();
+            // No member has a stray key among its candidates, so the waiters report it.
+            let is_stray = lock_of(holder.key(), lease).is_none();
+            let blocks = (is_stray || holder.key() == version.key()) && waiters > 0;
             *blocks_since = blocks.then(|| blocks_since.unwrap_or(now));
-            let waited = now.since(blocks_since.unwrap_or(now));
-            if waited >= LONG_WAIT {
-                let (who, what) = (printable(who.as_bytes()), printable(name));
-                HeldLock { who, what, lease, waiters, waited_us: waited.0 }.add_to(&mut found);
+            let waited_us = now.since(blocks_since.unwrap_or(now)).0;
+            if waited_us >= LONG_WAIT.0 {
+                let (who, stray_key) = if is_stray {
+                    (
+                        String::new(),
+                        printable_in_full(&holder.key()[..holder.key().len().min(MAX_KEY_BYTES)]),
+                    )
+                } else {
+                    (printable(who.as_bytes()), String::new())
+                };
+                let what = printable(name);
+                HeldLock { who, what, lease, stray_key, waiters, waited_us }.add_to(&mut found);
             }
             true
         });

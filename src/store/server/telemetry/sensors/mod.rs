@@ -7,5 +7,6 @@ pub mod client_links;
 pub mod held_locks;
 pub mod holdings;
 pub mod kernel;
+pub mod lease_ages;
 pub mod meters;
 pub mod tcp;

@@ -1,0 +1,97 @@
+//! What to do, as steps in their order, and the commands in those steps.
+
+use std::fmt;
+
+use laconic_history::counts::bytes_of;
+
+/// Steps in whole sentences. The step that ends an outage comes first.
+#[derive(Clone, Debug, Default)]
+pub struct Advice(Vec<String>);
+
+impl Advice {
+    /// Adds a `step` at the end, unless it is empty or already there.
+    pub fn then(&mut self, step: impl Into<String>) {
+        let step = step.into();
+        if !step.is_empty() && !self.0.contains(&step) {
+            self.0.push(step);
+        }
+    }
+
+    /// Adds a `step` before all others.
+    pub fn first(&mut self, step: impl Into<String>) {
+        self.0.insert(0, step.into());
+    }
+
+    /// Adds the steps of `other` that are new.
+    pub fn extend(&mut self, other: &Advice) {
+        for step in &other.0 {
+            self.then(step);
+        }
+    }
+
+    pub fn steps(&self) -> &[String] {
+        &self.0
+    }
+}
+
+impl From<String> for Advice {
+    fn from(step: String) -> Advice {
+        Advice::from([step])
+    }
+}
+
+impl From<&str> for Advice {
+    fn from(step: &str) -> Advice {
+        Advice::from([step])
+    }
+}
+
+impl<Step: Into<String>, const COUNT: usize> From<[Step; COUNT]> for Advice {
+    fn from(steps: [Step; COUNT]) -> Advice {
+        let mut advice = Advice::default();
+        for step in steps {
+            advice.then(step);
+        }
+        advice
+    }
+}
+
+/// A single step stands alone. Several steps have a line and a number each.
+impl fmt::Display for Advice {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        if let [only] = self.steps() {
+            return out.write_str(only);
+        }
+        let lines = (1..).zip(&self.0).map(|(number, step)| format!("{number}. {step}"));
+        out.write_str(&Vec::from_iter(lines).join("\n"))
+    }
+}
+
+/// `word` as a shell reads it back. A backtick is escaped too, because it ends a command in a step.
+pub fn quoted(word: &[u8]) -> String {
+    let is_plain = |letter: char| letter.is_alphanumeric() || "/:._-+=@,".contains(letter);
+    let is_visible = |letter: char| {
+        letter == ' ' || letter.is_alphanumeric() || (letter.is_ascii_graphic() && letter != '`')
+    };
+    match str::from_utf8(word) {
+        Ok(text) if !text.is_empty() && text.chars().all(is_plain) => text.to_owned(),
+        Ok(text) if text.chars().all(is_visible) => format!("'{}'", text.replace('\'', r"'\''")),
+        _ => format!("$'{}'", word.escape_ascii().to_string().replace('`', r"\x60")),
+    }
+}
+
+/// A key or a user, as the evidence shows it, as the last argument of a command.
+pub fn argument(name: &str) -> String {
+    let end_of_flags = if name.starts_with('-') { "-- " } else { "" };
+    format!("{end_of_flags}{}", quoted(&bytes_of(name)))
+}
+
+#[test]
+fn a_shell_reads_back_each_quoted_word() {
+    for word in [&b"/jobs/"[..], b"", b"a b'c $HOME;\\", b"`id`'\n\xff\"", "größe".as_bytes()] {
+        let script = format!("printf %s {}", quoted(word));
+        let printed = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+        assert_eq!(printed.stdout, word);
+        assert!(!script.contains(['`', '\n']));
+    }
+}

@@ -1,0 +1,70 @@
+//! The command that contains a writer, and what a limit means for the quota.
+
+use laconic_history::counts::{Storage, Tally};
+use laconic_history::{Level, PrefixLimit, Stock, Use};
+
+use super::world::*;
+use crate::Kind;
+
+const QUOTA: u64 = 100_000_000;
+
+fn rewriting(key: &str, is_lone_key: bool) -> World {
+    let mut world = World::new();
+    let tally = Tally { commits: 2, bytes_written: 50_000, ..requests(2) };
+    let row = Use { who: CLIENT.into(), what: key.into(), is_lone_key, tally, ..Use::default() };
+    world.each(LEADER, LATE, |_, slice| row.add_to(&mut slice.keys));
+    world.level(Stock::Quota, |_| Level::new(0, QUOTA));
+    world
+}
+
+/// The client adds 500 kB of new keys under `/jobs/` in each second.
+fn filling() -> World {
+    let mut world = World::new();
+    let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
+    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/jobs/", tally));
+    world.level(Stock::Quota, |second| Level::new(second * 500_000, QUOTA));
+    world.evidence.members[0].state.storage = Some(Storage { live: 1, ..Storage::default() });
+    world
+}
+
+#[test]
+fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
+    assert_eq!(rewriting("job1", true).trouble().containment.unwrap()[2], "job1");
+    assert_eq!(rewriting("job1", false).trouble().containment, None);
+}
+
+#[test]
+fn a_prefix_is_limited_only_if_no_other_client_has_written_there() {
+    let mut world = filling();
+    assert_eq!(world.trouble().containment.unwrap()[2], "/jobs/");
+    let once = Tally { commits: 1, bytes_written: 10, ..requests(1) };
+    world.each(LEADER, 3..4, |_, slice| add_use(slice, "other", "put", "/jobs/mail/", once));
+    assert_eq!(world.trouble().containment, None);
+}
+
+#[test]
+fn a_name_that_needs_quotes_gets_them() {
+    let advice = |key| rewriting(key, true).trouble().advice;
+    assert!(advice("my job's").contains(r"`laconic limit 'my job'\''s' --bytes=25MB --writes=1`"));
+    assert!(advice(r"-a\n").contains(r"`laconic limit --bytes=25MB --writes=1 -- $'-a\n'`"));
+}
+
+#[test]
+fn the_forecast_knows_the_limits() {
+    let seconds_left = |max_bytes, max_writes_per_second| {
+        let mut world = filling();
+        let (prefix, bytes) = ("/jobs/".to_owned(), 49_500_000);
+        let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second, writes: 0 };
+        world.evidence.members[0].prefix_limits.push(limit);
+        let diagnosis = world.diagnose();
+        let left = diagnosis.levels[0].full_in_seconds.map(f64::round);
+        assert_eq!(
+            diagnosis.troubles.iter().any(|it| it.kind == Kind::QuotaFilling),
+            left.is_some()
+        );
+        left
+    };
+    assert_eq!(seconds_left(2 * QUOTA, 0), Some(101.0));
+    assert_eq!(seconds_left(0, 1), Some(1_010.0));
+    assert_eq!(seconds_left(60_000_000, 0), None);
+}

@@ -1,0 +1,73 @@
+//! Measures how long the leases may live, and how many are much older than that.
+//!
+//! A lease has no time of day, only the index of its grant. So this remembers when the member had
+//! applied which index.
+
+use laconic_history::Standing;
+use laconic_mvcc::state::State;
+use laconic_raft::Micros;
+
+/// These bound the memory, and the work in each second.
+const MAX_MARKS: usize = 1_024;
+const MAX_LEASES: usize = 5_000;
+
+/// The member had applied an index at a time.
+#[derive(Clone, Copy)]
+struct Mark {
+    index: u64,
+    at: Micros,
+}
+
+#[derive(Default)]
+pub struct LeaseAges {
+    /// The oldest first. A mark that is dropped only makes some leases look younger.
+    marks: Vec<Mark>,
+}
+
+impl LeaseAges {
+    /// Fills in the figures of the leases in `state`. Call it once a second.
+    pub fn measure(&mut self, state: &State, now: Micros, standing: &mut Standing) {
+        if state.leases.is_empty() {
+            return self.marks.clear();
+        }
+        self.mark(Mark { index: state.index, at: now });
+        let mut times = Vec::new();
+        for lease in state.leases.iter().take(MAX_LEASES) {
+            let ttl_us = lease.ttl.unsigned_abs().saturating_mul(1_000_000);
+            if self.age_of(lease.granted, now).0 / 2 > ttl_us {
+                standing.aged_leases += 1;
+            }
+            times.push(ttl_us);
+        }
+        let middle = times.len() / 2;
+        standing.lease_ttl_us = *times.select_nth_unstable(middle).1;
+    }
+
+    fn mark(&mut self, mark: Mark) {
+        if self.marks.last().is_some_and(|last| last.index >= mark.index) {
+            return;
+        }
+        if self.marks.len() == MAX_MARKS {
+            self.marks = self.marks.iter().copied().step_by(2).collect();
+        }
+        self.marks.push(mark);
+    }
+
+    /// The least time that has passed since the entry with this `index` was applied.
+    fn age_of(&self, index: u64, now: Micros) -> Micros {
+        let first = self.marks.partition_point(|mark| mark.index < index);
+        self.marks.get(first).map_or(Micros(0), |mark| now.since(mark.at))
+    }
+}
+
+#[test]
+fn an_age_is_never_overstated() {
+    let mut ages = LeaseAges::default();
+    let now = Micros::from_seconds(5_000);
+    for second in 0..5_000 {
+        ages.mark(Mark { index: 10 * second, at: Micros::from_seconds(second) });
+    }
+    assert!(ages.marks.len() <= MAX_MARKS);
+    assert_eq!(ages.age_of(49_900, now), Micros::from_seconds(10));
+    assert!((3_000..=4_000).contains(&(ages.age_of(10_000, now).0 / 1_000_000)));
+}
