@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::endpoints::Endpoints;
+use super::endpoints::{Endpoints, MetricsUrls};
 #[cfg(not(feature = "serve"))]
 use super::failure::{ExitStatus, Failure};
 
@@ -15,6 +15,8 @@ Examples:
   laconic console --endpoints localhost:2379 --open
   laconic console incident.json.gz      a file of `laconic doctor --out`
   laconic console /var/lib/laconic      the data folder of a stopped member
+
+For etcd, the page shows what this command has sampled since its start.
 
 The page only reads. Its link contains a secret, and works only on this machine.
 Whoever has the link sees the names of keys and clients. Ctrl-C ends it.
@@ -32,6 +34,8 @@ pub struct ConsoleArguments {
     open: bool,
     #[command(flatten)]
     endpoints: Endpoints,
+    #[command(flatten)]
+    metrics: MetricsUrls,
 }
 
 #[cfg(not(feature = "serve"))]
@@ -77,7 +81,11 @@ mod served {
 
     /// Serves the page until the program is ended.
     pub fn run(arguments: &ConsoleArguments) -> Result<ExitStatus, Failure> {
-        let source = console_source(&arguments.endpoints, &arguments.paths)?;
+        let source = console_source(
+            &arguments.endpoints,
+            &arguments.metrics.metrics_urls,
+            &arguments.paths,
+        )?;
         let (listener, address) = listen(arguments.port)?;
         let console = Console::new(source, address).map_err(Failure::environment)?;
         print(&format!("{} (Ctrl-C ends it)\n", console.link()))?;

@@ -95,7 +95,7 @@ mod served {
 
     /// Runs the command with which the doctor would contain the culprit.
     fn contain(flag: &str) -> Result<(), Failure> {
-        let (evidence, period) = Source::open(&typed(&[flag])?, &[])?.load(typed(&[])?)?;
+        let (evidence, period) = Source::open(&typed(&[flag])?, &[], &[])?.load(typed(&[])?)?;
         let troubles = Diagnosis::troubles(&evidence, period);
         let Some(words) = troubles.iter().find_map(|trouble| trouble.containment.as_ref()) else {
             return print("\nThe doctor has found no client to contain.\n");

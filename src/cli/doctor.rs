@@ -1,18 +1,19 @@
 //! `laconic doctor`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
-use super::endpoints::Endpoints;
+use super::endpoints::{Endpoints, MetricsUrls, parse_period};
 use super::failure::{ExitStatus, Failure};
 use super::period::PeriodFlags;
 
-/// Say what is wrong with a served cluster, since when, and what to do
+/// Say what is wrong with Laconic or etcd, since when, and what to do
 #[derive(Args)]
 #[command(after_help = "\
-It answers at once, from what the members remember of the last week. By default
-it covers the last hour of a running cluster, and all of a file or a folder.
+Laconic answers at once, from what the members remember of the last week. By
+default the doctor covers the last hour, and all of a file or a folder.
 
 Examples:
   laconic doctor --endpoints localhost:2379
@@ -21,12 +22,18 @@ Examples:
   laconic doctor --endpoints localhost:2379 --out bug.gz --hide-names
   laconic doctor /var/lib/laconic                       a member's data folder
 
+etcd is sampled with a few cheap reads. Its sources can be given together:
+  laconic doctor --endpoints localhost:2379             a running cluster
+  laconic doctor snapshot.db                            what fills the store
+  laconic doctor etcd-*.log                             what happened
+  laconic doctor                                        on kubeadm, k3s or RKE2
+
 Exit status: 0 healthy, 1 clients were hurt in the period, 3 only warnings,
 2 bad input or nothing is known of the period, 4 no member answers, lets
 it in, or --out cannot be written.")]
 pub struct DoctorArguments {
-    /// Data folders of members, the folder of `laconic cluster`, or a file of --out
-    #[arg(required_unless_present = "endpoints", value_name = "FOLDER")]
+    /// Data folders, the folder of `laconic cluster`, a file of --out, or etcd's snapshot and logs
+    #[arg(value_name = "PATH")]
     pub(super) paths: Vec<PathBuf>,
     #[command(flatten)]
     pub(super) period: PeriodFlags,
@@ -53,6 +60,14 @@ pub struct DoctorArguments {
     pub(super) hide_names: bool,
     #[command(flatten)]
     pub(super) endpoints: Endpoints,
+    #[command(flatten)]
+    pub(super) metrics: MetricsUrls,
+    /// Sample etcd for this time; Ctrl-C ends that early
+    #[arg(long = "for", value_name = "TIME", default_value = "14s", value_parser = parse_period)]
+    pub(super) length: Duration,
+    /// Also take a snapshot of etcd into a temporary file, to see what fills the store
+    #[arg(long)]
+    pub(super) take_snapshot: bool,
 }
 
 #[cfg(not(feature = "serve"))]
@@ -64,10 +79,9 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
     use laconic_history::unix_now;
-    use laconic_store_budget::{Report, doctor, doctor_tables, folder};
-    use serde_json::json;
+    use laconic_store_budget::{Report, doctor, doctor_json, folder};
 
-    use super::live::Source;
+    use super::live::{EtcdSampling, Source};
     use super::output::{check_files, complain, print, print_styled};
 
     let DoctorArguments { paths, period, out, endpoints, .. } = arguments;
@@ -76,7 +90,13 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     let expected = expected.collect::<Result<Vec<Expected>, _>>();
     let mut expected = expected.map_err(|cause| Failure::input(format!("--expect: {cause}")))?;
     let is_for_prometheus = arguments.format.as_deref() == Some("prometheus");
-    let loaded = Source::open_for_doctor(endpoints, paths).and_then(|source| source.load(*period));
+    let sampling = EtcdSampling {
+        metrics_urls: &arguments.metrics.metrics_urls,
+        length: arguments.length,
+        takes_snapshot: arguments.take_snapshot,
+    };
+    let loaded = Source::open_for_doctor(endpoints, &sampling, paths)
+        .and_then(|source| source.load(*period));
     if let Some(failure) = loaded.as_ref().err().filter(|_| is_for_prometheus) {
         // Otherwise the worst outage would raise no alert.
         print(&prometheus(None, unix_now()))?;
@@ -103,16 +123,9 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     if is_for_prometheus {
         print(&prometheus(Some(&report.diagnosis), unix_now()))?;
     } else if arguments.json || arguments.format.as_deref() == Some("json") {
-        let mut answer = json!(report.diagnosis);
-        answer["findings"] = json!(report.findings);
-        answer["problems"] = json!(report.problems);
-        print(&format!("{answer}\n"))?;
+        print(&format!("{}\n", doctor_json(&report)))?;
     } else {
-        let mut blocks = doctor(&report);
-        if arguments.full {
-            blocks.extend(doctor_tables(&report));
-        }
-        print_styled(&laconic_budget::text(&blocks))?;
+        print_styled(&laconic_budget::text(&doctor(&report, arguments.full)))?;
     }
     Ok(match report.diagnosis.verdict.status {
         _ if arguments.exit_zero => ExitStatus::Good,

@@ -31,11 +31,25 @@ pub struct Endpoints {
     pub password: Option<String>,
 }
 
+/// The flag that only etcd needs.
+#[derive(Args, Clone)]
+#[command(next_help_heading = "A running cluster")]
+pub struct MetricsUrls {
+    /// Where the members of etcd serve /metrics, if not at their client URLs
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    pub metrics_urls: Vec<String>,
+}
+
 impl Endpoints {
+    /// Whether the endpoints come from the flag, and not from etcdctl's variable.
+    pub fn is_typed(&self) -> bool {
+        let variable = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
+        !self.endpoints.is_empty() && self.endpoints.join(",") != variable
+    }
+
     /// Whether to ask a cluster. A command that `has_other` input ignores etcdctl's variable.
     pub fn is_chosen(&self, has_other: bool) -> Result<bool, Failure> {
-        let variable = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
-        if has_other && !self.endpoints.is_empty() && self.endpoints.join(",") != variable {
+        if has_other && self.is_typed() {
             return Err(Failure::input("--endpoints replaces the other input: give only one"));
         }
         Ok(!has_other)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
-use crate::cli::endpoints::{Endpoints, parse_period};
+use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::period::PeriodFlags;
 
 /// Report the messages of a simulated run or a served cluster, and what to change
@@ -29,6 +29,8 @@ Examples for a served cluster:
   laconic budget --endpoints localhost:2379 observe it for 30 s
   laconic budget --endpoints URL --since 2h what it remembers, at once
   laconic budget data                       what `laconic cluster data` spent
+
+For a running etcd, it shows the syncs, bytes and calls in etcd's metrics.
 
 This command only reports. To make a served cluster keep a limit, give
 `laconic serve` a flag such as --budget-syncs-per-second.
@@ -83,6 +85,8 @@ pub struct BudgetArguments {
     pub past: PeriodFlags,
     #[command(flatten)]
     pub endpoints: Endpoints,
+    #[command(flatten)]
+    pub metrics: MetricsUrls,
     /// Observe it for this time; Ctrl-C ends that early
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_period)]
     #[arg(conflicts_with_all = ["runs", "since", "until"])]

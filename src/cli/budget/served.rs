@@ -3,7 +3,7 @@
 use laconic_budget::report::LimitRow;
 use laconic_budget::{Block, Chart, page};
 use laconic_console::report_page;
-use laconic_store_budget::{CHARTS, advised_profile, brief, chart, diff, document};
+use laconic_store_budget::{CHARTS, EtcdCosts, advised_profile, brief, chart, diff, document};
 
 use super::arguments::{BudgetArguments, DiffArguments};
 use super::show::{Budget, chart_of, show, status};
@@ -14,15 +14,18 @@ use crate::cli::saved_run::SavedRun;
 
 impl Budget for live::Budget {
     fn json(&self) -> serde_json::Result<String> {
-        serde_json::to_string(&self.report)
+        match &self.report.etcd {
+            Some(costs) => serde_json::to_string(costs),
+            None => serde_json::to_string(&self.report),
+        }
     }
 
     fn brief(&self, ending: &[Block]) -> Vec<Block> {
-        brief(&self.report, ending)
+        self.report.etcd.as_ref().map_or_else(|| brief(&self.report, ending), EtcdCosts::document)
     }
 
     fn document(&self) -> Vec<Block> {
-        document(&self.report)
+        self.report.etcd.as_ref().map_or_else(|| document(&self.report), EtcdCosts::document)
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {
@@ -46,6 +49,11 @@ impl Budget for live::Budget {
     }
 
     fn profile(&self) -> Result<String, Failure> {
+        if self.report.etcd.is_some() {
+            return Err(Failure::input(
+                "--save-profile: the cluster is etcd, which has no profiles",
+            ));
+        }
         Ok(advised_profile(&self.report))
     }
 
@@ -59,14 +67,15 @@ impl Budget for live::Budget {
 
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
     let BudgetArguments { runs, endpoints, period, past, out, verify, .. } = arguments;
+    let metrics_urls = &arguments.metrics.metrics_urls;
     if arguments.model {
         return Err(Failure::input("--model is for imported runs: use --verify"));
     }
     let chart = chart_of(arguments, &CHARTS)?;
     let budgets = if past.is_given() {
-        vec![remembered(&Source::open(endpoints, runs)?, *past, *verify)?]
+        vec![remembered(&Source::open(endpoints, metrics_urls, runs)?, *past, *verify)?]
     } else if runs.is_empty() {
-        vec![observed(endpoints, *period, out.as_deref(), *verify)?]
+        vec![observed(endpoints, metrics_urls, *period, out.as_deref(), *verify)?]
     } else {
         runs.iter().map(|run| stored(run, *verify)).collect::<Result<_, _>>()?
     };
@@ -81,6 +90,9 @@ pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
         }
     }
     let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
+    if reports.iter().any(|one| one.report.etcd.is_some()) {
+        return Err(Failure::input("evidence about etcd has no messages to compare"));
+    }
     let difference = diff(&reports[0].report, &reports[1].report);
     let blocks = difference.document();
     arguments.form.show(&blocks, &difference, || Ok(page("Two budgets", &[], &blocks)))?;

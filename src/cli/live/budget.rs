@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use humantime::format_duration;
+use laconic_admin::Remote;
 use laconic_history::counts::Observation;
 use laconic_history::{Detail, Evidence, Period, unix_now};
 use laconic_raft::Micros;
@@ -13,7 +14,8 @@ use laconic_server::for_admin::has_store;
 use laconic_store_budget::{Report, folder};
 use laconic_util::interrupt;
 
-use super::endpoints::find;
+use super::endpoints::{Running, find_either};
+use super::etcd::sample;
 use super::source::{self, Source, data_folders, fetch};
 use super::verify::verify;
 use crate::cli::endpoints::Endpoints;
@@ -63,7 +65,7 @@ pub fn remembered(source: &Source, flags: PeriodFlags, verifies: bool) -> Result
 /// The budget of all starts that are stored in `path`.
 pub fn stored(path: &Path, verifies: bool) -> Result<Budget, Failure> {
     let Some(observations) = folder::find(path) else {
-        let source = Source::Stored(source::stored(&[path.to_owned()])?);
+        let source = Source::Stored(source::stored(&[path.to_owned()])?.into());
         return remembered(&source, PeriodFlags::default(), verifies);
     };
     let (all, problems) = folder::load(&observations);
@@ -84,6 +86,7 @@ pub fn stored(path: &Path, verifies: bool) -> Result<Budget, Failure> {
 /// Observes a cluster for `period`, or until Ctrl-C. `out` is a folder that keeps the result.
 pub fn observed(
     endpoints: &Endpoints,
+    metrics_urls: &[String],
     period: Duration,
     out: Option<&Path>,
     verifies: bool,
@@ -91,7 +94,28 @@ pub fn observed(
     if let Some(out) = out.filter(|out| folder::find(out).is_some()) {
         return Err(Failure::input_at(out, "already holds a budget; choose another folder"));
     }
-    let remote = find(endpoints)?;
+    match find_either(endpoints, metrics_urls)? {
+        Running::Laconic(remote) => observe(&remote.of_one_cluster()?, period, out, verifies),
+        Running::Etcd(_) if verifies || out.is_some() => Err(Failure::input(
+            "the cluster is etcd, and --verify and --out need Laconic's counters",
+        )),
+        Running::Etcd(cluster) => {
+            complain(format!(
+                "sampling etcd for {}; Ctrl-C ends this early",
+                format_duration(period)
+            ));
+            let evidence = sample(*cluster, period)?;
+            budget(&evidence.observations(Period::ALWAYS), evidence, Period::ALWAYS, false)
+        }
+    }
+}
+
+fn observe(
+    remote: &Remote,
+    period: Duration,
+    out: Option<&Path>,
+    verifies: bool,
+) -> Result<Budget, Failure> {
     interrupt::watch().map_err(Failure::environment)?;
     // This ends each member's current slice, so that the period has slices of its own.
     remote.evidence(unix_now(), None);
@@ -122,7 +146,7 @@ pub fn observed(
     if all.is_empty() {
         return Err(Failure::environment(problems.join("; ")));
     }
-    let mut evidence = fetch(&remote, diagnosed, None)?;
+    let mut evidence = fetch(remote, diagnosed, None)?;
     // A member of an earlier version has only sums, and those of the period are the better ones.
     evidence.members.retain(|member| !member.version.is_empty());
     evidence.add_observations(&all);

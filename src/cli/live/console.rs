@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use laconic_admin::Remote;
+use laconic_admin::etcd::Sampler;
 use laconic_console::{Following, Storage};
 use laconic_history::Evidence;
 
@@ -39,12 +40,22 @@ pub fn follow(mut remote: Remote, endpoints: Endpoints) -> Following {
 /// The running cluster at `endpoints`, unless there are `paths`.
 pub fn console_source(
     endpoints: &Endpoints,
+    metrics_urls: &[String],
     paths: &[PathBuf],
 ) -> Result<laconic_console::Source, Failure> {
-    Ok(match Source::open(endpoints, paths)? {
+    Ok(match Source::open(endpoints, metrics_urls, paths)? {
         Source::Running(remote) => {
             laconic_console::Source::Live(follow(*remote, endpoints.clone()))
         }
-        Source::Stored(evidence) => laconic_console::Source::Saved(evidence),
+        Source::Stored(evidence) => laconic_console::Source::Saved(*evidence),
+        Source::Etcd(cluster) => {
+            let sampler = Sampler::start(*cluster)?;
+            laconic_console::Source::Live(Following::new(Box::new(move |since, _| {
+                if sampler.length().is_zero() {
+                    return Err("etcd is being sampled for the first time".to_owned());
+                }
+                sampler.evidence(since).map_err(|failure| failure.to_string())
+            })))
+        }
     })
 }

@@ -1,18 +1,54 @@
 //! Finds the cluster that the flags name.
 
+use laconic_admin::etcd::{Cluster, Installation};
 use laconic_admin::{Credentials, Remote};
 
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
+use crate::cli::output::complain;
 
-/// The cluster, to which all endpoints must belong.
-pub fn find(flags: &Endpoints) -> Result<Remote, Failure> {
-    Ok(find_first(flags)?.of_one_cluster()?)
+/// A running cluster of either product.
+pub enum Running {
+    Laconic(Box<Remote>),
+    Etcd(Box<Cluster>),
 }
 
-/// The cluster of the first endpoint that answers. Its diagnosis names the endpoints of others.
-pub fn find_first(flags: &Endpoints) -> Result<Remote, Failure> {
-    Ok(Remote::find(&flags.endpoints, &credentials(flags)?)?)
+fn identify(
+    endpoints: &[String],
+    metrics_urls: &[String],
+    credentials: &Credentials,
+) -> Result<Running, Failure> {
+    match Remote::find(endpoints, credentials) {
+        Ok(remote) => Ok(Running::Laconic(remote.into())),
+        Err(failure) if Remote::may_be_etcd(&failure.to_string()) => {
+            let found = Cluster::find(endpoints, metrics_urls, credentials)?;
+            Ok(Running::Etcd(found.ok_or(failure)?.into()))
+        }
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+/// The cluster of the first endpoint that answers. Without certificates in the flags, it also tries
+/// those of kubeadm, k3s or RKE2.
+pub fn find_either(flags: &Endpoints, metrics_urls: &[String]) -> Result<Running, Failure> {
+    let given = credentials(flags)?;
+    let first = match flags.endpoints[..] {
+        [] => Err(Failure::input("give --endpoints, a folder, a snapshot or logs")),
+        _ => identify(&flags.endpoints, metrics_urls, &given),
+    };
+    let is_plaintext = flags.endpoints.iter().any(|url| url.starts_with("http://"));
+    let may_try = first.is_err() && flags.cacert.is_none() && flags.cert.is_none() && !is_plaintext;
+    let Some(usual) = may_try.then(Installation::find).flatten() else { return first };
+    complain(format!("using the certificates of {} in {}", usual.name, usual.folder));
+    let local = [Installation::ENDPOINT.to_owned()];
+    let endpoints = if flags.endpoints.is_empty() { &local[..] } else { &flags.endpoints };
+    let metrics_urls = [metrics_urls, &[Installation::METRICS.to_owned()]].concat();
+    identify(endpoints, &metrics_urls, &Credentials { login: given.login, ..usual.credentials })
+}
+
+/// The cluster of Laconic, to which all endpoints must belong.
+pub fn find(flags: &Endpoints) -> Result<Remote, Failure> {
+    Ok(Remote::find(&flags.endpoints, &credentials(flags)?)?.of_one_cluster()?)
 }
 
 /// The certificates and the user that the flags name.

@@ -3,6 +3,7 @@
 mod budget;
 mod console;
 mod endpoints;
+mod etcd;
 mod postmortem;
 mod source;
 #[cfg(feature = "top")]
@@ -14,7 +15,7 @@ pub use budget::{Budget, is_stored, observed, remembered, stored};
 pub use console::console_source;
 pub use endpoints::credentials;
 pub use postmortem::postmortem;
-pub use source::Source;
+pub use source::{EtcdSampling, Source};
 #[cfg(feature = "top")]
 pub use top::Busiest;
 pub use trace::{MemberFiles, Recent, trace};

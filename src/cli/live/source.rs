@@ -1,4 +1,5 @@
-//! Gets the evidence about a cluster: from its members, their folders, or a saved file.
+//! Gets the evidence about a cluster: from its members, their folders, or a saved file. `etcd` has
+//! the sources of etcd.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -6,13 +7,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laconic_admin::Remote;
+use laconic_admin::etcd::{Cluster, Input};
 use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
 use laconic_store_budget::folder;
 
-use super::endpoints::{credentials, find_first};
+use super::endpoints::{Running, credentials, find_either};
+use super::etcd::{Files, sample};
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
 use crate::cli::period::{Moment, PeriodFlags};
@@ -23,7 +26,58 @@ pub const DEFAULT_AGE: Micros = Micros::from_seconds(3_600);
 /// Where the evidence comes from.
 pub enum Source {
     Running(Box<Remote>),
-    Stored(Evidence),
+    Stored(Box<Evidence>),
+    /// It remembers nothing, so it must be sampled.
+    Etcd(Box<Cluster>),
+}
+
+/// How the doctor samples a running etcd.
+pub struct EtcdSampling<'a> {
+    pub metrics_urls: &'a [String],
+    pub length: Duration,
+    pub takes_snapshot: bool,
+}
+
+/// What the given paths hold.
+#[derive(Default)]
+struct Inputs {
+    /// The evidence of Laconic, or in saved files.
+    stored: Vec<(PathBuf, Evidence)>,
+    etcd: Files,
+}
+
+impl Inputs {
+    fn of(paths: &[PathBuf]) -> Result<Inputs, Failure> {
+        let mut inputs = Inputs::default();
+        for path in paths {
+            match Input::of(path)? {
+                Input::Snapshot(file) => inputs.etcd.snapshots.push(file),
+                Input::Log(log) => inputs.etcd.logs.push(log),
+                Input::Saved(content) => {
+                    let saved =
+                        Evidence::decode(content).map_err(|it| Failure::input_at(path, it))?;
+                    inputs.stored.push((path.clone(), saved));
+                }
+                Input::Other => inputs.stored.push((path.clone(), stored_at(path)?)),
+            }
+        }
+        let is_of_etcd = |(_, evidence): &(PathBuf, Evidence)| evidence.etcd.is_some();
+        let has_etcd = !inputs.etcd.is_empty() || inputs.stored.iter().any(is_of_etcd);
+        match inputs.stored.first().filter(|_| has_etcd && paths.len() > 1) {
+            Some((path, _)) => {
+                Err(Failure::input_at(path, "cannot be read together with files of etcd"))
+            }
+            None => Ok(inputs),
+        }
+    }
+
+    fn into_evidence(self) -> Result<Evidence, Failure> {
+        if self.etcd.is_empty() {
+            return joined(self.stored);
+        }
+        let snapshot = self.etcd.read_snapshot()?;
+        self.etcd.add_to(Evidence::default(), snapshot)
+    }
 }
 
 fn micros(length: Duration) -> Micros {
@@ -47,22 +101,61 @@ fn period(flags: PeriodFlags, now: Micros, length: Micros) -> Result<Period, Fai
 
 impl Source {
     /// The running cluster at `endpoints`, unless there are `paths`.
-    pub fn open(endpoints: &Endpoints, paths: &[PathBuf]) -> Result<Source, Failure> {
-        if endpoints.is_chosen(!paths.is_empty())? {
-            Ok(Source::Running(find_first(endpoints)?.into()))
-        } else {
-            stored(paths).map(Source::Stored)
+    pub fn open(
+        endpoints: &Endpoints,
+        metrics_urls: &[String],
+        paths: &[PathBuf],
+    ) -> Result<Source, Failure> {
+        if !endpoints.is_chosen(!paths.is_empty())? {
+            return Ok(Source::Stored(stored(paths)?.into()));
         }
+        Ok(match find_either(endpoints, metrics_urls)? {
+            Running::Laconic(remote) => Source::Running(remote),
+            Running::Etcd(cluster) => Source::Etcd(cluster),
+        })
     }
 
-    /// Like [`Source::open`]. If no member lets the user in, it takes what they tell everyone, as
-    /// long as that shows an outage. Without a leader, they cannot check a login.
-    pub fn open_for_doctor(endpoints: &Endpoints, paths: &[PathBuf]) -> Result<Source, Failure> {
-        Source::open(endpoints, paths).or_else(|failure| {
-            let access = credentials(endpoints).ok().filter(|_| paths.is_empty());
-            let outage = access.and_then(|it| Remote::find_outage(&endpoints.endpoints, &it));
-            outage.map(Source::Stored).ok_or(failure)
-        })
+    /// Like [`Source::open`], but it samples etcd at once, and adds etcd's files among the `paths`.
+    pub fn open_for_doctor(
+        endpoints: &Endpoints,
+        sampling: &EtcdSampling,
+        paths: &[PathBuf],
+    ) -> Result<Source, Failure> {
+        let inputs = Inputs::of(paths)?;
+        let is_live = if inputs.etcd.is_empty() {
+            endpoints.is_chosen(!paths.is_empty())?
+        } else {
+            endpoints.is_typed() || sampling.takes_snapshot
+        };
+        if sampling.takes_snapshot && !(is_live && inputs.etcd.snapshots.is_empty()) {
+            return Err(Failure::input(
+                "--take-snapshot needs a running etcd, and no other snapshot",
+            ));
+        }
+        if !is_live {
+            return Ok(Source::Stored(inputs.into_evidence()?.into()));
+        }
+        let evidence = match find_either(endpoints, sampling.metrics_urls) {
+            Ok(Running::Laconic(remote)) if paths.is_empty() => return Ok(Source::Running(remote)),
+            Ok(Running::Laconic(_)) => {
+                return Err(Failure::input("--endpoints is Laconic, so give it without files"));
+            }
+            Ok(Running::Etcd(cluster)) => sample_with_files(*cluster, sampling, inputs.etcd)?,
+            // The files still give an answer.
+            Err(failure) if !paths.is_empty() => {
+                let mut evidence = inputs.into_evidence()?;
+                evidence.problems.push(failure.message);
+                evidence
+            }
+            // Without a leader, members cannot check a login. They still tell everyone of the outage.
+            Err(failure) => {
+                let access = credentials(endpoints).ok();
+                access
+                    .and_then(|it| Remote::find_outage(&endpoints.endpoints, &it))
+                    .ok_or(failure)?
+            }
+        };
+        Ok(Source::Stored(evidence.into()))
     }
 
     /// The evidence about the period that `flags` ask for, and that period.
@@ -76,10 +169,28 @@ impl Source {
             Source::Stored(evidence) => {
                 let given = period(flags, evidence.period().until, Micros::NEVER)?;
                 let saved = evidence.asked.filter(|_| given == Period::ALWAYS);
-                Ok((evidence.clone(), saved.unwrap_or(given)))
+                Ok((Evidence::clone(evidence), saved.unwrap_or(given)))
             }
+            Source::Etcd(_) => Err(Failure::input("etcd remembers no past, so use --for")),
         }
     }
+}
+
+fn sample_with_files(
+    cluster: Cluster,
+    sampling: &EtcdSampling,
+    files: Files,
+) -> Result<Evidence, Failure> {
+    let mut snapshot = files.read_snapshot()?;
+    let mut problems = Vec::new();
+    // It comes first, so that its cost is not among the samples.
+    if sampling.takes_snapshot {
+        let taken = cluster.take_snapshot();
+        snapshot = taken.map_err(|it| problems.push(format!("--take-snapshot: {it}"))).ok();
+    }
+    let mut evidence = sample(cluster, sampling.length)?;
+    evidence.problems.extend(problems);
+    files.add_to(evidence, snapshot)
 }
 
 /// The evidence for a diagnosis of `period`. The member `counter` counts what fills the quota.
@@ -155,12 +266,17 @@ fn stored_at(path: &Path) -> Result<Evidence, Failure> {
 
 /// The evidence in these files and folders, which must be of one cluster.
 pub fn stored(paths: &[PathBuf]) -> Result<Evidence, Failure> {
+    Inputs::of(paths)?.into_evidence()
+}
+
+fn joined(parts: Vec<(PathBuf, Evidence)>) -> Result<Evidence, Failure> {
+    let is_alone = parts.len() == 1;
     let mut all = Evidence::default();
-    for path in paths {
-        let one = stored_at(path)?;
+    for (path, one) in parts {
         for member in one.members {
-            if all.members.iter().any(|other| other.state.cluster != member.state.cluster) {
-                return Err(Failure::input_at(path, "its members are from several clusters"));
+            let is_foreign = |other: &MemberHistory| other.state.cluster != member.state.cluster;
+            if one.etcd.is_none() && all.members.iter().any(is_foreign) {
+                return Err(Failure::input_at(&path, "its members are from several clusters"));
             }
             if all.member(member.state.rank).is_none() {
                 all.members.push(member);
@@ -170,8 +286,9 @@ pub fn stored(paths: &[PathBuf]) -> Result<Evidence, Failure> {
         all.absent.extend(one.absent);
         all.foreign.extend(one.foreign);
         all.dead_endpoints.extend(one.dead_endpoints);
-        all.asked = one.asked.filter(|_| paths.len() == 1);
-        all.is_live = one.is_live && paths.len() == 1;
+        all.asked = one.asked.filter(|_| is_alone);
+        all.is_live = one.is_live && is_alone;
+        all.etcd = one.etcd;
     }
     all.members.sort_by_key(|member| member.state.rank);
     Ok(all)

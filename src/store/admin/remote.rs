@@ -96,6 +96,11 @@ fn summary(failures: &[(Url, String)]) -> String {
 }
 
 impl Remote {
+    /// Whether a `failure` of [`Remote::find`] came from a server that lacks Laconic's pages.
+    pub fn may_be_etcd(failure: &str) -> bool {
+        failure.contains(OLD_VERSION)
+    }
+
     /// Finds the members from those at `endpoints`.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use laconic_budget::blocks::{heading, table};
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
 use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
 use laconic_budget::{Block, Chart, bar_chart, message_times};
-use laconic_doctor::{Diagnosis, answer, overview, size};
+use laconic_doctor::{Diagnosis, answer, size};
 use laconic_history::counts::part;
 
 use super::findings::{Finding, Verified};
@@ -97,7 +97,7 @@ pub fn busiest(report: &Report) -> Vec<Block> {
     tables.chain(hot_keys(&report.keys)).collect()
 }
 
-fn finding(found: &Finding) -> String {
+pub(crate) fn finding(found: &Finding) -> String {
     let saved = [(found.saved_messages, "messages"), (found.saved_syncs, "syncs")];
     let saved = saved.iter().filter(|(sum, _)| *sum >= 1.0);
     let saved = Vec::from_iter(saved.map(|(sum, unit)| format!("{} {unit}", number(*sum, 0))));
@@ -170,21 +170,8 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     blocks
 }
 
-/// The answer of `laconic doctor`.
-pub fn doctor(report: &Report) -> Vec<Block> {
-    let mut blocks = answer(&report.diagnosis);
-    blocks.extend(list("This diagnosis is incomplete", report.problems.clone()));
-    blocks
-}
-
-/// What `laconic doctor --full` adds to that answer.
-pub fn doctor_tables(report: &Report) -> Vec<Block> {
-    let savings = list("What could be saved", report.findings.iter().map(finding).collect());
-    [savings, overview(&report.diagnosis)].concat()
-}
-
 /// A list under its `title`, or nothing if it is empty.
-fn list(title: &str, items: Vec<String>) -> Vec<Block> {
+pub(crate) fn list(title: &str, items: Vec<String>) -> Vec<Block> {
     if items.is_empty() { Vec::new() } else { vec![heading(title), Block::List(items)] }
 }
 

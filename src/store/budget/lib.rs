@@ -4,13 +4,16 @@
 //!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `price`
 //!   has what the clients waited. `findings` suggests changes, and `advice` writes those as a
 //!   profile. `document` and `diff` put it all into words.
+//! - `doctor` has the answer of that command, and `etcd` the costs that etcd's metrics show.
 //! - [`folder`] stores observations. `clocks` aligns the members' records for a trace.
 //! - A [`Profile`] holds an operator's goals and budget. [`keeping`] says how that was kept.
 
 mod advice;
 mod clocks;
 mod diff;
+mod doctor;
 mod document;
+mod etcd;
 mod findings;
 pub mod folder;
 pub mod keeping;
@@ -26,9 +29,9 @@ mod totals;
 pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use diff::{Difference, diff};
-pub use document::{
-    CHARTS, brief, busiest, chart, details, doctor, doctor_tables, document, messages_and_advice,
-};
+pub use doctor::{doctor, doctor_json};
+pub use document::{CHARTS, brief, busiest, chart, details, document, messages_and_advice};
+pub use etcd::{Calls, EtcdCosts, MemberCosts};
 pub use findings::{Finding, Verified};
 pub use minimum::{Coverage, min_messages};
 pub use price::{Latency, Settings};

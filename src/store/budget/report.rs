@@ -16,6 +16,7 @@ use laconic_history::{Evidence, Period, Slice};
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
+use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
 use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need};
@@ -85,6 +86,9 @@ pub struct Report {
     pub budget: Keeping,
     /// Why the report is incomplete.
     pub problems: Vec<String>,
+    /// Set if the cluster is etcd. Only this and the diagnosis are known then.
+    #[serde(skip)]
+    pub etcd: Option<EtcdCosts>,
 }
 
 /// A cost, and its minimum.
@@ -270,6 +274,10 @@ impl Report {
         let prefixes = totals.shares(totals.busy_prefixes());
         let mut found = budget.findings(&clients, &prefixes);
         found.extend(findings(all, &totals, storage.as_ref()));
+        let etcd = EtcdCosts::of(evidence, period);
+        if etcd.is_some() {
+            found.clear();
+        }
         let latency = Latency::of(all, &totals);
         let settings = Settings::of(all, evidence);
         let reported_limits = limit_rows(&settings.limits, &totals, &latency, &changes);
@@ -310,6 +318,7 @@ impl Report {
             leader_changes: changes,
             messages: totals.sent,
             problems: evidence.problems.clone(),
+            etcd,
         }
     }
 }

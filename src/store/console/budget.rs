@@ -1,8 +1,9 @@
 //! The budget of the period: the charts and the tables of `laconic budget`.
 
 use laconic_budget::Block;
+use laconic_budget::blocks::heading;
 use laconic_budget::words::{count, number};
-use laconic_doctor::size;
+use laconic_doctor::{background, size};
 use laconic_store_budget::{CHARTS, Cost, Report, chart, details, messages_and_advice};
 
 use crate::markup::{Element, Html, quiet, tag};
@@ -21,6 +22,9 @@ fn tile(cost: Cost, amount: fn(u64) -> String) -> Element {
 
 /// Where the messages went, and what to change.
 pub fn messages(report: &Report) -> Element {
+    if let Some(costs) = &report.etcd {
+        return tables("messages", &costs.document());
+    }
     let costs = report.costs;
     let tiles = [
         tile(costs.messages, count),
@@ -41,7 +45,13 @@ pub fn messages(report: &Report) -> Element {
 
 /// The limits, and who causes the load.
 pub fn load(report: &Report) -> Element {
-    tables("load", &details(report))
+    if report.etcd.is_none() {
+        return tables("load", &details(report));
+    }
+    let mut blocks = background(&report.diagnosis, true);
+    blocks.push(heading("What the doctor could not see"));
+    blocks.push(Block::List(report.diagnosis.unseen.clone()));
+    tables("load", &blocks)
 }
 
 /// One section for each heading of `blocks`. `name` tells their keys from those of other sections.

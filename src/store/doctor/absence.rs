@@ -81,7 +81,10 @@ const fn is_start(event: &Event) -> bool {
 }
 
 /// What the other members' connections say about a member that cannot be asked.
-fn what_peers_saw(link: &Link) -> String {
+fn what_peers_saw(scene: &Scene, link: &Link) -> String {
+    if scene.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
+        return "The other members have no connection to it either.".to_owned();
+    }
     if link.rejections > link.refusals + link.timeouts + link.unanswered {
         return format!("Calls to it ended with: {}.", link.error);
     }
@@ -133,10 +136,10 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
             suspect.add("It was asked to stop.");
             suspect.advice = format!("Start {name}.").into();
             if latest.timeouts + latest.unanswered > latest.refusals {
-                suspect.add(&what_peers_saw(&latest));
+                suspect.add(&what_peers_saw(scene, &latest));
             }
         }
-        (None, Some(link)) => suspect.add(&what_peers_saw(link)),
+        (None, Some(link)) => suspect.add(&what_peers_saw(scene, link)),
         (None, None) => {}
     }
 }
@@ -203,10 +206,15 @@ fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
     if last_words(scene, rank).is_some_and(|(at, _)| at < silence.period.until) {
         add_why(scene, &mut suspect, None);
     } else if scene.evidence.member(rank).is_some() {
-        suspect.add("Its history ends without a stop, so it crashed or was killed.");
+        let record = scene.by_product("history", "log");
+        suspect.add(&format!("Its {record} ends without a stop, so it crashed or was killed."));
     } else {
-        suspect.add(&what_peers_saw(&silence.link));
-        suspect.advice = "Give the doctor the data folder of that member too.".into();
+        suspect.add(&what_peers_saw(scene, &silence.link));
+        suspect.advice = format!(
+            "Give the doctor the {} of that member too.",
+            scene.by_product("data folder", "log")
+        )
+        .into();
     }
     suspect
 }

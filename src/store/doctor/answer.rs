@@ -4,6 +4,8 @@ use laconic_budget::blocks::heading;
 use laconic_budget::{Block, text};
 
 use crate::diagnosis::Diagnosis;
+use crate::etcd::contents;
+use crate::etcd::timeline::Moment;
 use crate::phrases::{about, time_of_day};
 use crate::scene::GAP;
 use crate::suspect::Severity;
@@ -14,6 +16,8 @@ use crate::verdict::{Status, Verdict};
 pub const SCREEN_LINES: usize = 24;
 /// At most this many headlines stand for the troubles that the first screen has no room for.
 const MAX_HEADLINES: usize = 5;
+/// A short timeline has this many last moments.
+const MAX_MOMENTS: usize = 30;
 
 /// Since when a trouble was seen, and whether it is over.
 fn when(trouble: &Trouble, verdict: &Verdict) -> String {
@@ -28,6 +32,9 @@ fn when(trouble: &Trouble, verdict: &Verdict) -> String {
     match (trouble.periods.len(), trouble.is_ongoing) {
         (1, _) if trouble.has_unknown_start => {
             format!("Until {}, {ago} ago. Its start was not seen.", time_of_day(last.until))
+        }
+        (1, true) if verdict.sampled_from.is_some_and(|from| first.from <= from) => {
+            "Since the start of the samples, or earlier.".to_owned()
         }
         (1, true) if pause > GAP.as_seconds() => format!("Since {began}, last {ago} ago."),
         (1, true) => format!("Since {began}."),
@@ -112,7 +119,9 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
     let mut blocks = screen(verdict, current, count);
     blocks.extend(entries(&current[count..], verdict));
     blocks.extend(entries(others, verdict));
-    if verdict.status != Status::Unknown {
+    // Most sources of etcd have no past, and the answer ends by saying so.
+    let lacks_past = !diagnosis.has_past && !diagnosis.unseen.is_empty();
+    if verdict.status != Status::Unknown && !lacks_past {
         blocks.push(heading("What changed"));
         blocks.push(if changes.is_empty() {
             Block::Paragraph(no_changes(diagnosis).to_owned())
@@ -120,5 +129,21 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
             Block::List(changes.iter().map(|change| change.words.clone()).collect())
         });
     }
+    blocks
+}
+
+/// The timeline of etcd's logs, and the contents of its snapshot. They are short unless `is_full`.
+pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
+    let mut blocks = Vec::new();
+    let all = &diagnosis.timeline;
+    let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_MOMENTS) };
+    if !all.is_empty() {
+        let earlier =
+            (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));
+        let line = |moment: &Moment| format!("{}: {}", time_of_day(moment.at_us), moment.words);
+        let lines = earlier.into_iter().chain(all[left_out..].iter().map(line));
+        blocks.extend([heading("What happened"), Block::List(lines.collect())]);
+    }
+    blocks.extend(diagnosis.contents.iter().flat_map(|it| contents::document(it, is_full)));
     blocks
 }

@@ -144,7 +144,8 @@ fn huge_requests(scene: &Scene) -> Vec<Suspect> {
                 severity: warning_if(true),
                 ..Suspect::new(kind, name.clone(), sightings)
             };
-            if kind == Kind::HugeRange {
+            // etcd's logs do not show whether the client's other work goes on.
+            if kind == Kind::HugeRange && scene.etcd().is_none() {
                 let slices = Vec::from_iter(all.iter().map(|(slice, _)| *slice));
                 judge_repeats(scene, &slices, &mut suspect);
             }
@@ -182,7 +183,7 @@ fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
             time(suspect.span().length().0),
             count(keys),
         );
-        if granter.is_some() {
+        if !suspect.culprit.names().is_empty() {
             suspect.add(&format!("Most leases were granted to {}.", suspect.culprit));
         }
         suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();

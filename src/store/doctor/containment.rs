@@ -69,7 +69,7 @@ pub fn command(
         }
         Target::Prefix(_) | Target::Key(_) => return None,
     };
-    if limits(scene).iter().any(|limit| limit.prefix == prefix) {
+    if scene.etcd().is_some() || limits(scene).iter().any(|limit| limit.prefix == prefix) {
         return None;
     }
     let mut flags = vec![format!("--bytes={}", allowance(scene, prefix)?)];

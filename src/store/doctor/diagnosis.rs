@@ -1,10 +1,12 @@
 //! The steps of a diagnosis, in their order.
 
-use laconic_history::{Evidence, Period, PrefixLimit};
+use laconic_history::{Contents, Evidence, Period, PrefixLimit};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::changes::{self, Change};
+use crate::etcd::timeline::{Moment, timeline};
+use crate::etcd::unseen::unseen;
 use crate::expected::Expected;
 use crate::scene::{DAY, HOUR, Scene};
 use crate::summary::{LevelRow, MemberRow, SymptomRow};
@@ -13,7 +15,7 @@ use crate::symptoms::{self, Symptom};
 use crate::trouble::Trouble;
 use crate::verdict::Verdict;
 use crate::{
-    absence, blame, bursts, client_links, disks, effects, groups, links, load, locks, losses,
+    absence, blame, bursts, client_links, disks, effects, etcd, groups, links, load, locks, losses,
     outages, piles, processor, refusals, settings, silence, space, splits, stalls, triggers,
     watches,
 };
@@ -37,6 +39,15 @@ pub struct Diagnosis {
     pub levels: Vec<LevelRow>,
     /// The limits by prefix, as the members knew them last.
     pub prefix_limits: Vec<PrefixLimit>,
+    /// What a snapshot of etcd holds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Contents>,
+    /// What the logs of etcd say, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub timeline: Vec<Moment>,
+    /// What the sources of etcd cannot show, and how to see it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<String>,
 }
 
 /// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
@@ -67,7 +78,11 @@ fn suspects(scene: &Scene) -> Vec<Suspect> {
     // These are troubles of their own only if none of the causes above explains them.
     outages::add_suspects(scene, &mut suspects);
     settings::add_suspects(scene, &mut suspects);
-    silence::add_suspects(scene, &mut suspects);
+    match scene.etcd() {
+        Some(etcd) => etcd::members::add_suspects(scene, etcd, &mut suspects),
+        // No source of etcd has the past requests, and their absence is no silence.
+        None => silence::add_suspects(scene, &mut suspects),
+    }
     suspects
 }
 
@@ -100,7 +115,10 @@ impl Diagnosis {
     pub fn expecting(evidence: &Evidence, period: Period, expected: &[Expected]) -> Diagnosis {
         let scene = Scene::new(evidence, period);
         let troubles = troubles(&scene, expected);
-        let changes = changes::largest(&scene);
+        let has_logs = scene.etcd().is_some_and(|etcd| !etcd.logged.is_empty());
+        // Where one source ends and another begins, every figure seems to change.
+        let is_mixed = scene.etcd().is_some_and(|it| it.sampled.is_some() && it.contents.is_some());
+        let changes = if has_logs || is_mixed { None } else { changes::largest(&scene) };
         Diagnosis {
             verdict: Verdict::of(&scene, &troubles),
             has_past: changes.is_some(),
@@ -112,6 +130,9 @@ impl Diagnosis {
                 .authority()
                 .map(|it| it.prefix_limits.clone())
                 .unwrap_or_default(),
+            contents: scene.etcd().and_then(|etcd| etcd.contents.clone()),
+            timeline: if has_logs { timeline(&scene, &troubles) } else { Vec::new() },
+            unseen: scene.etcd().map(|etcd| unseen(&scene, etcd)).unwrap_or_default(),
             troubles,
         }
     }

@@ -5,7 +5,7 @@ use laconic_history::{MemberHistory, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
 
 use crate::kind::Kind;
-use crate::phrases::{byte_rate, maintenance, time};
+use crate::phrases::{byte_rate, maintenance, subject, time};
 use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, runs_within, span, warning_if};
 use crate::thresholds::{Delay, LONG_APPLY, LONG_SYNC, SLOW_SYNC};
@@ -134,10 +134,11 @@ fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     }
 }
 
-/// The longest job, unless it has mostly waited for values from the disk.
-fn apply_delay(slice: &Slice) -> u64 {
+/// The longest job, unless it has mostly waited for the disk. etcd syncs twice in each job.
+fn apply_delay(scene: &Scene, slice: &Slice) -> u64 {
     let longest = slice.applying.longest_us;
-    if 2 * read_delay(slice) >= longest { 0 } else { longest }
+    let waited = scene.by_product(read_delay(slice), 3 * slice.syncs.longest_us);
+    if 2 * waited >= longest { 0 } else { longest }
 }
 
 fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
@@ -154,7 +155,18 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
     let sum = scene.sum(suspect.span().widened(SECOND, SECOND));
     if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
-        suspect.add(&format!("{} compacted the history at that time.", source.who));
+        suspect.add(&format!("{} compacted the history at that time.", subject(&source.who)));
+    }
+    if scene.etcd().is_some() {
+        let own = Slice::sum(scene.during(rank, suspect.span().widened(SECOND, SECOND)));
+        if own.sources.iter().any(|source| source.operation == "defragment") {
+            suspect.add("It was being defragmented, and serves nothing meanwhile.");
+            suspect.advice = "Defragment one member at a time, while no client uses it.".into();
+            suspect.is_normal = true;
+        } else {
+            suspect.add("That is the time in which it commits its database file to the disk.");
+            suspect.advice.then(ADVICE);
+        }
     }
     suspect
 }
@@ -173,7 +185,8 @@ pub fn suspects(scene: &Scene) -> Vec<Suspect> {
         found.extend(syncs.into_iter().map(|run| slow_syncs(scene, rank, run)));
         let reads = sightings(scene, member, scene.us(SHORTEST_DELAY), read_delay, |_| 0);
         found.extend(reads.into_iter().map(|run| slow_reads(scene, rank, run)));
-        let applying = sightings(scene, member, scene.us(SHORTEST_DELAY), apply_delay, |_| 0);
+        let applying =
+            sightings(scene, member, scene.us(SHORTEST_DELAY), |it| apply_delay(scene, it), |_| 0);
         found.extend(applying.into_iter().map(|run| slow_applying(scene, rank, run)));
     }
     found

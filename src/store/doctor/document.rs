@@ -69,7 +69,6 @@ fn members(rows: &[MemberRow]) -> Vec<Block> {
     });
     let links = Vec::from_iter(links);
     blocks.extend((!links.is_empty()).then_some(Block::List(links)));
-    blocks.push(Block::Paragraph(last_backup(rows)));
     blocks
 }
 
@@ -86,7 +85,7 @@ fn last_backup(rows: &[MemberRow]) -> String {
 /// An amount of `stock` with its unit.
 pub fn stock_amount(stock: Stock, value: f64) -> String {
     match stock {
-        Stock::Quota | Stock::Disk | Stock::Memory => size(value as u64),
+        Stock::Quota | Stock::Disk | Stock::Memory | Stock::FreePages => size(value as u64),
         _ => number(value, usize::from(value < 10.0)),
     }
 }
@@ -107,6 +106,8 @@ pub const fn stock_label(stock: Stock) -> &'static str {
         Stock::Streams => "streams of a connection",
         Stock::Certificate => "certificate",
         Stock::LostValues => "lost values",
+        Stock::FreePages => "free pages",
+        Stock::Backlog => "entries behind",
         Stock::Unknown => "other",
     }
 }
@@ -159,7 +160,13 @@ pub fn limits_table(limits: &[PrefixLimit]) -> Block {
 pub fn overview(diagnosis: &Diagnosis) -> Vec<Block> {
     let Diagnosis { member_states, levels, prefix_limits, .. } = diagnosis;
     let mut blocks = symptoms(&diagnosis.symptoms);
-    blocks.extend(members(member_states));
+    if !member_states.is_empty() {
+        blocks.extend(members(member_states));
+    }
+    // etcd does not remember its backups.
+    if diagnosis.unseen.is_empty() {
+        blocks.push(Block::Paragraph(last_backup(member_states)));
+    }
     if !prefix_limits.is_empty() {
         blocks.extend([heading("Limits"), limits_table(prefix_limits)]);
     }

@@ -165,8 +165,14 @@ fn lone_change(scene: &Scene, change: &ExplainedChange) -> Suspect {
     let former = scene.peers().map(|(rank, _)| rank).find(|it| scene.name(*it) == change.from);
     suspect.members = Vec::from_iter(former);
     suspect.resource = former.map_or(Resource::None, Resource::Process);
-    suspect.words.clone_from(&change.words);
     let is_planned = change.cause == ChangeCause::Transfer;
+    suspect.words.clone_from(&change.words);
+    if scene.etcd().is_some() {
+        // etcd does not measure what the clients have waited.
+        let why = if is_planned { "on request" } else { "for a reason that was not seen" };
+        suspect.words =
+            format!("{} took over from {} in term {}, {why}.", change.to, change.from, change.term);
+    }
     suspect.severity = Some(if is_planned { Severity::Note } else { Severity::Warning });
     suspect
 }
@@ -181,7 +187,7 @@ fn add_changes(scene: &Scene, suspect: &mut Suspect, changes: &[&ExplainedChange
     });
     suspect.severity = suspect.severity.or(Some(Severity::Warning));
     let Some(state) = scene.evidence.authority().map(|member| &member.state) else { return };
-    if state.goals.failover.is_none() && state.timeout < SECOND {
+    if scene.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
         let timeout = time(state.timeout.0);
         suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
         suspect.advice.then("Remove --election-timeout and --heartbeat-interval.");

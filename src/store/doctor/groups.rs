@@ -130,6 +130,10 @@ fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
             "Save the evidence for a bug report with `laconic doctor{endpoints} --out bug.gz`."
         ),
     ]);
+    if scene.etcd().is_some() {
+        suspect.words = "The cause was not found in what the doctor could see of etcd.".into();
+        suspect.advice = "Give the doctor the sources that the end of this answer names.".into();
+    }
     if worst.wait == Wait::Send {
         suspect.kind = Kind::SlowReader;
         suspect.words = "A client is slow to read its large responses.".into();

@@ -19,6 +19,7 @@
 //! `diagnosis` runs these steps. All of them read the evidence through a `scene`, compare it with
 //! the `thresholds`, and ask the `past` what is normal. None reads a sentence. Beside them,
 //! `changes` lists what differs from before. `answer`, `document` and `prometheus` show the result.
+//! `etcd` has what differs if the cluster is etcd.
 
 mod absence;
 mod advice;
@@ -33,6 +34,7 @@ mod diagnosis;
 mod disks;
 mod document;
 mod effects;
+mod etcd;
 mod expected;
 mod groups;
 mod kind;
@@ -68,11 +70,12 @@ mod trouble;
 mod verdict;
 mod watches;
 
-pub use answer::{answer, details, label, no_changes};
+pub use answer::{answer, background, details, label, no_changes};
 pub use changes::{Change, Figure, Unit};
 pub use culprits::Culprits;
 pub use diagnosis::Diagnosis;
 pub use document::{limits_table, overview, stock_amount, stock_label};
+pub use etcd::timeline::Moment;
 pub use expected::Expected;
 pub use kind::Kind;
 pub use phrases::{about, size, time_of_day};

@@ -215,8 +215,11 @@ fn faults(scene: &Scene, run: Vec<Measured>) -> Vec<Faulty> {
 }
 
 /// What the figures of a cut link say about its cause.
-fn why_cut(link: &Link) -> String {
-    if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
+fn why_cut(scene: &Scene, link: &Link) -> String {
+    if scene.etcd().is_some() {
+        "A firewall, a wrong peer URL, a rejected certificate and a frozen member all look like that."
+            .to_owned()
+    } else if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
         "TCP saw no loss, so a proxy in between has held the data back.".to_owned()
     } else {
         "They were running, so the network has dropped their packets.".to_owned()
@@ -253,7 +256,7 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
         }
         Fault::Cut => {
             let silent = time((link.down_us + link.longest_probe_us).min((seconds * 1e6) as u64));
-            let why = why_cut(link);
+            let why = why_cut(scene, link);
             (Kind::Partition, format!("The network was cut {links} for {silent}. {why}"), check)
         }
         Fault::Flapping => {
@@ -284,9 +287,14 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
         Fault::Distant => {
             let trip = time(link.fastest_probe_us);
             let words = format!("A round trip over the network {links} takes {trip}.");
-            let advice = "If the distance is intended, start the members with --profile=regions. \
-                          Otherwise check the route with mtr.";
-            (Kind::DistantMember, words, advice.to_owned())
+            let remedy = scene.by_product(
+                "start the members with --profile=regions",
+                "set --heartbeat-interval to the round trip, and --election-timeout to ten times that",
+            );
+            let advice = format!(
+                "If the distance is intended, {remedy}. Otherwise check the route with mtr."
+            );
+            (Kind::DistantMember, words, advice)
         }
     }
 }

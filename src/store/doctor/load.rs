@@ -11,7 +11,7 @@ use laconic_history::{Period, Slice, Use};
 use crate::containment::{self, Target};
 use crate::kind::Kind;
 use crate::past::is_new;
-use crate::phrases::{byte_rate, largest, list, rate, size, time, under};
+use crate::phrases::{byte_rate, largest, list, rate, size, subject, time, under};
 use crate::scene::Scene;
 use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
 use crate::thresholds::*;
@@ -77,15 +77,19 @@ const HABITS: [Habit; 8] = [
         patience: 3.0,
         delays: |_| true,
         words: |Seen { all, senders, seconds, .. }| {
-            let each = |sum: u64| sum / all.tally.requests.max(1);
+            let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
+            let each = |sum: u64| sum / requests.max(1);
+            // Each source of etcd lacks one of these.
+            let reading =
+                (read_us > 0).then(|| format!("takes {} to read, and ", time(each(read_us))));
+            let keys = (keys > 0).then(|| format!("{} with ", counted(each(keys), "key", "keys")));
             format!(
-                "{senders} sends expensive reads{}: {} ranges a second, each of which takes {} to \
-                 read, and returns {} with {}.",
+                "{senders} sends expensive reads{}: {} ranges a second, each of which {}returns {}{}.",
                 under(&all.what),
-                rate(all.tally.requests, *seconds),
-                time(each(all.tally.read_us)),
-                counted(each(all.tally.keys), "key", "keys"),
-                size(each(all.tally.bytes_returned)),
+                rate(requests, *seconds),
+                reading.unwrap_or_default(),
+                keys.unwrap_or_default(),
+                size(each(bytes_returned)),
             )
         },
         advice: "Let that client list once, in pages and without sorting, and then watch.",
@@ -103,7 +107,7 @@ const HABITS: [Habit; 8] = [
         patience: 5.0,
         delays: |_| false,
         words: |seen| {
-            let verb = if seen.senders == seen.all.who { "rewrites" } else { "rewrite" };
+            let verb = if seen.senders == subject(&seen.all.who) { "rewrites" } else { "rewrite" };
             format!(
                 "{} {verb} {} {} times a second. That is {} of the bytes.",
                 seen.senders,
@@ -299,7 +303,13 @@ impl Habit {
         let is_alarming =
             is_notable && self.is_waste && self.is_new(scene, (self.group)(&rows[0]), period);
         let all = Use { tally, ..rows[0].clone() };
-        let seen = Seen { all, senders: list(senders), seconds, cluster: scene.sum(period) };
+        let named = list(senders.into_iter().filter(|name| !name.is_empty()));
+        let unknown = match self.kind {
+            Kind::WriteConflicts | Kind::WatchFanOut => "unknown clients",
+            _ => "A client",
+        };
+        let senders = if named.is_empty() { unknown.to_owned() } else { named };
+        let seen = Seen { all, senders, seconds, cluster: scene.sum(period) };
         let mut suspect = Suspect {
             resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
             words: (self.words)(&seen),

@@ -40,8 +40,13 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
             Some((_, advice)) => advice.into(),
             None => Advice::from([
                 format!("Start {all} with the same data folder."),
-                "If that folder is lost for good, follow docs/recover.md, and delete no folder."
-                    .to_owned(),
+                format!(
+                    "If that folder is lost for good, {}, and delete no folder.",
+                    scene.by_product(
+                        "follow docs/recover.md",
+                        "restore the cluster from the data folder of a survivor or from a snapshot",
+                    )
+                ),
             ]),
         };
         suspect.members = missing;
@@ -76,8 +81,11 @@ fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
         down.retain(|(_, period)| (period.from..period.until).contains(from));
         let ranks = BTreeSet::from_iter(down.iter().map(|(rank, _)| *rank));
         let period = Period::new(*from, down.iter().map(|(_, period)| period.until).min()?);
-        let is_over = period.until + SECOND < scene.period.until && period.overlaps(scene.period);
-        (ranks.len() > scene.spare_voters().max(1) && is_over).then_some((period, ranks))
+        let is_over = period.until + SECOND < scene.period.until;
+        // Logs can end in the middle of an outage, and then no running member shows it.
+        let is_logged = scene.etcd().is_some() && !scene.is_now();
+        let counts = (is_over || is_logged) && period.overlaps(scene.period);
+        (ranks.len() > scene.spare_voters().max(1) && counts).then_some((period, ranks))
     });
     let (period, _) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
     let down = absences.iter().filter(|(_, absence)| absence.overlaps(period));

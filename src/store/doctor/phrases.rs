@@ -77,6 +77,11 @@ pub fn byte_rate(count: u64, seconds: f64) -> String {
     format!("{} a second", size((count as f64 / seconds) as u64))
 }
 
+/// The client `who` at the start of a sentence. Most sources of etcd do not name it.
+pub fn subject(who: &str) -> &str {
+    if who.is_empty() { "A client" } else { who }
+}
+
 /// ` under PREFIX`, or nothing if there is none.
 pub fn under(prefix: &str) -> String {
     if prefix.is_empty() { String::new() } else { format!(" under {prefix}") }
@@ -104,7 +109,8 @@ pub fn top_writer(sum: &Slice) -> Option<(Use, String)> {
         .filter(|key| key.who == source.who && 2 * key.tally.bytes_written > written);
     let place = key.map_or_else(|| under(&source.what), |key| format!(" to the key {}", key.what));
     let share = percent(part(written, sum.total.bytes_written).min(1.0));
-    let words = format!("{} wrote {}{place}, {share} of the bytes.", source.who, size(written));
+    let words =
+        format!("{} wrote {}{place}, {share} of the bytes.", subject(&source.who), size(written));
     Some((source.clone(), words))
 }
 
@@ -146,7 +152,7 @@ pub fn maintenance(sum: &Slice) -> String {
     let jobs = [("defragment", "a defragmentation"), ("backup", "a backup")];
     let found = jobs.into_iter().find_map(|(operation, job)| {
         let source = sum.sources.iter().find(|source| source.operation == operation)?;
-        Some(format!("{} ran {job} at that time.", source.who))
+        Some(format!("{} ran {job} at that time.", subject(&source.who)))
     });
     found.unwrap_or_default()
 }

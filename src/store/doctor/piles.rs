@@ -99,7 +99,9 @@ const PILES: [Pile; 4] = [
 pub fn lease_holder(scene: &Scene, period: Period) -> Option<Holder> {
     let sources = scene.sum(period).sources;
     let grants = sources.into_iter().filter(|source| source.operation == "lease grant");
-    let top = grants.max_by_key(|source| source.tally.requests)?;
+    let top = grants
+        .filter(|source| !source.who.is_empty())
+        .max_by_key(|source| source.tally.requests)?;
     Some(Holder { who: top.who, what: String::new(), amount: top.tally.requests })
 }
 
@@ -273,7 +275,10 @@ impl Pile {
         if let Some(holder) = peak.level.holders.first().filter(|_| self.stock == Stock::Waiters) {
             suspect.advice.then(holder_step(&holder.what));
         }
-        let Some(flag) = self.flag.filter(|_| peak.is_nearly_full) else { return Some(suspect) };
+        let has_limit = scene.etcd().is_none() || member.open_files.is_some();
+        let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {
+            return Some(suspect);
+        };
         if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
             suspect
                 .add(&format!("That is because the process may open only {} files.", count(files)));

@@ -79,6 +79,28 @@ fn explain(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     (Kind::PausedProcess, words, advice)
 }
 
+/// The same for etcd, which shows only from outside that it does not run.
+fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
+    if figures.longest_pause_us < figures.longest_turn_us {
+        let words = format!(
+            "sent its heartbeats up to {} late. etcd's log blames the disk for that, but a pause or \
+             a lack of CPU looks the same.",
+            time(figures.longest_turn_us)
+        );
+        let advice = "While that happens, run the doctor with --endpoints. It tells those apart.";
+        return (Kind::BusyMember, words, advice);
+    }
+    let words = format!(
+        "left calls unanswered that need no disk, for {} of the time and up to {} at once. So its \
+         process was stopped, throttled or short of CPU, unless the network to it fails.",
+        percent((figures.paused_us.max(figures.longest_pause_us) as f64 / 1e6 / seconds).min(1.0)),
+        time(figures.longest_pause_us),
+    );
+    let advice = "Look for a CPU limit on its container or service, for swapping, and with `top` \
+                  for other load on its machine.";
+    (Kind::PausedProcess, words, advice)
+}
+
 fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
     let mut figures = Processor::default();
     let mut seconds = 0.0;
@@ -86,20 +108,24 @@ fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
         figures.merge(&slice.processor);
         seconds += slice.period.seconds();
     }
-    let (kind, words, advice) = explain(&figures, seconds);
+    let (kind, words, advice) =
+        scene.by_product::<fn(&Processor, f64) -> _>(explain, explain_etcd)(&figures, seconds);
     let whole = span(run.iter().map(|(slice, _)| slice.period));
     let held_back = figures.paused_us.max(figures.throttled_us);
     let is_lasting =
         whole.seconds() >= LASTING_SECONDS && HELD_BACK.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
+    // Nothing tells whether etcd waits for a CPU, or is paused.
+    let may_be_starved = scene.by_product(kind == Kind::StarvedProcess, true);
+    let longest = scene.by_product(0, figures.longest_turn_us).max(figures.longest_pause_us);
     let name = scene.name(rank);
     Suspect {
         members: vec![rank],
         resource: Resource::Processor(rank),
         words: format!("{name} {words}"),
         advice: advice.into(),
-        severity: warning_if(is_lasting || figures.longest_pause_us >= scene.us(LONG_PAUSE)),
-        may_be_load: kind == Kind::BusyMember || (kind == Kind::StarvedProcess && is_busy),
+        severity: warning_if(is_lasting || longest >= scene.us(LONG_PAUSE)),
+        may_be_load: kind == Kind::BusyMember || (may_be_starved && is_busy),
         ..Suspect::new(kind, name, run.iter().map(|(_, sighting)| *sighting).collect())
     }
 }

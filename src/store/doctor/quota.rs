@@ -6,6 +6,7 @@ use laconic_history::{MemberHistory, Period, Slice, Stock};
 
 use crate::advice::Advice;
 use crate::containment::{self, Target};
+use crate::etcd;
 use crate::kind::Kind;
 use crate::past::{SHORTEST_PAST, work};
 use crate::phrases::{about, top_writer};
@@ -13,8 +14,9 @@ use crate::scene::{SECOND, Scene};
 use crate::suspect::Suspect;
 use crate::trend::stopped_compaction;
 
-const COMPACT: &str = "`etcdctl compact $(etcdctl endpoint status -w fields | awk \
-                       '/\"Revision\"/ {print $3; exit}')`";
+/// The shell's words for the current revision.
+pub const REVISION: &str =
+    "$(etcdctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}')";
 pub const DISARM: &str = "`etcdctl alarm disarm`";
 /// The retentions to choose from, with their seconds. With less, watchers could not reconnect.
 const RETENTIONS: [(&str, f64); 7] = [
@@ -94,7 +96,7 @@ fn advice(
     );
     let Some(storage) = storage else {
         return Advice::from([
-            format!("Delete what is not needed, and run {COMPACT}.{disarm}"),
+            format!("Delete what is not needed, and run `etcdctl compact {REVISION}`.{disarm}"),
             stop,
         ]);
     };
@@ -102,7 +104,9 @@ fn advice(
         let prefix = storage.prefixes.first().map_or("any prefix", |(prefix, ..)| prefix);
         let quota = 2 * filling.quota;
         return Advice::from([
-            format!("Delete what is not needed under {prefix}, and run {COMPACT}.{disarm}"),
+            format!(
+                "Delete what is not needed under {prefix}, and run `etcdctl compact {REVISION}`.{disarm}"
+            ),
             format!(
                 "If all is needed, set `--quota-backend-bytes={quota}` on all members.{disarm}"
             ),
@@ -117,7 +121,7 @@ fn advice(
         ),
         None => format!("{stop} No useful history fits at this rate."),
     };
-    Advice::from([format!("Run {COMPACT}.{disarm}"), lasting])
+    Advice::from([format!("Run `etcdctl compact {REVISION}`.{disarm}"), lasting])
 }
 
 /// The writes during `filling` that their clients did not make at the same rate before. `None` if
@@ -142,6 +146,9 @@ fn new_writes(scene: &Scene, filling: &Filling, written: &Slice) -> Option<Slice
 
 /// Adds what fills the quota of `member`, who has written it, and the advice that fits.
 pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
+    if let Some(sources) = scene.etcd() {
+        return etcd::quota::add_holders(scene, sources, member, suspect);
+    }
     let is_full = suspect.kind == Kind::QuotaFull;
     let growing = while_growing(scene, member, is_full);
     let Some(filling) = Filling::of(growing) else { return };

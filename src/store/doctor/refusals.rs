@@ -231,7 +231,7 @@ fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures
         "{} ({operation}{}) from {} at {} ended with \"{}\".",
         counted(*count, "attempt", "attempts"),
         key.map_or_else(|| under(what), |key| format!(" of the key {}", key.what)),
-        if who.is_empty() { "many clients" } else { who },
+        if who.is_empty() { scene.by_product("many clients", "unknown clients") } else { who },
         list(BTreeSet::from_iter(errors.iter().map(|symptom| scene.name(symptom.member)))),
         error_without_times(text),
     );
@@ -263,6 +263,11 @@ fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect>
     suspect.words = format!("{cause}: {}", evidence(scene, &errors, main, &rows));
     suspect.subject = cause.to_owned();
     suspect.advice = advice.into();
+    if scene.etcd().is_some() && class.error == ErrorKind::Mistake {
+        suspect.add(
+            "etcd has this code for a request that is too large, lacks a user, or is invalid.",
+        );
+    }
     if class.error == ErrorKind::FutureRevision {
         rewinds::explain(scene, &mut suspect);
     }

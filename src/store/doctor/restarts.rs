@@ -240,7 +240,10 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
         // An earlier version keeps no history, so an upgrade looks like this.
         Ending::Never | Ending::Unknown if restarts.len() == 1 && last.memory_kills.is_none() => {
             suspect.kind = Kind::Restart;
-            suspect.words = format!("{name} restarted{how_often}. It has no history from before.");
+            suspect.words = format!(
+                "{name} restarted{how_often}. {}",
+                scene.by_product("It has no history from before.", "How it had ended is unknown.")
+            );
             suspect.severity = Some(Severity::Note);
         }
         Ending::Failure(failure) => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::Peer;
 use laconic_history::names::is_local_url;
-use laconic_history::{Ending, Event, Evidence, Link, MemberHistory, Period, Slice};
+use laconic_history::{Ending, Etcd, Event, Evidence, Link, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 
 use crate::advice::quoted;
@@ -55,6 +55,16 @@ impl<'a> Scene<'a> {
     /// Whether the period reaches to the moment at which the members were asked.
     pub fn is_now(&self) -> bool {
         self.evidence.is_live && self.period.until + SECOND >= self.evidence.period().until
+    }
+
+    /// The sources of the evidence, if the cluster is etcd.
+    pub const fn etcd(&self) -> Option<&'a Etcd> {
+        self.evidence.etcd.as_ref()
+    }
+
+    /// The words for this cluster's product. Advice for etcd must name nothing that it lacks.
+    pub fn by_product<T>(&self, laconic: T, etcd: T) -> T {
+        if self.etcd().is_some() { etcd } else { laconic }
     }
 
     /// The microseconds of `delay` under this cluster's goal.

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
-use laconic_history::{ErrorKind, Event, Level, MemberHistory, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, Slice, Stock};
 
 use crate::containment;
+use crate::etcd;
 use crate::kind::Kind;
 use crate::past::goes_on;
 use crate::phrases::{about, byte_rate, size};
@@ -59,6 +60,12 @@ fn disk_words(scene: &Scene, member: &MemberHistory, level: &Level) -> String {
     )
 }
 
+/// Sorts first the `quota` that is reached first. Each member of etcd has a file of its own size.
+fn fullness(scene: &Scene, quota: &Level) -> (bool, i128) {
+    let used = scene.by_product(0, quota.value);
+    (quota.limit == 0, i128::from(quota.limit) - i128::from(used))
+}
+
 /// Why the alarm NOSPACE is active.
 fn no_space(scene: &Scene) -> Option<Suspect> {
     let shows = |it: &Slice| it.standing.no_space_us > 0 || has_error(it, ErrorKind::NoSpace);
@@ -68,7 +75,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         Some((member, levels.get(&Stock::Quota)?.clone()))
     });
     let quotas = Vec::from_iter(quotas);
-    let (member, quota) = quotas.iter().min_by_key(|(_, level)| level.limit)?;
+    let (member, quota) = quotas.iter().min_by_key(|(_, level)| fullness(scene, level))?;
     let mut suspect = Suspect::warning(Kind::QuotaFull, member.state.name(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::NoSpace];
@@ -93,7 +100,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
         suspect.advice =
             format!("Free space on that disk, outside the data folder. Then run {DISARM}.").into();
-    } else if lasts && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
+    } else if lasts && quota.limit > 0 && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.words = format!(
             "The alarm NOSPACE is still active and refuses all puts, although the store has only \
@@ -104,7 +111,10 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         suspect.advice = format!("Run {DISARM}.").into();
     } else {
         let state = if lasts { format!("is full, {alarm}") } else { "was full".to_owned() };
-        suspect.words = format!("The quota of {} {state}.", size(quota.limit));
+        suspect.words = match quota.limit {
+            0 => format!("The quota {state}."),
+            limit => format!("The quota of {} {state}.", size(limit)),
+        };
         if let Some((_, other)) = quotas.iter().find(|(_, level)| level.limit > quota.limit) {
             let name = member.state.name();
             suspect
@@ -133,7 +143,8 @@ fn outlook<'a>(
 
 /// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
 fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let limit = |it: &&MemberHistory| Some(it.slices.last()?.levels.get(&Stock::Quota)?.limit);
+    let limit =
+        |it: &&MemberHistory| Some(fullness(scene, it.slices.last()?.levels.get(&Stock::Quota)?));
     let member = scene.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
     let (level, forecast) = outlook(scene, scene.so_far(member), Stock::Quota)?;
     let share = part(level.value, level.limit);
@@ -153,10 +164,12 @@ fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     }
     add_holders(scene, member, &mut suspect);
     // A compaction may be on its way, and nothing shows yet how much that frees.
-    let next_compaction = member.compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
+    let is_compacted =
+        scene.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(scene, it));
+    let compacts_within = member.compacts_within.or(is_compacted.then_some(USUAL_COMPACTION));
+    let next_compaction = compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
     let is_premature = forecast.is_some_and(|(growth, seconds)| {
-        let can_wait =
-            if member.compacts_within.is_some() { next_compaction } else { URGENT_SECONDS };
+        let can_wait = if compacts_within.is_some() { next_compaction } else { URGENT_SECONDS };
         growth.period.seconds() < 2.0 * next_compaction && seconds > can_wait
     });
     let is_due = is_nearly_full || !is_premature;
@@ -219,8 +232,10 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
         suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
                          members' states differ, or someone has raised it by hand."
             .into();
-        suspect.advice =
-            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into();
+        suspect.advice = scene.by_product(
+            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into(),
+            etcd::members::divergence_advice(scene, None),
+        );
         return Some(suspect);
     }
     Some(closed_for_move(scene, suspect))
@@ -281,6 +296,12 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     let mut suspect = Suspect::warning(Kind::DamagedFiles, member.state.name(), span(periods));
     suspect.members = vec![member.state.rank];
     suspect.errors = &[ErrorKind::Damaged];
+    if member.state.rank == Etcd::SNAPSHOT_RANK {
+        suspect.words = format!("The database file is damaged: {}.", lines.first()?);
+        suspect.advice =
+            "Restore nothing from this file. Take a snapshot of a healthy member.".into();
+        return Some(suspect);
+    }
     suspect.words = format!("{} has found damage on its disk.", suspect.culprit);
     for line in lines.into_iter().take(2) {
         suspect.add(&format!("It logged: {line}."));

@@ -199,6 +199,7 @@ pub fn suspects(scene: &Scene) -> Vec<Suspect> {
     let contended = sum.sources.iter().filter(|row| row.tally.conflicts > 0);
     let prefixes = BTreeSet::from_iter(contended.map(|row| row.what.as_str()));
     found.extend(prefixes.into_iter().filter_map(|prefix| failing_retries(scene, prefix)));
-    found.extend(overdue_leases(scene));
+    // etcd counts an expiry only at the leader, and shows no lease's age.
+    found.extend(overdue_leases(scene).filter(|_| scene.etcd().is_none()));
     found
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::{Peer, part};
-use laconic_history::{Holder, Link, MemberHistory, Slice, Stock, error_without_times};
+use laconic_history::{Etcd, Holder, Link, MemberHistory, Slice, Stock, error_without_times};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -117,6 +117,9 @@ pub struct MemberRow {
     pub backup_age_us: Option<Micros>,
     /// Its links.
     pub links: Vec<LinkRow>,
+    /// Whether it is a member of etcd whose metrics were not read. Its figures are then unknown.
+    #[serde(skip)]
+    pub lacks_metrics: bool,
 }
 
 impl MemberRow {
@@ -124,10 +127,11 @@ impl MemberRow {
         let row = |(rank, peer): (u8, &Peer)| {
             let slices = scene.during(rank, scene.period);
             let name = scene.name(rank);
-            let Some(last) = slices.last() else {
+            let lacks_metrics = scene.etcd().is_some_and(|etcd| !etcd.measured.contains(&rank));
+            let Some(last) = slices.last().filter(|_| !lacks_metrics) else {
                 let is_absent = scene.evidence.absent.iter().any(|absent| absent.rank == rank);
                 let role = if is_absent { "missing" } else { "unknown" };
-                return MemberRow { name, role, ..MemberRow::default() };
+                return MemberRow { name, role, lacks_metrics, ..MemberRow::default() };
             };
             let sum = Slice::sum(slices);
             let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
@@ -139,6 +143,7 @@ impl MemberRow {
             MemberRow {
                 backup_age_us: scene.evidence.member(rank).and_then(backup_age),
                 name,
+                lacks_metrics,
                 role: match last.standing.leader {
                     _ if peer.is_learner => "learner",
                     Some(leader) if leader == rank => "leader",
@@ -160,7 +165,7 @@ impl MemberRow {
                 links: scene.peers().filter_map(link).collect(),
             }
         };
-        scene.peers().map(row).collect()
+        scene.peers().filter(|(rank, _)| *rank != Etcd::SNAPSHOT_RANK).map(row).collect()
     }
 }
 

@@ -65,6 +65,9 @@ pub const LOOP_MINUTES: u64 = 15;
 pub const MANY_RESTARTS: usize = 3;
 pub const MANY_MOVES: usize = 4;
 pub const MANY_SNAPSHOTS: usize = 3;
+/// A member of etcd is this far behind for a moment under load, but not for this long.
+pub const BACKLOG_ENTRIES: u64 = 100;
+pub const BACKLOG_SECONDS: f64 = 8.0;
 /// Fewer survive no failure.
 pub const MIN_VOTERS: usize = 3;
 /// etcd warns of this difference too.

@@ -8,7 +8,7 @@ use laconic_raft::Micros;
 
 use crate::kind::Kind;
 use crate::past::{goes_on, is_loop};
-use crate::phrases::{about, list};
+use crate::phrases::{about, list, subject};
 use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Severity, span};
 use crate::thresholds::MANY_MOVES;
@@ -53,7 +53,7 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
         _ => LONGEST_LEAD,
     };
     let acts = acts(scene, act, period.widened(lead, Micros(0)));
-    let clients = list(BTreeSet::from_iter(acts.iter().map(|(_, who)| (*who).clone())));
+    let clients = list(BTreeSet::from_iter(acts.iter().map(|(_, who)| subject(who).to_owned())));
     let times = span(acts.iter().map(|(at, _)| Period::new(*at, *at)));
     trouble.words += &match acts.len() {
         0 => return,
@@ -73,6 +73,6 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
         trouble.severity = trouble.severity.max(Severity::Warning);
         trouble.is_ongoing =
             goes_on(scene, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
-        trouble.advise(&format!("Stop {clients}: requests wait during each move.").into());
+        trouble.advise(&"Stop that client: requests wait during each move.".into());
     }
 }

@@ -129,6 +129,7 @@ impl Trouble {
         let kind = suspects[0].kind;
         let title = match kind.family() {
             Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
+            Kind::CorruptCluster if !members.is_empty() => "The members' data differ",
             _ => kind.headline(),
         };
         let is_over = !is_ongoing && !is_suffered;

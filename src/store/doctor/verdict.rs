@@ -5,6 +5,7 @@ use laconic_history::{MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::etcd;
 use crate::kind::Kind;
 use crate::past::is_present;
 use crate::phrases::{about, time, time_of_day};
@@ -53,6 +54,9 @@ pub struct Verdict {
     pub median_us: Option<Micros>,
     /// The 99th percentile.
     pub p99_us: Option<Micros>,
+    /// When the samples of etcd began, if nothing is known of the time before.
+    #[serde(skip)]
+    pub sampled_from: Option<Micros>,
 }
 
 /// The slices of the period, without those from before `member` had joined.
@@ -79,17 +83,26 @@ fn lead(scene: &Scene, status: Status, troubles: &[Trouble], failed: u64) -> &'s
         }
         Status::Hurt if is_wrong_now => "Clients were hurt.",
         Status::Hurt => "Clients were hurt, and that is over.",
+        Status::Warning if scene.etcd().is_some() && is_wrong_now => {
+            "The doctor saw no client hurt, but there is trouble."
+        }
+        Status::Warning if scene.etcd().is_some() => {
+            "The doctor saw no client hurt, but there was trouble."
+        }
         Status::Warning if is_wrong_now => "The members saw no client hurt, but there is trouble.",
         Status::Warning => "The members saw no client hurt, but there was trouble.",
         Status::Healthy if is_silent => "The members are well, but their clients are silent.",
         Status::Healthy if troubles.iter().any(|it| it.is_expected) => "All trouble is expected.",
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
-        Status::Healthy => "The cluster is healthy.",
+        Status::Healthy => scene.etcd().map_or("The cluster is healthy.", etcd::calm_lead),
     }
 }
 
 /// What the requests in `sum` have suffered.
 fn figures(scene: &Scene, sum: &Slice) -> String {
+    if let Some(sources) = scene.etcd() {
+        return etcd::figures(scene, sources);
+    }
     // A member that only tells whom it reaches has no history, and may have had any requests.
     let has_history = scene.members().any(|member| !member.version.is_empty());
     if !has_history && sum.total.requests == 0 {
@@ -137,7 +150,7 @@ impl Verdict {
         if status != Status::Unknown {
             words += &figures(scene, &sum);
         }
-        if !scene.evidence.is_live && status == Status::Healthy {
+        if !scene.evidence.is_live && scene.etcd().is_none() && status == Status::Healthy {
             words += &format!(" Nothing is known after {}.", time_of_day(scene.period.until));
         }
         let earlier = scene.members().filter_map(|member| {
@@ -162,6 +175,10 @@ impl Verdict {
             expired_leases: sum.standing.expired_leases,
             median_us: sum.latency(0.5),
             p99_us: sum.latency(0.99),
+            sampled_from: scene
+                .etcd()
+                .filter(|it| it.logged.is_empty())
+                .and_then(|it| Some(it.sampled?.from)),
         }
     }
 }

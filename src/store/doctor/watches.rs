@@ -41,6 +41,14 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
         if *watchers == 1 { "was" } else { "were" },
         time(*late_us),
     );
+    let behind = scene.by_product(
+        behind,
+        format!(
+            "At {name}, {} behind for {}",
+            counted(*watchers, "watcher was", "watchers were"),
+            time(*late_us)
+        ),
+    );
     let mut suspect = if *is_blocked {
         Suspect {
             words: format!("{behind}: the client does not read its watch events fast enough."),
@@ -58,6 +66,9 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             ..Suspect::new(Kind::LateWatchEvents, who.clone(), sightings)
         }
     };
+    if scene.etcd().is_some() {
+        suspect.add("While etcd serves watchers that are behind, its writes wait.");
+    }
     suspect.severity = Some(Severity::Hurt);
     // A compaction cancels a watcher that is behind.
     suspect.errors = &[ErrorKind::Compacted];

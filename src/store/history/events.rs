@@ -56,6 +56,8 @@ pub enum Act {
     Compaction,
     /// It has begun a backup.
     Backup,
+    /// It has defragmented a member of etcd.
+    Defragmentation,
     /// It has moved the leadership.
     LeaderMove,
     /// It has added, removed, promoted or updated a member.
@@ -164,6 +166,13 @@ pub enum Event {
         /// How long it had been silent.
         silent_us: u64,
     },
+    /// It has found that the clock of another member differs from its own.
+    ClockDrift {
+        /// That member's rank.
+        other: u8,
+        /// By how much.
+        drift_us: u64,
+    },
     /// A request was slow.
     Slow {
         /// That request and its longest stage, in words.
@@ -199,6 +208,7 @@ impl Event {
             Event::LeaderChanged { .. } | Event::SnapshotSent { .. } | Event::Acted { .. } => 8,
             Event::Deleted { .. } | Event::Removed { .. } | Event::StreamsCut { .. } => 4,
             Event::Damage { .. } | Event::HugeRead { .. } | Event::HugeWrite { .. } => 2,
+            Event::ClockDrift { .. } => 4,
             Event::Slow { .. } | Event::Unknown => 1,
         }
     }

@@ -10,13 +10,14 @@ use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::Observation;
+use crate::etcd::Etcd;
 use crate::events::{Event, MachineKills};
 use crate::levels::PrefixLimit;
 use crate::period::Period;
 use crate::slice::Slice;
 
-/// The version of a saved file.
-const VERSION: u32 = 1;
+/// The version of a saved file. Version 1 is still written for Laconic, so that 0.3 reads it.
+const VERSION: u32 = 2;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 const MAX_JSON_BYTES: u64 = 256 << 20;
 
@@ -107,6 +108,9 @@ pub struct Evidence {
     pub asked: Option<Period>,
     /// Why it is incomplete.
     pub problems: Vec<String>,
+    /// Set if the cluster is etcd.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<Etcd>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -134,7 +138,8 @@ impl Evidence {
         let led = |member: &MemberHistory| {
             (self.is_live && member.state.is_leader).then_some(member.state.members.len())
         };
-        self.members.iter().max_by_key(|member| (led(member), member.now))
+        let is_member = |member: &MemberHistory| member.state.rank != Etcd::SNAPSHOT_RANK;
+        self.members.iter().max_by_key(|member| (is_member(member), led(member), member.now))
     }
 
     /// When each member saw a removal, and the rank and the name of the removed one.
@@ -158,7 +163,8 @@ impl Evidence {
 
     /// The content of a file with this evidence.
     pub fn encode(&self) -> Vec<u8> {
-        let saved = Saved { laconic_evidence: VERSION, evidence: self };
+        let version = if self.etcd.is_some() { VERSION } else { 1 };
+        let saved = Saved { laconic_evidence: version, evidence: self };
         let json = serde_json::to_vec(&saved).expect("its maps have simple keys");
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(&json).and_then(|()| encoder.finish()).expect("memory has room")

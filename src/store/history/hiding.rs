@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use crate::counts::controller::ENCRYPTED;
+use crate::etcd::Contents;
 use crate::events::{Ending, Event};
 use crate::evidence::Evidence;
 use crate::names;
@@ -126,7 +127,7 @@ impl Aliases {
             Event::Removed { name, .. } => self.hide_member(name),
             Event::Heard { event, .. } => self.hide_event(event),
             Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } => {}
-            Event::Budget { .. } | Event::Unknown => {}
+            Event::Budget { .. } | Event::ClockDrift { .. } | Event::Unknown => {}
         }
     }
 }
@@ -157,6 +158,12 @@ impl Evidence {
             member.machine_kills = None;
             for limit in &mut member.prefix_limits {
                 aliases.hide_key(&mut limit.prefix);
+            }
+        }
+        for contents in self.etcd.iter_mut().flat_map(|etcd| &mut etcd.contents) {
+            let Contents { prefixes, keys, controllers, .. } = contents;
+            for row in prefixes.iter_mut().chain(keys).chain(controllers) {
+                aliases.hide_pair(&mut row.who, &mut row.what);
             }
         }
         aliases

@@ -36,6 +36,10 @@ pub enum Stock {
     Certificate,
     /// The values of which no good copy is left.
     LostValues,
+    /// The bytes of etcd's database that are free, and still count for the quota.
+    FreePages,
+    /// The entries by which a member of etcd is behind the others.
+    Backlog,
     /// One that only a later version knows.
     #[serde(other)]
     Unknown,

@@ -5,10 +5,12 @@
 //! Each second becomes a [`Slice`]: what the clients did and suffered (`uses`, `errors`), how each
 //! resource fared (`figures`), how full everything is (`levels`), and the `events`. `meters` and
 //! `node` measure for it. The [`History`] merges slices as they age, and `file` stores them. The
-//! histories of all members are the [`Evidence`] for a diagnosis.
+//! histories of all members are the [`Evidence`] for a diagnosis. Evidence about [`Etcd`] has the
+//! same form.
 
 pub mod counts;
 mod errors;
+mod etcd;
 mod events;
 mod evidence;
 mod figures;
@@ -32,6 +34,7 @@ mod usage;
 mod uses;
 
 pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
+pub use etcd::{Contents, Divergence, Etcd, Stored};
 pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
 pub use evidence::{Absent, Evidence, MemberHistory};
 pub use figures::{Disk, Link, Processor, Standing, Work};

@@ -1,6 +1,6 @@
 //! Tells what an error's text means.
 //!
-//! These texts come from the kernel, from the TLS library, or from members of any version, so they
+//! These texts come from the kernel, from a TLS library, or from members of any version, so they
 //! have no type. This is the only place that searches them. Hidden evidence keeps these phrases.
 
 /// A cause that the text of an error shows.
@@ -44,10 +44,11 @@ pub enum Sign {
 
 /// The first phrase that a text contains decides. Members of all versions refuse each other with
 /// the phrases of a split, so those must not change.
-const PHRASES: [(&str, Sign); 25] = [
+const PHRASES: [(&str, Sign); 32] = [
     ("called one of cluster", Sign::Split),
     ("has separated these", Sign::Split),
     ("started from different states", Sign::Split),
+    ("cluster ID mismatch", Sign::Split),
     ("have lost their terms, and wait for each other", Sign::Stalemate),
     ("user name is empty", Sign::NoUser),
     ("too many operations", Sign::TooManyOperations),
@@ -57,13 +58,19 @@ const PHRASES: [(&str, Sign); 25] = [
     ("fatal alert: Certificate", Sign::OwnCertificateRejected),
     ("fatal alert: BadCertificate", Sign::OwnCertificateRejected),
     ("fatal alert: UnsupportedCertificate", Sign::OwnCertificateRejected),
+    ("remote error: tls", Sign::OwnCertificateRejected),
     ("extended key usage", Sign::WrongKeyUsage),
+    ("incompatible key usage", Sign::WrongKeyUsage),
+    ("x509:", Sign::BadCertificate),
+    ("provide a certificate", Sign::BadCertificate),
+    ("not look like a TLS handshake", Sign::WrongScheme),
     ("invalid peer certificate", Sign::BadCertificate),
     ("no certificates", Sign::BadCertificate),
     ("plaintext", Sign::WrongScheme),
     ("fatal alert", Sign::Handshake),
     ("certificate", Sign::Handshake),
     ("failed to lookup", Sign::Dns),
+    ("no such host", Sign::Dns),
     ("no free inode", Sign::NoInode),
     ("No space left", Sign::NoSpace),
     ("quota exceeded", Sign::NoSpace),

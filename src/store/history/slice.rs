@@ -210,6 +210,11 @@ impl Slice {
         }
     }
 
+    /// Counts the time of one request.
+    pub fn add_latency(&mut self, took_us: u64) {
+        *self.latencies.entry(bucket(took_us)).or_default() += 1;
+    }
+
     /// Shortens the lists to what a history keeps.
     pub fn trim(&mut self) {
         let mut links = Vec::from_iter(std::mem::take(&mut self.client_links));

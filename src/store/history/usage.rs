@@ -14,7 +14,7 @@ use crate::events::Event;
 use crate::evidence::MemberHistory;
 use crate::period::Period;
 use crate::served::{ReadHashes, ServedRequest, Timing};
-use crate::slice::{Slice, SlowRequests, bucket};
+use crate::slice::{Slice, SlowRequests};
 use crate::uses::{Sender, Use, UseTable};
 
 const MAX_EVENTS: usize = 64;
@@ -152,7 +152,7 @@ impl Usage {
 
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
         let took = tally.busy_us;
-        *self.recent.slice.latencies.entry(bucket(took)).or_default() += 1;
+        self.recent.slice.add_latency(took);
         let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
         if took > goal.0 && took > served.patience(goal).0 {
             // A request that has failed counts as that, but still shows where the time went.

@@ -14,5 +14,5 @@ pub use crate::lifecycle::data_folder::{carry, files_in, has_store};
 pub use crate::lifecycle::founding::listed as listed_members;
 pub use crate::lifecycle::preflight::problems as problems_of_settings;
 pub use crate::lifecycle::restore::{contents as snapshot_contents, describe};
-pub use crate::lifecycle::unpacking::open as unpack;
+pub use crate::lifecycle::unpacking::{open as unpack, open_leaving as unpack_leaving};
 pub use crate::security::tls::{Tls, check_not_expired, connector, try_handshake};

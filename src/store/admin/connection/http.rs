@@ -2,13 +2,14 @@
 //! ping.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_doctor::time_of_day;
 use laconic_raft::Micros;
 use laconic_server::for_admin::{Url, VISIT};
 use prost::bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::UnixTime;
@@ -81,6 +82,7 @@ async fn open_with(
     connector: Option<TlsConnector>,
 ) -> Result<Sender, Error> {
     let mut stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    stream.set_nodelay(true)?;
     stream.write_all(first).await?;
     match connector.filter(|_| url.is_tls) {
         Some(connector) => {
@@ -88,6 +90,44 @@ async fn open_with(
         }
         None if url.is_tls => Err("https needs --cacert".into()),
         None => start_http(stream).await,
+    }
+}
+
+/// Fetches `path` with HTTP/1.0. Without TLS, etcd takes all of HTTP/2 for gRPC.
+pub async fn fetch_page(
+    url: &Url,
+    connector: Option<TlsConnector>,
+    path: &str,
+) -> Result<String, Error> {
+    let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    let mut stream: Box<dyn Stream> = match connector.filter(|_| url.is_tls) {
+        Some(connector) => {
+            let mut config = rustls::ClientConfig::clone(connector.config());
+            config.alpn_protocols.clear();
+            let connector = TlsConnector::from(Arc::new(config));
+            Box::new(connector.connect(url.host.clone().try_into()?, stream).await?)
+        }
+        None if url.is_tls => return Err("https needs --cacert".into()),
+        None => Box::new(stream),
+    };
+    let url = url.to_string();
+    let host = url.rsplit('/').next().unwrap_or_default();
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
+    stream.flush().await?;
+    let mut bytes = Vec::new();
+    match stream.take(MAX_ANSWER_BYTES as u64).read_to_end(&mut bytes).await {
+        // A proxy may close the connection without TLS's last message.
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error.into()),
+        _ => {}
+    }
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut response = httparse::Response::new(&mut headers);
+    match (response.parse(&bytes), response.code) {
+        (Ok(httparse::Status::Complete(start)), Some(200)) => {
+            Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
+        }
+        (Ok(_), Some(code)) => Err(format!("it answers with the status {code}").into()),
+        _ => Err("it does not answer in HTTP".into()),
     }
 }
 

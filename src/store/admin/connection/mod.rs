@@ -119,6 +119,11 @@ impl Access {
         Ok(answer)
     }
 
+    /// Fetches a page that needs no login, such as `/metrics`, on a new connection.
+    pub async fn page(&self, url: &Url, path: &str) -> Result<String, Error> {
+        http::fetch_page(url, self.connector.clone(), path).await
+    }
+
     async fn log_in(&self, connection: &mut Connection) -> Result<(), Error> {
         let Some((name, password)) = self.login.clone() else { return Ok(()) };
         connection.token = None;
@@ -142,6 +147,11 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The token of its login, which all members of etcd accept.
+    pub fn token(&self) -> Option<String> {
+        self.token.clone()
+    }
+
     /// Calls a `method` such as `KV/Put`, which has one response.
     pub async fn call<R: Message + Default>(
         &self,

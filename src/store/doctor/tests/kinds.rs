@@ -156,3 +156,34 @@ fn each_kind_nearly_fires() {
     }));
     assert_eq!(wrong, []);
 }
+
+#[test]
+fn the_advice_for_etcd_names_nothing_that_only_laconic_has() {
+    // No source of etcd has the figures for these.
+    let unmeasured = [
+        ClosedForMove,
+        LostFolder,
+        PrefixLimited,
+        ImpossibleGoal,
+        UnservedApi,
+        ManyWithoutUser,
+        DiskFull,
+    ];
+    let own = [
+        "laconic limit",
+        "laconic trace",
+        "laconic budget",
+        "docs/",
+        "--profile",
+        "--max-watchers",
+        "--max-conn",
+    ];
+    for kind in Kind::iter().filter(|kind| !unmeasured.contains(kind)) {
+        let (example, mut world) = (example(kind), World::new());
+        (example.cause)(&mut world, example.strengths[1]);
+        world.evidence.etcd = Some(Default::default());
+        for trouble in world.diagnose().troubles {
+            assert!(!own.iter().any(|word| trouble.advice.contains(word)), "{kind}: {trouble:?}");
+        }
+    }
+}

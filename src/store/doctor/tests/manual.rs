@@ -34,7 +34,10 @@ fn threshold(kind: Kind) -> String {
         DistantClient => format!("{CLIENT_LINK_SECONDS} s; a habit"),
         LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
         IdleTimeout => format!("{IDLE_CUTS} times; a note"),
-        LaggingMember => format!("{MANY_SNAPSHOTS} within {LOOP_MINUTES} minutes"),
+        LaggingMember => format!(
+            "{MANY_SNAPSHOTS} snapshots within {LOOP_MINUTES} minutes; in etcd also \
+             {BACKLOG_ENTRIES} entries for {BACKLOG_SECONDS} s"
+        ),
         Transfer => format!("a note; a warning for {MANY_MOVES} within {LOOP_MINUTES} minutes"),
         QuotaFilling => format!("{FULL_QUOTA}, or full within {FORECAST_HOURS} hours"),
         DiskFilling => format!("{FULL_DISK}, or full within {FORECAST_HOURS} hours"),

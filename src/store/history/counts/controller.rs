@@ -2,10 +2,12 @@
 //!
 //! The API server makes every write itself, but it notes who asked for it in the object's
 //! `managedFields`. The entry with the latest time is that of this write. A value is untrusted
-//! input, and only that name ever leaves it.
+//! input, and only that name and that time ever leave it.
 
 use std::borrow::Cow;
+use std::time::UNIX_EPOCH;
 
+use laconic_raft::Micros;
 use prost::Message;
 use prost::bytes::Bytes;
 use serde::Deserialize;
@@ -50,11 +52,14 @@ struct ProtobufTime {
     seconds: i64,
 }
 
-fn in_protobuf(envelope: Bytes) -> Option<String> {
+fn in_protobuf(envelope: Bytes) -> Option<(String, Option<Micros>)> {
     let object = fields(envelope, 2).next()?;
     let metadata = fields(object, 1).next()?;
     let entries = fields(metadata, 17).take(MAX_ENTRIES).flat_map(ProtobufEntry::decode);
-    latest(entries.map(|entry| (entry.time.map(|time| time.seconds), entry.manager)).collect())
+    let entries = entries.map(|entry| (entry.time.map(|time| time.seconds), entry.manager));
+    let (name, seconds) = latest(entries.collect())?;
+    let seconds = seconds.and_then(|seconds| u32::try_from(seconds).ok());
+    Some((name, seconds.map(|seconds| Micros::from_seconds(seconds.into()))))
 }
 
 #[derive(Deserialize)]
@@ -77,21 +82,27 @@ struct JsonEntry<'a> {
     time: Option<&'a str>,
 }
 
-fn in_json(value: &[u8]) -> Option<String> {
+fn in_json(value: &[u8]) -> Option<(String, Option<Micros>)> {
     let entries = serde_json::from_slice::<JsonObject>(value).ok()?.metadata.entries;
     let entries = entries.iter().take(MAX_ENTRIES);
-    latest(entries.map(|entry| (entry.time, entry.manager.as_bytes())).collect())
+    let (name, time) =
+        latest(entries.map(|entry| (entry.time, entry.manager.as_bytes())).collect())?;
+    let time = time.and_then(|text| humantime::parse_rfc3339(text).ok());
+    let since_1970 = time.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Some((name, since_1970.map(|length| Micros::from_seconds(length.as_secs()))))
 }
 
-/// The name with the latest time. Times have whole seconds, so it can be one of two.
-fn latest<T: Ord + Copy>(entries: Vec<(T, impl AsRef<[u8]>)>) -> Option<String> {
+/// The name with the latest time, and that time. Times have whole seconds, so it can be one of two.
+fn latest<T: Ord + Copy>(entries: Vec<(T, impl AsRef<[u8]>)>) -> Option<(String, T)> {
     let last = entries.iter().map(|(time, _)| *time).max()?;
     let names = entries.iter().filter(|(time, _)| *time == last).map(|(_, name)| name.as_ref());
     let mut names = Vec::from_iter(names.filter(|name| !name.is_empty()));
     names.sort();
     names.dedup();
     let shown = names.iter().take(2).map(|name| printable(&name[..name.len().min(MAX_NAME_BYTES)]));
-    Some(Vec::from_iter(shown).join(" or ")).filter(|name| !name.is_empty())
+    Some(Vec::from_iter(shown).join(" or "))
+        .filter(|name| !name.is_empty())
+        .map(|name| (name, last))
 }
 
 /// Whether `value` looks like an object of Kubernetes.
@@ -102,10 +113,15 @@ pub fn is_object(value: &[u8]) -> bool {
 
 /// The controller that has written `value`, if it is an object of Kubernetes that names one.
 pub fn controller_of(value: &Bytes) -> Option<String> {
+    last_change(value).map(|(name, _)| name)
+}
+
+/// That controller, and the Unix time of its change if the object has one.
+pub fn last_change(value: &Bytes) -> Option<(String, Option<Micros>)> {
     if value.starts_with(PROTOBUF_MAGIC) {
         in_protobuf(value.slice(PROTOBUF_MAGIC.len()..))
     } else if value.starts_with(ENCRYPTED_MAGIC) {
-        Some(ENCRYPTED.to_owned())
+        Some((ENCRYPTED.to_owned(), None))
     } else {
         in_json(value)
     }

@@ -190,6 +190,36 @@ impl<R: Read + Seek> Database<R> {
         Reader::open(input).map(Database)
     }
 
+    /// Opens a database that may be truncated, to read what is left of it. Also returns how many
+    /// bytes it lacks.
+    ///
+    /// # Errors
+    /// If the input fails, or has no meta page.
+    pub fn open_rest(input: R) -> io::Result<(Database<R>, u64)> {
+        Reader::open_rest(input).map(|(reader, missing)| (Database(reader), missing))
+    }
+
+    /// The size of the database, as etcd's quota counts it.
+    pub const fn bytes(&self) -> u64 {
+        self.0.bytes()
+    }
+
+    /// The size of its free pages.
+    ///
+    /// # Errors
+    /// If the input fails or is damaged.
+    pub fn free_bytes(&mut self) -> io::Result<u64> {
+        self.0.free_bytes()
+    }
+
+    /// All active alarms.
+    ///
+    /// # Errors
+    /// If the input fails or is damaged.
+    pub fn alarms(&mut self) -> io::Result<Vec<AlarmMember>> {
+        self.all("alarm")?.into_iter().map(|(key, _)| decode(key)).collect()
+    }
+
     fn all(&mut self, bucket: &str) -> io::Result<Vec<Pair>> {
         self.0.bucket(bucket)?.into_iter().flatten().collect()
     }

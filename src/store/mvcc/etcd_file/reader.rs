@@ -6,6 +6,8 @@ use super::page::{
     BRANCH, BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, LEAF, META_BYTES, Meta, damaged, number,
 };
 
+const META_PAGES: u64 = 2;
+
 pub struct Reader<R> {
     input: R,
     meta: Meta,
@@ -34,7 +36,15 @@ fn read_at(input: &mut (impl Read + Seek), at: u64, bytes: &mut [u8]) -> io::Res
 }
 
 impl<R: Read + Seek> Reader<R> {
-    pub fn open(mut input: R) -> io::Result<Reader<R>> {
+    pub fn open(input: R) -> io::Result<Reader<R>> {
+        match Reader::open_rest(input)? {
+            (reader, 0) => Ok(reader),
+            _ => Err(damaged("it is truncated")),
+        }
+    }
+
+    /// Opens a file that may be truncated. Also returns how many bytes it lacks.
+    pub fn open_rest(mut input: R) -> io::Result<(Reader<R>, u64)> {
         let length = input.seek(SeekFrom::End(0))?;
         let mut meta_at = |at: u64| {
             let mut bytes = [0; META_BYTES];
@@ -49,10 +59,42 @@ impl<R: Read + Seek> Reader<R> {
         };
         let meta = first.into_iter().chain(second).max_by_key(|meta| meta.transaction);
         let meta = meta.ok_or_else(|| damaged("it has no valid meta page"))?;
-        if meta.pages > length / meta.page_bytes {
-            return Err(damaged("it is truncated"));
+        let pages = meta.pages.min(length / meta.page_bytes);
+        let missing = (meta.pages - pages).saturating_mul(meta.page_bytes);
+        Ok((Reader { input, meta: Meta { pages, ..meta } }, missing))
+    }
+
+    /// The size of all pages, whether they are in use or free.
+    pub const fn bytes(&self) -> u64 {
+        self.meta.pages * self.meta.page_bytes
+    }
+
+    /// The size of the pages that belong to no tree. It reads only the header of each leaf.
+    pub fn free_bytes(&mut self) -> io::Result<u64> {
+        let buckets = self.tree(self.meta.root, &[])?.map(|pair| number(&pair?.1, 0, 8));
+        let mut unread = buckets.collect::<io::Result<Vec<u64>>>()?;
+        // A small bucket is stored in its parent, and has no root.
+        unread.retain(|root| *root != 0);
+        unread.push(self.meta.root);
+        let Meta { page_bytes, pages, .. } = self.meta;
+        let mut free = pages.saturating_sub(META_PAGES);
+        while let Some(page) = unread.pop() {
+            let wrong = || damaged(format!("page {page} is not a part of its tree"));
+            let mut header = [0; HEADER_BYTES];
+            read_at(&mut self.input, page.min(pages) * page_bytes, &mut header)?;
+            free = free.checked_sub(1 + number(&header, 12, 4)?).ok_or_else(wrong)?;
+            if number(&header, 0, 8)? != page || unread.len() as u64 > pages {
+                return Err(wrong());
+            }
+            if number(&header, 8, 2)? as u16 == BRANCH {
+                let mut elements = vec![0; number(&header, 10, 2)? as usize * ELEMENT_BYTES];
+                self.input.read_exact(&mut elements)?;
+                for element in elements.chunks(ELEMENT_BYTES) {
+                    unread.push(number(element, 8, 8)?);
+                }
+            }
         }
-        Ok(Reader { input, meta })
+        Ok(free * page_bytes)
     }
 
     /// The pairs of the bucket `name`; `None` if there is no such bucket.

@@ -44,7 +44,12 @@ fn other_format(start: &[u8]) -> Option<&'static str> {
 
 /// The unpacked content of `path`. If that needs a copy, it is made in the folder `scratch`.
 pub fn open(path: &Path, scratch: &Path) -> Result<File, Failure> {
-    let source = Source { path, scratch };
+    open_leaving(path, scratch, 0)
+}
+
+/// Does the same, but fails before a copy leaves less than `reserve` bytes free in `scratch`.
+pub fn open_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File, Failure> {
+    let source = Source { path, scratch, reserve };
     let mut file = File::open(path).map_err(|error| source.wrong(error))?;
     let kind = file.metadata().map_err(|error| source.wrong(error))?;
     if kind.is_dir() {
@@ -71,6 +76,7 @@ pub fn open(path: &Path, scratch: &Path) -> Result<File, Failure> {
 struct Source<'a> {
     path: &'a Path,
     scratch: &'a Path,
+    reserve: u64,
 }
 
 impl Source<'_> {
@@ -91,6 +97,10 @@ impl Source<'_> {
         let mut copy = tempfile::tempfile_in(self.scratch).map_err(cannot_write)?;
         let mut buffer = vec![0; 1 << 16];
         while let count @ 1.. = content.read(&mut buffer).map_err(|it| self.cannot_unpack(it))? {
+            let free = rustix::fs::fstatvfs(&copy).map_or(u64::MAX, |it| it.f_bavail * it.f_frsize);
+            if free < self.reserve {
+                return Err(cannot_write(io::Error::other("too little is free; see TMPDIR")));
+            }
             copy.write_all(&buffer[..count]).map_err(cannot_write)?;
         }
         Ok(copy)

@@ -1,0 +1,92 @@
+//! Tells a snapshot of etcd from its logs, and both from Laconic's own files.
+
+use std::fs::File;
+use std::io::{Cursor, Read};
+use std::path::{Path, PathBuf};
+
+use laconic_mvcc::etcd_file::is_database;
+use laconic_server::Failure;
+use laconic_server::for_admin::has_store;
+use laconic_util::text_file::{Stream, open_text};
+use rustix::fs::{FlockOperation, flock};
+
+/// Enough of a file to tell its kind.
+const START_BYTES: u64 = 4_096;
+/// Where the database is, below a data folder or one of its parts.
+const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
+/// How zip, gzip, xz, zstd and bzip2 begin. One layer of gzip is gone by then.
+const PACKED: [&[u8]; 5] = [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
+
+/// A log, and its text.
+pub struct LogFile {
+    pub(super) path: PathBuf,
+    pub(super) text: Stream,
+}
+
+/// A file or folder that was given to the doctor.
+pub enum Input {
+    /// A database of etcd, which may be packed.
+    Snapshot(PathBuf),
+    /// Text that may be a log of etcd.
+    Log(LogFile),
+    /// The content of a file that may be saved evidence.
+    Saved(Stream),
+    /// A folder or a history of Laconic, or nothing that the doctor reads.
+    Other,
+}
+
+fn contains(bytes: &[u8], text: &str) -> bool {
+    bytes.windows(text.len()).any(|part| part == text.as_bytes())
+}
+
+/// The database at `path`, unless its member runs. That would change pages while they are read.
+fn stopped(path: PathBuf) -> Result<Input, Failure> {
+    let file = File::open(&path).map_err(|error| Failure::input(path.display(), error))?;
+    if flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK) {
+        let cause = "its member is running: use --endpoints with --take-snapshot";
+        return Err(Failure::input(path.display(), cause));
+    }
+    Ok(Input::Snapshot(path))
+}
+
+impl Input {
+    /// Looks at the start of `path`. A pipe is opened only once.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is the database of a running member.
+    pub fn of(path: &Path) -> Result<Input, Failure> {
+        if path.is_dir() {
+            let mut databases = DATABASES.iter().map(|name| path.join(name));
+            let found = databases.find(|file| file.is_file()).filter(|_| !has_store(path));
+            return found.map_or(Ok(Input::Other), stopped);
+        }
+        if path.file_name().is_some_and(|name| name == laconic_history::file::NAME) {
+            return Ok(Input::Other);
+        }
+        let wrong = |error| Failure::input(path.display(), error);
+        let mut text = open_text(path).map_err(wrong)?;
+        let mut start = Vec::new();
+        let read = text.by_ref().take(START_BYTES).read_to_end(&mut start);
+        read.map_err(|error| {
+            Failure::input(path.display(), format!("cannot be read to its end: {error}"))
+        })?;
+        let is_snapshot = is_database(&start)
+            || PACKED.iter().any(|magic| start.starts_with(magic))
+            || path.extension().is_some_and(|ending| ending == "db");
+        if is_snapshot && !path.is_file() {
+            return Err(Failure::input(path.display(), "a snapshot must be a file, and no pipe"));
+        }
+        if is_snapshot {
+            return stopped(path.to_owned());
+        }
+        let has_log_field = ["\"msg\"", "\"log\"", "\"__CURSOR\"", "\"MESSAGE\""];
+        let is_saved = contains(&start, "\"laconic_evidence\"")
+            || (start.starts_with(b"{") && !has_log_field.iter().any(|it| contains(&start, it)));
+        let text: Stream = Box::new(Cursor::new(start).chain(text));
+        Ok(if is_saved {
+            Input::Saved(text)
+        } else {
+            Input::Log(LogFile { path: path.into(), text })
+        })
+    }
+}

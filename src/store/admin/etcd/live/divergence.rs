@@ -1,0 +1,88 @@
+//! Finds members whose data differ, from their revisions and applied indexes.
+//!
+//! The same entries give the same revision. But Status reads the two numbers one after the other,
+//! so under load a single answer proves nothing.
+
+use std::collections::BTreeMap;
+
+use laconic_history::Divergence;
+
+/// So many samples must show it, and they must be this percentage of those that could.
+const MIN_SAMPLES: u64 = 5;
+const MIN_PERCENT: u64 = 80;
+/// A pair forgets half of its samples after this many, so that a repair or a new fault shows.
+const MAX_SAMPLES: u64 = 60;
+
+/// What one member has said in one second.
+#[derive(Clone, Copy)]
+pub struct Position {
+    pub rank: u8,
+    pub applied: u64,
+    pub revision: i64,
+}
+
+#[derive(Default)]
+struct Pair {
+    /// The samples in which the first had applied all that the second had.
+    comparable: u64,
+    /// Those in which it still had a lower revision.
+    lower: u64,
+    revisions: (i64, i64),
+}
+
+#[derive(Default)]
+pub struct Comparison(BTreeMap<(u8, u8), Pair>);
+
+impl Comparison {
+    /// Adds the `positions` of one moment.
+    pub fn add(&mut self, positions: &[Position]) {
+        for one in positions {
+            let earlier =
+                positions.iter().filter(|it| it.rank != one.rank && it.applied <= one.applied);
+            for other in earlier {
+                let pair = self.0.entry((one.rank, other.rank)).or_default();
+                if pair.comparable == MAX_SAMPLES {
+                    pair.comparable /= 2;
+                    pair.lower /= 2;
+                }
+                pair.comparable += 1;
+                if one.revision < other.revision {
+                    pair.lower += 1;
+                    pair.revisions = (one.revision, other.revision);
+                }
+            }
+        }
+    }
+
+    pub fn diverged(&self) -> Vec<Divergence> {
+        let is_clear = |pair: &Pair| {
+            pair.lower >= MIN_SAMPLES && 100 * pair.lower >= MIN_PERCENT * pair.comparable
+        };
+        let found = self.0.iter().filter(|(_, pair)| is_clear(pair));
+        let divergence = |(&(rank, other), pair): (&(u8, u8), &Pair)| Divergence {
+            rank,
+            other,
+            revisions: pair.revisions,
+            samples: pair.lower,
+        };
+        found.map(divergence).collect()
+    }
+}
+
+#[test]
+fn only_a_repeated_difference_is_a_divergence() {
+    let diverged = |lacks: fn(u64) -> (u64, i64)| {
+        let mut comparison = Comparison::default();
+        for second in 0..14 {
+            let (applied, revision) = (100 + 10 * second, 50 + 10 * second as i64);
+            let (entries, revisions) = lacks(second);
+            let odd =
+                Position { rank: 1, applied: applied - entries, revision: revision - revisions };
+            comparison.add(&[Position { rank: 0, applied, revision }, odd]);
+        }
+        Vec::from_iter(comparison.diverged().iter().map(|it| (it.rank, it.other)))
+    };
+    assert_eq!(diverged(|_| (0, 3)), [(1, 0)]);
+    assert_eq!(diverged(|_| (3, 3)), [], "it only lags");
+    assert_eq!(diverged(|second| (0, (second % 2) as i64)), [], "its answers are not atomic");
+}

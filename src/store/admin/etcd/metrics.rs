@@ -1,0 +1,113 @@
+//! Reads etcd's page `/metrics`, and compares two of them.
+
+use std::collections::BTreeMap;
+
+use laconic_history::Work;
+
+use super::parse_id;
+
+/// The values on one page, by their name and then by the text of their labels.
+#[derive(Clone, Default)]
+pub struct Metrics(BTreeMap<String, BTreeMap<String, f64>>);
+
+/// The value of the label `name` in `labels`. None of those that are read contains a comma.
+pub fn label<'a>(labels: &'a str, name: &str) -> &'a str {
+    let value = |pair: &'a str| pair.strip_prefix(name)?.strip_prefix("=\"")?.strip_suffix('"');
+    labels.split(',').find_map(value).unwrap_or_default()
+}
+
+fn parse_line(line: &str) -> Option<(&str, &str, f64)> {
+    let (name, labels, rest) = match line.split_once('{') {
+        Some((name, rest)) => rest.rsplit_once('}').map(|(labels, rest)| (name, labels, rest))?,
+        None => line.split_once(' ').map(|(name, rest)| (name, "", rest))?,
+    };
+    let value: f64 = rest.split_whitespace().next()?.parse().ok()?;
+    value.is_finite().then_some((name, labels, value))
+}
+
+impl Metrics {
+    pub fn parse(page: &str) -> Metrics {
+        let mut all = BTreeMap::<String, BTreeMap<String, f64>>::new();
+        // Most lines count the errors that gRPC's methods never had.
+        let is_needed = |line: &&str| {
+            !(line.starts_with('#') || (line.starts_with("grpc_") && line.ends_with(" 0")))
+        };
+        for (name, labels, value) in page.lines().filter(is_needed).filter_map(parse_line) {
+            all.entry(name.to_owned()).or_default().insert(labels.to_owned(), value);
+        }
+        Metrics(all)
+    }
+
+    /// The labels and the value of each series of `name`.
+    pub fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> + use<'_> {
+        self.0.get(name).into_iter().flatten().map(|(labels, value)| (labels.as_str(), *value))
+    }
+
+    /// The sum of all series of `name`; `None` if this version of etcd lacks it.
+    pub fn get(&self, name: &str) -> Option<f64> {
+        self.0.get(name).map(|series| series.values().sum())
+    }
+
+    /// The same as a whole number.
+    pub fn count(&self, name: &str) -> Option<u64> {
+        self.get(name).map(|value| value as u64)
+    }
+
+    /// The ID of the member whose page this is.
+    pub fn member_id(&self) -> Option<u64> {
+        self.series("etcd_server_id").find_map(|(labels, _)| parse_id(label(labels, "server_id")))
+    }
+
+    /// By how much each value has risen since `before`.
+    pub fn since(&self, before: &Metrics) -> Metrics {
+        let mut rises = self.clone();
+        for (name, series) in &mut rises.0 {
+            for (labels, old) in before.series(name) {
+                if let Some(value) = series.get_mut(labels) {
+                    *value = (*value - old).max(0.0);
+                }
+            }
+        }
+        rises
+    }
+
+    /// The upper bounds of the histogram `name` with their counts so far, in rising order. Only
+    /// the series whose labels contain `part` count.
+    fn buckets(&self, name: &str, part: &str) -> Vec<(f64, f64)> {
+        let series = self.series(&format!("{name}_bucket")).filter(|(it, _)| it.contains(part));
+        let bucket = |(labels, count)| Some((label(labels, "le").parse::<f64>().ok()?, count));
+        let mut buckets = Vec::from_iter(series.filter_map(bucket));
+        buckets.sort_by(|one, other| one.0.total_cmp(&other.0));
+        buckets
+    }
+
+    /// The bounds between which this `share` of the samples of a histogram is reached.
+    pub fn quantile(&self, name: &str, part: &str, share: f64) -> Option<(f64, f64)> {
+        let buckets = self.buckets(name, part);
+        let (_, all) = *buckets.last().filter(|(_, all)| *all > 0.0)?;
+        let place = buckets.iter().position(|(_, count)| *count >= share * all)?;
+        Some((place.checked_sub(1).map_or(0.0, |below| buckets[below].0), buckets[place].0))
+    }
+
+    /// The jobs in a histogram of seconds. The longest one took at least as long as this says.
+    pub fn work(&self, name: &str) -> Work {
+        let count = self.count(&format!("{name}_count")).unwrap_or(0);
+        let time_us = (self.get(&format!("{name}_sum")).unwrap_or(0.0) * 1e6) as u64;
+        let (least, _) = self.quantile(name, "", 1.0).unwrap_or_default();
+        let longest_us = ((least * 1e6) as u64).max(time_us.checked_div(count).unwrap_or(0));
+        Work { count, time_us, longest_us }
+    }
+}
+
+#[test]
+fn a_histogram_gives_the_work_between_two_pages() {
+    let page = |fast: u64, all: u64, sum: f64| {
+        Metrics::parse(&format!(
+            "# TYPE s histogram\ns_bucket{{le=\"0.256\"}} {fast}\ns_bucket{{le=\"+Inf\"}} {all}\n\
+             s_bucket{{le=\"0.002\"}} {fast}\ns_sum {sum:e}\r\ns_count {all} 1700000000\nnan NaN\n{{"
+        ))
+    };
+    let rise = page(19, 20, 1.5).since(&page(10, 10, 1.0));
+    assert_eq!(rise.work("s"), Work { count: 10, time_us: 500_000, longest_us: 256_000 });
+    assert_eq!((rise.get("nan"), rise.get("missing")), (None, None));
+}

@@ -1,0 +1,151 @@
+//! The costs of etcd, as far as its metrics show them.
+
+use laconic_budget::Block;
+use laconic_budget::blocks::{heading, table};
+use laconic_budget::words::{count, number};
+use laconic_doctor::size;
+use laconic_history::counts::part;
+use laconic_history::{Evidence, MemberHistory, Period, Slice};
+use serde::Serialize;
+
+const NO_MESSAGES: &str = "etcd has no counters for its messages by type. `laconic watch etcd` \
+                           counts them in a packet capture.";
+
+/// What one member of etcd has spent.
+#[derive(Clone, Debug, Serialize)]
+pub struct MemberCosts {
+    /// Its name.
+    pub name: String,
+    /// For how long it was sampled.
+    pub seconds: f64,
+    /// The syncs of its log.
+    pub log_syncs: u64,
+    /// The commits of its database file. Each takes two more syncs.
+    pub database_commits: u64,
+    /// The entries that were committed.
+    pub entries: u64,
+    /// The bytes written to its log. The metrics lack those of the database file.
+    pub log_bytes: u64,
+    /// The bytes sent to the other members.
+    pub peer_bytes: u64,
+}
+
+/// The calls of one operation.
+#[derive(Clone, Debug, Serialize)]
+pub struct Calls {
+    /// That operation.
+    pub operation: String,
+    /// How many all members got.
+    pub count: u64,
+    /// How many of them went to a follower.
+    pub at_followers: u64,
+    /// How many failed.
+    pub failed: u64,
+}
+
+/// What a cluster of etcd has spent. As JSON it is the output of `laconic budget` for etcd.
+#[derive(Clone, Debug, Serialize)]
+pub struct EtcdCosts {
+    /// The members whose metrics were read.
+    pub members: Vec<MemberCosts>,
+    /// The calls of clients, the most frequent first.
+    pub calls: Vec<Calls>,
+    /// Why it is incomplete.
+    pub problems: Vec<String>,
+}
+
+impl MemberCosts {
+    fn of(member: &MemberHistory, slices: &[Slice]) -> MemberCosts {
+        let sum = Slice::sum(slices);
+        MemberCosts {
+            name: member.state.name(),
+            seconds: slices.iter().map(|slice| slice.period.seconds()).sum(),
+            log_syncs: sum.spent.log_syncs,
+            database_commits: sum.applying.count,
+            entries: sum.spent.commits,
+            log_bytes: sum.spent.bytes_written,
+            peer_bytes: sum.links.values().map(|link| link.sent_bytes).sum(),
+        }
+    }
+
+    fn row(&self) -> Vec<String> {
+        let rate = |amount: u64| number(amount as f64 / self.seconds, 1);
+        let daily = |bytes: u64| size((bytes as f64 / self.seconds * 86_400.0) as u64);
+        let batch = (self.log_syncs > 0).then(|| number(part(self.entries, self.log_syncs), 2));
+        vec![
+            self.name.clone(),
+            rate(self.log_syncs),
+            rate(self.database_commits),
+            batch.unwrap_or("-".to_owned()),
+            daily(self.log_bytes),
+            daily(self.peer_bytes),
+        ]
+    }
+}
+
+impl EtcdCosts {
+    /// The costs in `period`; `None` if `evidence` is not of etcd.
+    pub fn of(evidence: &Evidence, period: Period) -> Option<EtcdCosts> {
+        let etcd = evidence.etcd.as_ref()?;
+        let sampled = etcd.sampled.unwrap_or_default();
+        let period = Period::new(period.from.max(sampled.from), period.until.min(sampled.until));
+        let (members, calls) = (Vec::new(), Vec::new());
+        let mut costs = EtcdCosts { members, calls, problems: evidence.problems.clone() };
+        for member in evidence.members.iter().filter(|it| etcd.measured.contains(&it.state.rank)) {
+            let slices = member.during(period);
+            costs.members.extend((!slices.is_empty()).then(|| MemberCosts::of(member, slices)));
+            for slice in slices {
+                costs.add_calls(slice, slice.standing.leader != Some(member.state.rank));
+            }
+        }
+        costs.calls.sort_by_key(|calls| std::cmp::Reverse(calls.count));
+        Some(costs)
+    }
+
+    fn add_calls(&mut self, slice: &Slice, is_follower: bool) {
+        for row in slice.operations.iter().filter(|row| row.tally.requests > 0) {
+            let known = self.calls.iter().position(|calls| calls.operation == row.operation);
+            let place = known.unwrap_or_else(|| {
+                let operation = row.operation.clone();
+                self.calls.push(Calls { operation, count: 0, at_followers: 0, failed: 0 });
+                self.calls.len() - 1
+            });
+            let calls = &mut self.calls[place];
+            calls.count += row.tally.requests;
+            calls.failed += row.tally.failed;
+            calls.at_followers += if is_follower { row.tally.requests } else { 0 };
+        }
+    }
+
+    /// The costs as headings and tables.
+    pub fn document(&self) -> Vec<Block> {
+        let mut blocks = vec![heading("Costs of etcd")];
+        if self.members.is_empty() {
+            blocks.push(Block::Paragraph("They are unknown without etcd's metrics.".to_owned()));
+            return blocks;
+        }
+        let head =
+            ["member", "log syncs/s", "db commits/s", "entries/sync", "log/day", "to peers/day"];
+        blocks.push(table(&head, 1, self.members.iter().map(MemberCosts::row).collect()));
+        let words =
+            "Each commit of the database takes two more syncs. etcd does not count its bytes.";
+        blocks.push(Block::Paragraph(words.to_owned()));
+        if !self.calls.is_empty() {
+            let row = |it: &Calls| {
+                vec![
+                    it.operation.clone(),
+                    count(it.count),
+                    count(it.at_followers),
+                    count(it.failed),
+                ]
+            };
+            let head = ["method", "calls", "at followers", "failed"];
+            blocks.extend([
+                heading("Calls by method"),
+                table(&head, 1, self.calls.iter().map(row).collect()),
+            ]);
+        }
+        blocks.extend([heading("Messages by type"), Block::Paragraph(NO_MESSAGES.to_owned())]);
+        blocks
+    }
+}

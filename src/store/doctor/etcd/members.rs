@@ -1,0 +1,134 @@
+//! Finds members of etcd whose data differ, that stay behind, or whose clocks drift.
+
+use std::collections::BTreeMap;
+
+use laconic_budget::words::count;
+use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, Stock};
+use laconic_raft::Micros;
+
+use crate::advice::Advice;
+use crate::kind::Kind;
+use crate::phrases::{list, time};
+use crate::scene::{GAP, Scene};
+use crate::suspect::{Severity, Sighting, Suspect, span};
+use crate::thresholds::{BACKLOG_ENTRIES, BACKLOG_SECONDS};
+
+/// The steps for members whose data differ. `odd` is the one that differs from all others.
+pub fn divergence_advice(scene: &Scene, odd: Option<u8>) -> Advice {
+    let compare = "Compare the members with `etcdctl endpoint hashkv --cluster`.";
+    let Some((rank, peer)) = scene.peers().find(|(rank, _)| Some(*rank) == odd) else {
+        return Advice::from([
+            compare,
+            "Save a snapshot of each member. Then replace the members that differ from the \
+             majority, each with an empty data folder.",
+            "If the alarm CORRUPT is active, end it with `etcdctl alarm disarm`.",
+        ]);
+    };
+    let name = scene.name(rank);
+    Advice::from([
+        format!("Take {name} out of the clients' endpoints."),
+        format!("{compare} Keep a copy of the data folder of {name}."),
+        format!(
+            "If {name} has the wrong data, run `etcdctl member remove {:x}`, and add it again with \
+             an empty data folder.",
+            peer.id
+        ),
+    ])
+}
+
+fn divergence(scene: &Scene, etcd: &Etcd) -> Option<Suspect> {
+    let Divergence { rank, other, revisions, samples } = *etcd.diverged.first()?;
+    let is_in_all =
+        |it: &u8| etcd.diverged.iter().all(|pair| pair.rank == *it || pair.other == *it);
+    let odd = [rank, other].into_iter().find(is_in_all).filter(|_| etcd.diverged.len() > 1);
+    let ranks = odd.map_or(vec![rank, other], |odd| vec![odd]);
+    let names = Vec::from_iter(ranks.iter().map(|rank| scene.name(*rank)));
+    let mut suspect = Suspect::warning(Kind::CorruptCluster, names, etcd.sampled?);
+    suspect.members = ranks;
+    suspect.severity = Some(Severity::Hurt);
+    suspect.subject = "divergence".to_owned();
+    suspect.harm = "What a client reads depends on the member that it asks.".into();
+    suspect.words = format!(
+        "The members have diverged. In {samples} samples, {} had applied all entries that {} had, \
+         and still had a lower revision: last {} against {}.",
+        scene.name(rank),
+        scene.name(other),
+        revisions.0,
+        revisions.1,
+    );
+    suspect.advice = divergence_advice(scene, odd);
+    Some(suspect)
+}
+
+/// A member that stays far behind, unless one of the `suspects` is about it. That one says so then.
+fn backlog(scene: &Scene, member: &MemberHistory, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let levels = scene.so_far(member).iter().rev();
+    let levels =
+        levels.map_while(|slice| Some((slice.period, slice.levels.get(&Stock::Backlog)?.value)));
+    let behind = Vec::from_iter(levels.take_while(|(_, entries)| *entries >= BACKLOG_ENTRIES));
+    let ((_, last), (_, first)) = (behind.first()?, behind.last()?);
+    let period = span(behind.iter().map(|(period, _)| *period));
+    if period.seconds() < BACKLOG_SECONDS || last < first {
+        return None;
+    }
+    let (rank, name) = (member.state.rank, member.state.name());
+    let words =
+        format!("{name} is {} entries behind the others, and does not catch up.", count(*last));
+    if let Some(cause) =
+        suspects.iter_mut().find(|it| it.members.contains(&rank) && it.severity.is_some())
+    {
+        cause.add(&words);
+        return None;
+    }
+    let mut suspect = Suspect::warning(Kind::LaggingMember, name.clone(), period);
+    suspect.members = vec![rank];
+    suspect.words = words;
+    suspect.advice = Advice::from([
+        format!(
+            "Take {name} out of the clients' endpoints, and write less until it has caught up."
+        ),
+        format!("Look in the log of {name} for snapshots that fail."),
+    ]);
+    Some(suspect)
+}
+
+fn clock_drift(scene: &Scene) -> Option<Suspect> {
+    let mut pairs = BTreeMap::<(u8, u8), u64>::new();
+    let mut sightings = Vec::new();
+    for member in scene.members() {
+        let rank = member.state.rank;
+        for (at, event) in member.during(scene.period).iter().flat_map(|slice| &slice.events) {
+            if let Event::ClockDrift { other, drift_us } = *event {
+                pairs.insert((rank.min(other), rank.max(other)), drift_us);
+                // etcd repeats this warning every 30 seconds.
+                sightings.push(Sighting::of(Period::new(*at, *at + GAP).widened(Micros(0), GAP)));
+            }
+        }
+    }
+    let (&(one, other), &drift_us) = pairs.first_key_value()?;
+    let is_in_all = |rank: &u8| pairs.keys().all(|(a, b)| a == rank || b == rank);
+    let ranks = Vec::from_iter([one, other].into_iter().filter(is_in_all));
+    let mut suspect = Suspect::new(
+        Kind::ClockSkew,
+        Vec::from_iter(ranks.iter().map(|it| scene.name(*it))),
+        sightings,
+    );
+    // A single late probe looks like a drift too.
+    suspect.severity =
+        Some(if suspect.sightings.len() > 2 { Severity::Warning } else { Severity::Note });
+    suspect.words = format!(
+        "The clocks of {} differ by {}. Certificates and tokens depend on them.",
+        list([one, other].map(|rank| scene.name(rank))),
+        time(drift_us),
+    );
+    suspect.advice = "Check the time service of those machines with `timedatectl`.".into();
+    suspect.members = ranks;
+    Some(suspect)
+}
+
+pub fn add_suspects(scene: &Scene, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
+    let mut found = Vec::from_iter(scene.members().filter_map(|it| backlog(scene, it, suspects)));
+    found.extend(divergence(scene, etcd).filter(|it| it.was_seen_in(scene.period)));
+    found.extend(clock_drift(scene));
+    suspects.extend(found);
+}

@@ -1,0 +1,68 @@
+//! What differs if the cluster is etcd. All other rules judge its evidence as they judge Laconic's.
+//!
+//! etcd has free pages and needs a defragmentation, so `quota` has other steps. `members` has the
+//! faults that only its sources show. `timeline`, `contents` and `unseen` complete the answer.
+
+pub mod contents;
+pub mod members;
+pub mod quota;
+pub mod timeline;
+pub mod unseen;
+
+use laconic_budget::words::{count, counted};
+use laconic_history::{Etcd, Period};
+
+use crate::phrases::{about, size, time, time_of_day};
+use crate::scene::Scene;
+
+/// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
+pub fn calm_lead(etcd: &Etcd) -> &'static str {
+    match (etcd.sampled.is_some(), etcd.logged.is_empty(), etcd.contents.is_some()) {
+        (true, ..) if etcd.measured.is_empty() => {
+            "The members answer, but their metrics are unknown."
+        }
+        (true, ..) => "The cluster is healthy.",
+        (false, true, _) => "The snapshot shows no trouble.",
+        (false, false, false) => "The logs show no trouble.",
+        (false, false, true) => "The logs and the snapshot show no trouble.",
+    }
+}
+
+/// A sentence on each source, each after a space.
+pub fn figures(scene: &Scene, etcd: &Etcd) -> String {
+    let mut words = String::new();
+    if let Some(sampled) =
+        etcd.sampled.filter(|it| it.overlaps(scene.period) && !etcd.measured.is_empty())
+    {
+        let period =
+            Period::new(sampled.from.max(scene.period.from), sampled.until.min(scene.period.until));
+        let sum = scene.sum(period);
+        words += &format!(
+            " In {}, etcd got {}: {} failed, and {} known to have taken longer than {}.",
+            about(period.seconds()),
+            counted(sum.total.requests, "request", "requests"),
+            count(sum.total.failed),
+            counted(sum.total.slow, "is", "are"),
+            time(scene.goal),
+        );
+    }
+    let logs = scene.members().filter(|member| etcd.logged.contains(&member.state.rank));
+    let covered = logs.flat_map(|member| member.during(scene.period)).map(|slice| slice.period);
+    if let Some(covered) = covered.reduce(Period::joined) {
+        words += &format!(
+            " The logs of {} cover {} from {}.",
+            counted(etcd.logged.len() as u64, "member", "members"),
+            about(covered.seconds()),
+            time_of_day(covered.from),
+        );
+    }
+    if let Some(contents) = &etcd.contents {
+        words += &format!(
+            " The snapshot has {} at revision {}, in a file of {}.",
+            counted(contents.total.keys, "key", "keys"),
+            contents.revision,
+            size(contents.file_bytes),
+        );
+    }
+    words
+}

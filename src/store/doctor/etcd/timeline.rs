@@ -1,0 +1,68 @@
+//! Puts what the logs of all members say into one order.
+
+use laconic_history::counts::leader_changes;
+use laconic_history::{Act, Ending, Event};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::kind::Kind;
+use crate::phrases::about;
+use crate::scene::Scene;
+use crate::trouble::Trouble;
+
+/// Something that happened.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Moment {
+    /// When.
+    pub at_us: Micros,
+    /// What, in a sentence.
+    pub words: String,
+}
+
+fn event_words(scene: &Scene, name: &str, event: &Event) -> Option<String> {
+    Some(match event {
+        Event::Started { after: Ending::Never, .. } => {
+            format!("{name} started for the first time.")
+        }
+        Event::Started { after: Ending::Crash, .. } => {
+            format!("{name} started after a crash or a kill.")
+        }
+        Event::Started { .. } => format!("{name} started."),
+        Event::Stopped { failure } if failure.is_empty() => format!("{name} was asked to stop."),
+        Event::Stopped { failure } => format!("{name} ended with: {failure}."),
+        Event::Removed { name: removed, .. } => format!("{name} applied the removal of {removed}."),
+        Event::SnapshotSent { to, .. } => format!("{name} sent a snapshot to {}.", scene.name(*to)),
+        Event::Acted { act: Act::Backup, .. } => format!("{name} began to send a backup."),
+        Event::Acted { act: Act::Defragmentation, .. } => {
+            format!("{name} finished a defragmentation.")
+        }
+        _ => return None,
+    })
+}
+
+/// The members' events, the changes of leader, and each time of the `troubles`, oldest first.
+pub fn timeline(scene: &Scene, troubles: &[Trouble]) -> Vec<Moment> {
+    let mut moments = Vec::new();
+    for member in scene.members() {
+        let name = member.state.name();
+        for (at, event) in member.during(scene.period).iter().flat_map(|slice| &slice.events) {
+            moments
+                .extend(event_words(scene, &name, event).map(|words| Moment { at_us: *at, words }));
+        }
+    }
+    for change in leader_changes(&scene.evidence.observations(scene.period), |it| scene.name(it)) {
+        let words = format!("{} became the leader after {}.", change.to, change.from);
+        moments.push(Moment { at_us: Micros(change.at_us), words });
+    }
+    // The events above say all that these would.
+    let is_event =
+        |kind| matches!(kind, Kind::Restart | Kind::Transfer | Kind::Unknown | Kind::MemberRemoved);
+    for trouble in troubles.iter().filter(|trouble| !is_event(trouble.kind)) {
+        moments.extend(trouble.periods.iter().map(|period| Moment {
+            at_us: period.from,
+            words: format!("{}, for {}.", trouble.headline, about(period.seconds())),
+        }));
+    }
+    moments.sort();
+    moments
+}

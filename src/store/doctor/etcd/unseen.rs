@@ -1,0 +1,97 @@
+//! Says what the sources cannot show, and which command would.
+
+use laconic_budget::words::counted;
+use laconic_history::Etcd;
+
+use crate::advice::quoted;
+use crate::phrases::{about, list};
+use crate::scene::Scene;
+
+const SAVE_LOG: &str = "Save each member's log, as with `journalctl -u etcd > etcd-1.log` or \
+                        kubectl logs, and run `laconic doctor etcd-*.log`.";
+
+fn of_sampling(scene: &Scene, etcd: &Etcd) -> Vec<String> {
+    let names = |is_meant: &dyn Fn(u8) -> bool| {
+        list(
+            scene.peers().map(|(rank, _)| rank).filter(|it| is_meant(*it)).map(|it| scene.name(it)),
+        )
+    };
+    let was_asked = |rank| etcd.sampled.is_some_and(|it| !scene.during(rank, it).is_empty());
+    let is_absent = |rank| scene.evidence.absent.iter().any(|absent| absent.rank == rank);
+    let mut lines = Vec::new();
+    let unmeasured = names(&|rank| was_asked(rank) && !etcd.measured.contains(&rank));
+    if !unmeasured.is_empty() {
+        lines.push(format!(
+            "The disks, links and requests of {unmeasured} are unknown, because they are in the \
+             metrics. Give the URLs of etcd's --listen-metrics-urls in --metrics-urls."
+        ));
+    }
+    let unreached = names(&|rank| !was_asked(rank) && !is_absent(rank));
+    if !unreached.is_empty() {
+        lines.push(format!(
+            "This machine does not reach {unreached}, although the other members do. Run the doctor \
+             there, or add URLs that work to --endpoints."
+        ));
+    }
+    if etcd.logged.is_empty() {
+        let elections = etcd.earlier_elections.map(|(changes, age)| {
+            let changes = counted(changes, "change", "changes");
+            format!(
+                " A member has seen {changes} of leader in the last {}.",
+                about(age.as_seconds())
+            )
+        });
+        lines.push(format!(
+            "Only the logs show the past, the clients of slow requests, and rejected certificates.{} \
+             {SAVE_LOG}",
+            elections.unwrap_or_default()
+        ));
+    }
+    if etcd.contents.is_none() {
+        lines.push(
+            "Only a snapshot shows which keys fill the store, and who writes them. Add \
+             --take-snapshot, or run `laconic doctor snapshot.db` on a backup."
+                .to_owned(),
+        );
+    }
+    lines.push(
+        "etcd does not show who holds its watchers, leases, locks and connections.".to_owned(),
+    );
+    lines
+}
+
+fn of_files(scene: &Scene, etcd: &Etcd) -> Vec<String> {
+    let url = quoted(scene.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
+    let sample = format!("`laconic doctor --endpoints={url}`");
+    if etcd.logged.is_empty() {
+        return vec![
+            format!(
+                "A snapshot does not show the size of the quota, the members, their disks, or any \
+                 read. Run {sample} on the running cluster."
+            ),
+            format!("Only the logs show what happened. {SAVE_LOG}"),
+        ];
+    }
+    let mut lines = vec![format!(
+        "etcd logs only requests above 100 ms and syncs above 1 s, and no pause. To measure those, \
+         run {sample} on the running cluster."
+    )];
+    let unlogged = scene.peers().map(|(rank, _)| rank).filter(|rank| !etcd.logged.contains(rank));
+    let unlogged = list(unlogged.map(|rank| scene.name(rank)));
+    if !unlogged.is_empty() {
+        lines.push(format!("The log of {unlogged} is missing. Give the doctor all logs together."));
+    }
+    if etcd.contents.is_none() {
+        lines.push(
+            "Only a snapshot shows what fills the store. Run `etcdctl snapshot save snapshot.db` \
+             and `laconic doctor snapshot.db`."
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+/// What the doctor could not see, each with the way to see it.
+pub fn unseen(scene: &Scene, etcd: &Etcd) -> Vec<String> {
+    if etcd.sampled.is_some() { of_sampling(scene, etcd) } else { of_files(scene, etcd) }
+}
