@@ -206,8 +206,10 @@ fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
     if last_words(scene, rank).is_some_and(|(at, _)| at < silence.period.until) {
         add_why(scene, &mut suspect, None);
     } else if scene.evidence.member(rank).is_some() {
-        let record = scene.by_product("history", "log");
-        suspect.add(&format!("Its {record} ends without a stop, so it crashed or was killed."));
+        suspect.add(scene.by_product(
+            "Its history ends without a stop, so it crashed or was killed.",
+            "Nothing shows that it was asked to stop, so it crashed, was killed or is frozen.",
+        ));
     } else {
         suspect.add(&what_peers_saw(scene, &silence.link));
         suspect.advice = format!(

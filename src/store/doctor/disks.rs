@@ -154,19 +154,19 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     suspect.severity = warning_if(longest >= scene.us(LONG_APPLY));
     suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
     let sum = scene.sum(suspect.span().widened(SECOND, SECOND));
-    if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
-        suspect.add(&format!("{} compacted the history at that time.", subject(&source.who)));
+    let own = Slice::sum(scene.during(rank, suspect.span().widened(SECOND, SECOND)));
+    if scene.etcd().is_some() && own.sources.iter().any(|source| source.operation == "defragment") {
+        suspect.add("It was being defragmented, and serves nothing meanwhile.");
+        suspect.advice = "Defragment one member at a time, while no client uses it.".into();
+        suspect.is_normal = true;
+        return suspect;
     }
     if scene.etcd().is_some() {
-        let own = Slice::sum(scene.during(rank, suspect.span().widened(SECOND, SECOND)));
-        if own.sources.iter().any(|source| source.operation == "defragment") {
-            suspect.add("It was being defragmented, and serves nothing meanwhile.");
-            suspect.advice = "Defragment one member at a time, while no client uses it.".into();
-            suspect.is_normal = true;
-        } else {
-            suspect.add("That is the time in which it commits its database file to the disk.");
-            suspect.advice.then(ADVICE);
-        }
+        suspect.add("That is the time in which it commits its database file to the disk.");
+        suspect.advice.then(ADVICE);
+    }
+    if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
+        suspect.add(&format!("{} compacted the history at that time.", subject(&source.who)));
     }
     suspect
 }

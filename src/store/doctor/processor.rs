@@ -2,6 +2,7 @@
 
 use laconic_budget::words::{count, number, percent};
 use laconic_history::{Processor, Slice};
+use laconic_raft::Micros;
 
 use crate::kind::Kind;
 use crate::phrases::{size, time};
@@ -24,7 +25,10 @@ fn sighting(scene: &Scene, slice: &Slice) -> Option<Sighting> {
     let held_back = per_second(processor.throttled_us).max(per_second(processor.run_queue_us) / 2);
     let delay = processor.longest_pause_us.max(processor.longest_turn_us).max(held_back / 2);
     // A slice ends only when the process runs again, so it contains the whole pause.
-    (delay >= scene.us(SHORTEST_DELAY)).then_some(Sighting { period: slice.period, delay })
+    // But etcd logs a late heartbeat only afterwards.
+    let period =
+        slice.period.widened(Micros(scene.by_product(0, processor.longest_turn_us)), Micros(0));
+    (delay >= scene.us(SHORTEST_DELAY)).then_some(Sighting { period, delay })
 }
 
 /// The kind of trouble, its words after the member's name, and the advice.

@@ -130,6 +130,7 @@ impl Trouble {
         let title = match kind.family() {
             Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
             Kind::CorruptCluster if !members.is_empty() => "The members' data differ",
+            Kind::BusyMember if scene.etcd().is_some() => "The leader's heartbeats are late",
             _ => kind.headline(),
         };
         let is_over = !is_ongoing && !is_suffered;

@@ -71,29 +71,19 @@ impl Metrics {
         rises
     }
 
-    /// The upper bounds of the histogram `name` with their counts so far, in rising order. Only
-    /// the series whose labels contain `part` count.
-    fn buckets(&self, name: &str, part: &str) -> Vec<(f64, f64)> {
-        let series = self.series(&format!("{name}_bucket")).filter(|(it, _)| it.contains(part));
-        let bucket = |(labels, count)| Some((label(labels, "le").parse::<f64>().ok()?, count));
-        let mut buckets = Vec::from_iter(series.filter_map(bucket));
-        buckets.sort_by(|one, other| one.0.total_cmp(&other.0));
-        buckets
-    }
-
-    /// The bounds between which this `share` of the samples of a histogram is reached.
-    pub fn quantile(&self, name: &str, part: &str, share: f64) -> Option<(f64, f64)> {
-        let buckets = self.buckets(name, part);
-        let (_, all) = *buckets.last().filter(|(_, all)| *all > 0.0)?;
-        let place = buckets.iter().position(|(_, count)| *count >= share * all)?;
-        Some((place.checked_sub(1).map_or(0.0, |below| buckets[below].0), buckets[place].0))
+    /// The highest bound in the histogram `name` that some sample is above.
+    fn exceeded_bound(&self, name: &str, samples: u64) -> f64 {
+        let buckets = self.series(&format!("{name}_bucket"));
+        let exceeded = buckets.filter(|(_, count)| (*count as u64) < samples);
+        let bounds = exceeded.filter_map(|(labels, _)| label(labels, "le").parse::<f64>().ok());
+        bounds.filter(|bound| bound.is_finite()).fold(0.0, f64::max)
     }
 
     /// The jobs in a histogram of seconds. The longest one took at least as long as this says.
     pub fn work(&self, name: &str) -> Work {
         let count = self.count(&format!("{name}_count")).unwrap_or(0);
         let time_us = (self.get(&format!("{name}_sum")).unwrap_or(0.0) * 1e6) as u64;
-        let (least, _) = self.quantile(name, "", 1.0).unwrap_or_default();
+        let least = self.exceeded_bound(name, count);
         let longest_us = ((least * 1e6) as u64).max(time_us.checked_div(count).unwrap_or(0));
         Work { count, time_us, longest_us }
     }

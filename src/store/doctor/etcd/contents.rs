@@ -17,12 +17,18 @@ fn sizes(
     rows: &[Stored],
     name: fn(&Stored) -> &String,
     most: usize,
-) -> Option<Block> {
+) -> Vec<Block> {
     let row = |row: &Stored| {
         vec![name(row).clone(), count(row.keys), size(row.live_bytes), size(row.old_bytes)]
     };
     let rows = Vec::from_iter(rows.iter().take(most).map(row));
-    (!rows.is_empty()).then(|| table(&[first, "keys", "current", "old versions"], 1, rows))
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    vec![
+        heading(&format!("By {first}")),
+        table(&[first, "keys", "current", "old versions"], 1, rows),
+    ]
 }
 
 /// The rewritten keys with the most bytes, and the one with the most writes.

@@ -11,6 +11,7 @@ pub mod unseen;
 
 use laconic_budget::words::{count, counted};
 use laconic_history::{Etcd, Period};
+use laconic_raft::Micros;
 
 use crate::phrases::{about, size, time, time_of_day};
 use crate::scene::Scene;
@@ -37,12 +38,14 @@ pub fn figures(scene: &Scene, etcd: &Etcd) -> String {
         let period =
             Period::new(sampled.from.max(scene.period.from), sampled.until.min(scene.period.until));
         let sum = scene.sum(period);
+        // Only the doctor's own reads have times.
         words += &format!(
-            " In {}, etcd got {}: {} failed, and {} known to have taken longer than {}.",
+            " In {}, etcd got {}, and {} failed. Of the doctor's own {}, {} took longer than {}.",
             about(period.seconds()),
             counted(sum.total.requests, "request", "requests"),
             count(sum.total.failed),
-            counted(sum.total.slow, "is", "are"),
+            counted(sum.latencies.values().sum(), "read", "reads"),
+            count(sum.requests_longer_than(Micros(scene.goal))),
             time(scene.goal),
         );
     }
@@ -58,7 +61,7 @@ pub fn figures(scene: &Scene, etcd: &Etcd) -> String {
     }
     if let Some(contents) = &etcd.contents {
         words += &format!(
-            " The snapshot has {} at revision {}, in a file of {}.",
+            " The database has {} at revision {}, and takes {}.",
             counted(contents.total.keys, "key", "keys"),
             contents.revision,
             size(contents.file_bytes),

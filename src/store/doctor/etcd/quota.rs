@@ -159,7 +159,8 @@ pub fn add_holders(scene: &Scene, etcd: &Etcd, member: &MemberHistory, suspect: 
         suspect.advice.then(format!("Allow puts again with {DISARM}."));
     }
     if !is_mostly_free {
-        let quota = level(Stock::Quota).map_or(0, |level| level.limit).max(file);
+        let quota =
+            level(Stock::Quota).map(|level| level.limit).filter(|it| *it > 0).unwrap_or(file);
         add_lasting_steps(scene, etcd, suspect, quota);
     }
 }

@@ -8,9 +8,6 @@ use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Slice, Stock
 use crate::etcd::metrics::{Metrics, label};
 use crate::etcd::{Roster, parse_id};
 
-const ROUND_TRIPS: &str = "etcd_network_peer_round_trip_time_seconds";
-/// etcd's first samples of a round trip include the start of the other member.
-const MIN_ROUND_TRIPS: f64 = 8.0;
 /// etcd keeps this many files for itself, and takes no connection beyond that.
 const RESERVED_FILES: u64 = 150;
 
@@ -78,8 +75,8 @@ impl Pages<'_> {
         slice.spent.syncs = slice.syncs.count;
         slice.spent.bytes_written = self.risen("etcd_disk_wal_write_bytes_total");
         slice.standing.expired_leases = self.risen("etcd_debugging_server_lease_expired_total");
-        let ttl = self.now.quantile("etcd_debugging_lease_ttl_total", "", 0.5);
-        slice.standing.lease_ttl_us = ttl.map_or(0, |(_, most)| (most.min(1e9) * 1e6) as u64);
+        // The histogram has no exact median.
+        slice.standing.lease_ttl_us = self.now.work("etcd_debugging_lease_ttl_total").mean_us();
 
         let mut operations = self.calls(slice, own_reads);
         // A read that waits for a lock takes time too, but no CPU.
@@ -175,9 +172,6 @@ impl Pages<'_> {
                 own.map(|(_, value)| value).sum::<f64>()
             };
             let is_active = sum(self.now, "etcd_network_active_peers", "Remote") > 0.0;
-            let new_trips = sum(self.rise, &format!("{ROUND_TRIPS}_count"), "To");
-            let trips = sum(self.now, &format!("{ROUND_TRIPS}_count"), "To");
-            let new_seconds = sum(self.rise, &format!("{ROUND_TRIPS}_sum"), "To");
             *link = Link {
                 down_us: if is_active { 0 } else { length },
                 closes: sum(self.rise, "etcd_network_disconnected_peers_total", "Remote") as u64,
@@ -186,12 +180,6 @@ impl Pages<'_> {
                     as u64,
                 ..Link::default()
             };
-            if is_active && trips >= MIN_ROUND_TRIPS {
-                let part = format!("To=\"{:x}\"", roster.0[usize::from(*rank)]);
-                let (usual, _) = self.now.quantile(ROUND_TRIPS, &part, 0.5).unwrap_or_default();
-                let seconds = if new_trips > 0.0 { new_seconds / new_trips } else { usual };
-                link.round_trip_us = (seconds * 1e6) as u64;
-            }
         }
     }
 }

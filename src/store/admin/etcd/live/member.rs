@@ -11,6 +11,7 @@ use laconic_raft::Micros;
 use laconic_server::for_admin::Url;
 
 use super::figures::{Pages, add_levels};
+use super::links::IDLE_BYTES;
 use super::probes::{Probes, Recent};
 use crate::etcd::Roster;
 use crate::etcd::metrics::Metrics;
@@ -24,8 +25,8 @@ pub struct Round {
     pub period: Period,
     /// The current members.
     pub ranks: Vec<u8>,
-    /// The highest committed index at its start, and at its end.
-    pub committed: (u64, u64),
+    /// The highest committed index at its start.
+    pub committed: u64,
     /// Whether a client has moved the leadership in it.
     pub has_moved_leader: bool,
 }
@@ -100,18 +101,18 @@ impl Sampled {
         self.status().map_or(0, |status| status.raft_index)
     }
 
-    /// Adds the slice of `round`, if the member has answered in it. Otherwise it may be down, or
+    /// The slice of `round`, if the member has answered in it. Otherwise it may be down, or
     /// its next slice covers this time too.
-    pub fn add_slice(
+    pub fn end_slice(
         &mut self,
         round: &Round,
         mut recent: Recent,
         page: Option<Metrics>,
         roster: &mut Roster,
-    ) {
+    ) -> Option<Slice> {
         self.has_failed |= recent.has_failed;
         if !recent.has_answered {
-            return;
+            return None;
         }
         let has_restarted = page.as_ref().zip(self.page.as_ref()).is_some_and(|(new, old)| {
             new.count(START_TIME).unwrap_or(0) > old.count(START_TIME).unwrap_or(u64::MAX - 1) + 1
@@ -133,13 +134,13 @@ impl Sampled {
             let pages = Pages { now, rise: &now.since(&before) };
             pages.fill(&mut slice, recent.reads, roster);
             add_slow_requests(&mut slice, &pages);
-            self.add_unfinished_work(&mut slice, &pages, &before, round);
+            self.add_unfinished_work(&mut slice, &pages, &before);
         }
         self.page = page.or(self.page.take());
         if let Some(page) = &self.page {
             add_levels(page, &mut slice);
         }
-        self.history.push(Packed::of(&slice));
+        Some(slice)
     }
 
     fn add_statuses(
@@ -184,35 +185,27 @@ impl Sampled {
         slice.levels.insert(Stock::Quota, Level::new(size, status.db_size_quota.max(0) as u64));
         slice.levels.insert(Stock::FreePages, Level::new(free, 0));
         if !recent.statuses.is_empty() {
-            let behind = round.committed.0.saturating_sub(status.raft_applied_index);
+            let behind = round.committed.saturating_sub(status.raft_applied_index);
             slice.levels.insert(Stock::Backlog, Level::new(behind, 0));
         }
     }
 
     /// etcd's metrics count work only when it ends. So this looks for work that should have ended.
-    fn add_unfinished_work(
-        &mut self,
-        slice: &mut Slice,
-        pages: &Pages,
-        before: &Metrics,
-        round: &Round,
-    ) {
+    fn add_unfinished_work(&mut self, slice: &mut Slice, pages: &Pages, before: &Metrics) {
         let is_set = |page: &Metrics, name| page.count(name) > Some(0);
         let holds = |name| is_set(before, name) && is_set(pages.now, name);
+        let moment = Period::new(slice.period.until, slice.period.until);
         let is_defragmenting = is_set(pages.now, "etcd_disk_defrag_inflight");
-        let defragmenting = age(&mut self.defragmenting_since, is_defragmenting, slice.period);
+        let defragmenting = age(&mut self.defragmenting_since, is_defragmenting, moment);
         let ended = pages.rise.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
         slice.applying.longest_us = slice.applying.longest_us.max(defragmenting).max(ended);
 
-        let hears_leader = slice.links.values().any(|link| link.received_bytes > 0);
-        let has_entries = if holds("etcd_server_is_leader") {
-            holds("etcd_server_proposals_pending")
-        } else {
-            let is_left_behind = round.committed.0 > self.committed();
-            is_left_behind && round.committed.1 > round.committed.0
-        };
-        let is_stalled =
-            slice.syncs.count == 0 && has_entries && (hears_leader || slice.links.is_empty());
+        // A member that waits for its disk still takes messages, but sends none.
+        let is_mute = slice.links.values().all(|link| link.sent_bytes < IDLE_BYTES);
+        let is_asked = slice.links.values().any(|link| link.received_bytes >= IDLE_BYTES);
+        let has_proposals =
+            holds("etcd_server_is_leader") && holds("etcd_server_proposals_pending");
+        let is_stalled = slice.syncs.count == 0 && is_mute && (is_asked || has_proposals);
         let syncing = age(&mut self.syncing_since, is_stalled && !is_defragmenting, slice.period);
         slice.syncs.longest_us = slice.syncs.longest_us.max(syncing);
 
@@ -231,8 +224,7 @@ impl Sampled {
     }
 }
 
-/// Adds the requests that etcd calls slow. Only for those does a long round trip count, as Laconic's
-/// members probe a link only while something is slow.
+/// Adds the requests that etcd calls slow.
 fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
     // Every member applies each write, but only one has its client.
     let slow =
@@ -243,11 +235,4 @@ fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
         SlowRequests { wait: Wait::Leader, count: slow - own, longest_us }.add_to(&mut slice.slow);
     }
     slice.total.slow = slow.max(own);
-    for link in
-        slice.links.values_mut().filter(|link| slice.total.slow > 0 && link.round_trip_us > 0)
-    {
-        link.probes = 1;
-        link.fastest_probe_us = link.round_trip_us;
-        link.longest_probe_us = link.round_trip_us;
-    }
 }

@@ -10,10 +10,12 @@
 //! | GET /metrics | every 2 s | |
 //!
 //! `probes` makes the calls to one member, `member` turns the answers and the `figures` of its
-//! metrics into slices, and `sampler` does that for all. `divergence` compares their revisions.
+//! metrics into slices, and `sampler` does that for all.
+//! `divergence` compares their revisions, and `links` their traffic.
 
 mod divergence;
 mod figures;
+mod links;
 mod member;
 mod probes;
 mod sampler;
@@ -151,7 +153,7 @@ impl Cluster {
     async fn metrics(&self, id: u64, urls: Vec<Url>) -> Result<(Url, Metrics), String> {
         let mut failures = Vec::new();
         for url in urls {
-            match within(PAGE_TIMEOUT, self.access.page(&url, "/metrics")).await {
+            match self.access.page(&url, "/metrics").await {
                 Ok(page) => match Metrics::parse(&page) {
                     metrics if metrics.member_id() == Some(id) => return Ok((url, metrics)),
                     _ => failures.push(format!("{url}/metrics: it is not that member's page")),

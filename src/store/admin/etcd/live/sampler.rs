@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use laconic_history::counts::{Observation, Peer, member_name};
-use laconic_history::{Absent, Etcd, Evidence, MemberHistory, Period, unix_now};
+use laconic_history::{Absent, Etcd, Evidence, MemberHistory, Packed, Period, unix_now};
 use laconic_raft::Micros;
 use laconic_server::Failure;
 use laconic_server::for_admin::Url;
@@ -15,7 +15,7 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::divergence::{Comparison, Position};
 use super::member::{Round, Sampled};
 use super::probes::{Probes, Recent, Target};
-use super::{Cluster, PAGE_TIMEOUT, list_members, within};
+use super::{Cluster, links, list_members, within};
 use crate::connection;
 use crate::etcd::Roster;
 use crate::etcd::metrics::Metrics;
@@ -51,7 +51,7 @@ fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
 type Page = Result<(Url, Metrics), String>;
 
 /// The page of each member, in their order.
-async fn fetch_pages(state: &Mutex<State>, patience: Duration) -> Vec<Page> {
+async fn fetch_pages(state: &Mutex<State>) -> Vec<Page> {
     let mut tasks = JoinSet::new();
     {
         let state = locked(state);
@@ -59,7 +59,7 @@ async fn fetch_pages(state: &Mutex<State>, patience: Duration) -> Vec<Page> {
             let (cluster, id, urls) =
                 (state.cluster.clone(), member.peer.id, member.metrics_urls.clone());
             tasks.spawn(async move {
-                let page = timeout(patience, cluster.metrics(id, urls)).await;
+                let page = timeout(PAGE_PATIENCE, cluster.metrics(id, urls)).await;
                 (place, page.unwrap_or_else(|_| Err("its page does not come in time".to_owned())))
             });
         }
@@ -87,16 +87,17 @@ async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
     let start = Instant::now();
     locked(&*shared.upgrade()?).follow_members(start);
     sleep(WARM_UP).await;
-    let pages = fetch_pages(&*shared.upgrade()?, PAGE_TIMEOUT).await;
     // The time of day can jump, so only the start is taken from it.
     let (began, began_at) = (Instant::now(), unix_now());
+    locked(&*shared.upgrade()?).take_findings();
+    let pages = fetch_pages(&*shared.upgrade()?).await;
     locked(&*shared.upgrade()?).begin(pages, began_at);
     for round in 1.. {
         sleep_until((began + round * ROUND).into()).await;
         let state = shared.upgrade()?;
         let until = began_at + Micros(began.elapsed().as_micros() as u64);
         let recent = locked(&state).take_findings();
-        let pages = fetch_pages(&state, PAGE_PATIENCE).await;
+        let pages = fetch_pages(&state).await;
         locked(&state).end_round(until, recent, pages);
         if round % ROUNDS_PER_LIST == 0 {
             refresh_members(&state, start).await;
@@ -154,7 +155,6 @@ impl State {
 
     fn begin(&mut self, pages: Vec<Page>, now: Micros) {
         self.sampled = Period::new(now, now);
-        self.take_findings();
         let pages = self.take_pages(pages);
         for (member, page) in self.members.iter_mut().zip(pages) {
             member.page = page;
@@ -188,11 +188,19 @@ impl State {
         let round = Round {
             period: Period::new(self.sampled.until, until),
             ranks: self.members.iter().map(|member| member.rank).collect(),
-            committed: (std::mem::replace(&mut self.committed, committed), committed),
+            committed: std::mem::replace(&mut self.committed, committed),
             has_moved_leader: std::mem::replace(&mut self.had_moved_leader, has_moved) || has_moved,
         };
+        let mut slices = BTreeMap::new();
         for ((member, recent), page) in self.members.iter_mut().zip(recent).zip(pages) {
-            member.add_slice(&round, recent, page, &mut self.roster);
+            let slice = member.end_slice(&round, recent, page, &mut self.roster);
+            slices.extend(slice.map(|slice| (member.rank, slice)));
+        }
+        links::compare(&mut slices);
+        for member in &mut self.members {
+            if let Some(slice) = slices.get(&member.rank) {
+                member.history.push(Packed::of(slice));
+            }
         }
         self.sampled.until = until;
     }
@@ -261,7 +269,8 @@ impl State {
         let links = Vec::from_iter(last.filter_map(|slice| slice.links.get(&member.rank)));
         member.history.end().is_none()
             && !self.cluster.failed.iter().any(is_given)
-            && links.iter().any(|link| link.down_us == 0)
+            && !links.is_empty()
+            && links.iter().all(|link| link.down_us == 0)
     }
 
     fn evidence(&self, since: Micros) -> Evidence {

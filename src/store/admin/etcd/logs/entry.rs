@@ -32,6 +32,8 @@ pub enum Entry {
     Stop(String),
     /// The leader's ID and its term; `None` if the member has lost its leader.
     Leader(Option<(u64, u64)>),
+    /// A leader has asked a follower to take over.
+    Transfer,
     PeerUp(u64),
     PeerDown {
         id: u64,
@@ -172,7 +174,7 @@ fn rejection(line: &Line) -> Option<Entry> {
 /// A line of the Raft library, whose facts are in its message.
 fn of_raft(message: &str) -> Option<Entry> {
     if message.contains("MsgTimeoutNow") {
-        return Some(Entry::Acted(Act::LeaderMove));
+        return Some(Entry::Transfer);
     }
     let words = Vec::from_iter(message.strip_prefix("raft.node: ")?.split(' '));
     match words[..] {
@@ -208,6 +210,7 @@ fn known(line: &Line) -> Option<Entry> {
         },
         "removed member" => Entry::Removed(line.id("removed-remote-peer-id")?),
         "sending merged snapshot" => Entry::SnapshotSent(line.id("to")?),
+        "leadership transfer starting" => Entry::Acted(Act::LeaderMove),
         "sending database snapshot to client" => Entry::Acted(Act::Backup),
         "finished defragmenting directory" => {
             Entry::Defragmented { took_us: line.micros("took")?, size }

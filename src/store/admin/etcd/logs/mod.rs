@@ -11,7 +11,7 @@ mod replay;
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::{Observation, Peer, printable};
-use laconic_history::{Act, Evidence, MemberHistory};
+use laconic_history::{Evidence, MemberHistory};
 use laconic_raft::Micros;
 use laconic_server::Failure;
 use laconic_util::text_file::read_line;
@@ -42,7 +42,9 @@ struct Journal {
 #[derive(Default)]
 struct Members {
     roster: Roster,
-    /// The members that any line names, without the removed ones.
+    /// The members that any line names.
+    ids: BTreeSet<u64>,
+    /// Those of them that were not removed, by rank.
     peers: BTreeMap<u8, Peer>,
     removed: BTreeSet<u64>,
     names: BTreeMap<u64, String>,
@@ -67,8 +69,18 @@ impl Members {
     }
 
     fn add(&mut self, id: u64) {
-        let rank = self.rank_of(id);
-        self.peers.entry(rank).or_insert(Peer { id, ..Peer::default() });
+        self.ids.insert(id);
+    }
+
+    /// Gives ranks in the order of the names. Returns all members, also the removed ones.
+    fn rank_all(&mut self) -> BTreeMap<u8, Peer> {
+        let peer = |id: &u64| Peer { id: *id, name: self.name_of(*id), ..Peer::default() };
+        let mut peers = Vec::from_iter(self.ids.iter().map(peer));
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
+        let all = BTreeMap::from_iter(peers.into_iter().map(|peer| (self.rank_of(peer.id), peer)));
+        self.peers = all.clone();
+        self.peers.retain(|_, peer| !self.removed.contains(&peer.id));
+        all
     }
 
     /// Learns the members and their names from `line`.
@@ -93,7 +105,7 @@ impl Members {
             }
             Entry::Leader(Some((id, _))) => self.add(id),
             Entry::Removed(id) => drop(self.removed.insert(id)),
-            Entry::Acted(Act::LeaderMove) => self.transfers.push(line.at),
+            Entry::Transfer => self.transfers.push(line.at),
             _ => {}
         }
         self.clusters.extend(line.id("cluster-id"));
@@ -249,10 +261,7 @@ pub fn add_logs(evidence: &mut Evidence, files: Vec<LogFile>) -> Result<(), Fail
         members.add(id);
         by_member.entry(id).or_default().extend(entries);
     }
-    let mut peers = std::mem::take(&mut members.peers);
-    peers.values_mut().for_each(|peer| peer.name = members.name_of(peer.id));
-    members.peers = peers.clone();
-    members.peers.retain(|_, peer| !members.removed.contains(&peer.id));
+    let peers = members.rank_all();
     let end = Some(evidence.period().until).filter(|_| sampled.is_some()).unwrap_or(Micros::NEVER);
     for (id, mut entries) in by_member {
         entries.retain(|(at, _)| *at < end);

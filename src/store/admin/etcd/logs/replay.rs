@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laconic_history::counts::Tally;
 use laconic_history::{
     Act, Ending, ErrorKind, Event, Failures, Level, Link, MemberHistory, Period, Sign, Slice,
-    SlowRequests, Stock, Use, Wait,
+    SlowRequests, Stock, Use, Wait, Work,
 };
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
@@ -17,6 +17,7 @@ const SECOND: Micros = Micros::from_seconds(1);
 /// Beyond this many slices, the older half becomes coarser.
 const MAX_SLICES: usize = 4_000;
 const MERGED_SLICES: usize = 12;
+const PREAMBLE: Micros = Micros::from_seconds(2);
 /// A failed probe shows that a peer is away for this long.
 const PROBE_LIFE: Micros = Micros::from_seconds(7);
 /// A transfer of the leadership ends within this time.
@@ -43,6 +44,16 @@ pub struct Replay<'a> {
     down: BTreeMap<u8, (Link, Micros)>,
     levels: BTreeMap<Stock, Level>,
     quota: u64,
+    space: Space,
+}
+
+/// What is known of the alarm NOSPACE. etcd 3.6 and later do not log its end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Space {
+    Unknown,
+    Full,
+    /// The file was full, and is below the quota again.
+    Freed,
 }
 
 fn link_with(error: &str) -> Link {
@@ -54,6 +65,21 @@ fn link_with(error: &str) -> Link {
         None => {}
     }
     link
+}
+
+/// Drops the lines in which a process reports its flags, before the line of its start. They would
+/// make the process before it look alive.
+fn without_preambles(entries: Vec<(Micros, Entry)>) -> Vec<(Micros, Entry)> {
+    let mut kept = Vec::<(Micros, Entry)>::with_capacity(entries.len());
+    for (at, entry) in entries {
+        let is_preamble = |(earlier, line): &mut (Micros, Entry)| {
+            matches!((line, &entry), (Entry::Other, Entry::Start { .. }))
+                && *earlier + PREAMBLE >= at
+        };
+        while kept.pop_if(is_preamble).is_some() {}
+        kept.push((at, entry));
+    }
+    kept
 }
 
 impl Replay<'_> {
@@ -71,19 +97,30 @@ impl Replay<'_> {
             down: BTreeMap::new(),
             levels: BTreeMap::new(),
             quota: 0,
+            space: Space::Unknown,
         };
         let mut last = Micros(0);
-        for (at, entry) in entries {
+        for (at, entry) in without_preambles(entries) {
             if matches!(entry, Entry::Start { .. }) {
                 replay.end_process(last, at);
+            } else if replay.has_stopped() {
+                // It serves nothing while it closes its connections and files.
+                continue;
             } else {
                 replay.advance_to(at);
             }
             replay.apply(at, entry);
             last = at;
         }
+        if let Some(slice) = replay.has_stopped().then(|| replay.slice()) {
+            slice.period.until = last + Micros(1);
+        }
         replay.end_slice();
         replay.slices
+    }
+
+    const fn has_stopped(&self) -> bool {
+        matches!(self.ending, Ending::Stop | Ending::Failure(_))
     }
 
     fn slice(&mut self) -> &mut Slice {
@@ -143,6 +180,9 @@ impl Replay<'_> {
         slice.standing.leader = self.leader.filter(|_| self.leaderless_since.is_none());
         slice.standing.leaderless_us = if self.leaderless_since.is_some() { length } else { 0 };
         slice.levels.clone_from(&self.levels);
+        if self.space == Space::Full {
+            slice.standing.no_space_us = length;
+        }
         // A slow sync or a defragmentation makes the heartbeats late too.
         if 2 * slice.syncs.longest_us.max(slice.applying.longest_us)
             >= slice.processor.longest_turn_us
@@ -157,14 +197,27 @@ impl Replay<'_> {
         if let Some((all, in_use)) = size {
             self.levels.insert(Stock::Quota, Level::new(all, self.quota));
             self.levels.insert(Stock::FreePages, Level::new(all.saturating_sub(in_use), 0));
+            if self.space == Space::Full && (self.quota == 0 || all < self.quota / 10 * 9) {
+                self.space = Space::Freed;
+            }
         }
     }
 
+    fn set_quota(&mut self, quota: u64) {
+        if self.space == Space::Full && quota > self.quota {
+            self.space = Space::Freed;
+        }
+        self.quota = quota;
+        self.levels.entry(Stock::Quota).and_modify(|level| level.limit = quota);
+    }
+
     fn on_no_space(&mut self) {
-        // The last logged size can be minutes old.
-        let level = self.levels.entry(Stock::Quota).or_default();
-        *level = Level::new(level.value.max(self.quota), self.quota);
-        self.levels.remove(&Stock::FreePages);
+        if self.space != Space::Freed {
+            self.space = Space::Full;
+            // The last logged size can be minutes old.
+            let level = self.levels.entry(Stock::Quota).or_default();
+            *level = Level::new(level.value.max(self.quota), self.quota);
+        }
         self.slice().standing.no_space_us = SECOND.0;
     }
 
@@ -188,8 +241,7 @@ impl Replay<'_> {
     }
 
     fn on_peer_down(&mut self, id: u64, error: &str, until: Micros) {
-        // A member that stops closes its own connections.
-        if self.ending == Ending::Crash && !self.members.removed.contains(&id) {
+        if !self.members.removed.contains(&id) {
             let rank = self.members.rank_of(id);
             let until = self.down.get(&rank).map_or(until, |(_, earlier)| until.max(*earlier));
             self.down.insert(rank, (link_with(error), until));
@@ -203,7 +255,7 @@ impl Replay<'_> {
             Entry::Start { is_new, quota } => {
                 let ending = std::mem::replace(&mut self.ending, Ending::Crash);
                 let after = if is_new { Ending::Never } else { ending };
-                self.quota = quota.filter(|quota| *quota > 0).unwrap_or(DEFAULT_QUOTA);
+                self.set_quota(quota.filter(|quota| *quota > 0).unwrap_or(DEFAULT_QUOTA));
                 self.is_ready = false;
                 event = Some(Event::Started {
                     after,
@@ -215,7 +267,7 @@ impl Replay<'_> {
                 self.is_ready = true;
                 event = Some(Event::Ready);
             }
-            Entry::Stop(failure) if self.ending == Ending::Crash => {
+            Entry::Stop(failure) => {
                 self.ending = Ending::of_stop(&failure);
                 event = Some(Event::Stopped { failure });
             }
@@ -235,7 +287,7 @@ impl Replay<'_> {
                     failure: String::new(),
                 });
             }
-            Entry::Acted(Act::Backup) => event = Some(acted(Act::Backup)),
+            Entry::Acted(act) => event = Some(acted(act)),
             Entry::Defragmented { took_us, size } => {
                 self.set_size(size);
                 self.slice().applying.longest_us = took_us;
@@ -247,6 +299,7 @@ impl Replay<'_> {
             Entry::Compacted(size) => self.set_size(size),
             Entry::QuotaExceeded(quota) => {
                 self.quota = quota;
+                self.space = Space::Unknown;
                 self.on_no_space();
             }
             Entry::ClockDrift { id, drift_us } => {
@@ -262,11 +315,7 @@ impl Replay<'_> {
         match entry {
             Entry::Corrupt => self.slice().standing.corrupt_us = SECOND.0,
             Entry::SlowSync(us) => {
-                self.slice().syncs.merge(&laconic_history::Work {
-                    count: 1,
-                    time_us: us,
-                    longest_us: us,
-                });
+                self.slice().syncs.merge(&Work { count: 1, time_us: us, longest_us: us });
             }
             Entry::LateHeartbeat(us) => {
                 let longest = &mut self.slice().processor.longest_turn_us;
