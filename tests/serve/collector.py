@@ -21,6 +21,8 @@ class Span:
     links: list[str]
     fields: dict[str, Any]
     """With those of its process."""
+    has_failed: bool
+    vendor_state: str
 
 
 def fields(attributes: Any) -> dict[str, Any]:
@@ -28,7 +30,11 @@ def fields(attributes: Any) -> dict[str, Any]:
 
 
 class Collector:
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, tls: grpc.ServerCredentials | None = None) -> None:
+        self.tls = tls
+        self.headers: dict[str, str] = {}
+        self.answers: list[grpc.StatusCode | int] = []
+        """For the next calls: an error, or how many spans to reject."""
         self.lab, self.address = lab, f"127.0.0.1:{next(PORTS)}"
         self.flags = "--enable-distributed-tracing", f"--distributed-tracing-address={self.address}"
         self.spans: list[Span] = []
@@ -41,20 +47,30 @@ class Collector:
         self.server = grpc.server(ThreadPoolExecutor(8))
         register: Any = trace_service_pb2_grpc.add_TraceServiceServicer_to_server
         register(self, self.server)
-        self.server.add_insecure_port(self.address)
+        if self.tls:
+            self.server.add_secure_port(self.address, self.tls)
+        else:
+            self.server.add_insecure_port(self.address)
         self.server.start()
         self.lab.cleanup.callback(self.server.stop, 0)
 
-    def Export(self, request: Any, _context: object) -> object:
+    def Export(self, request: Any, context: Any) -> object:
         self.answering.wait()
+        self.headers = dict(context.invocation_metadata())
+        answer = self.answers.pop(0) if self.answers else 0
+        if isinstance(answer, grpc.StatusCode):
+            context.abort(answer, "as the test asks")
         for group in request.resource_spans:
             for it in (span for scope in group.scope_spans for span in scope.spans):
                 ids = it.trace_id.hex(), it.span_id.hex(), it.parent_span_id.hex()
                 seconds = (it.end_time_unix_nano - it.start_time_unix_nano) / 1e9
                 links = [link.span_id.hex() for link in it.links]
                 known = fields(group.resource.attributes) | fields(it.attributes)
-                self.spans.append(Span(it.name, *ids, seconds, links, known))
-        return trace_service_pb2.ExportTraceServiceResponse()
+                has_failed = it.status.code == it.status.STATUS_CODE_ERROR
+                span = Span(it.name, *ids, seconds, links, known, has_failed, it.trace_state)
+                self.spans.append(span)
+        partial: Any = {"rejected_spans": answer}
+        return trace_service_pb2.ExportTraceServiceResponse(partial_success=partial)
 
     def named(self, name: str, **wanted: object) -> list[Span]:
         return [it for it in self.spans if it.name == name and wanted.items() <= it.fields.items()]

@@ -148,7 +148,7 @@ def test_a_deleted_folder_is_saved_and_restored(lab: Lab) -> None:
     shutil.rmtree(member.folder)
     operator.follow(operator.advice("lost_folder"))
     stop(member)
-    new = restored(lab, "laconic", lab.folder / "FILE")
+    new = restored(lab, "laconic", lab.folder / "backup.db")
     Operator(new).sees_it_end(writer(new))
     assert new.client.get(b"a") == b"kept"
 
@@ -233,7 +233,7 @@ def test_more_open_files_make_room_for_connections(lab: Lab) -> None:
     hold_connections(member, 400)
     advice = operator.advice("connection_leak")
     assert "--max-connections" not in advice
-    member.command[2] = f'{quoted(advice, "ulimit")[0]} 2048; exec "$@"'
+    member.command[2] = f'{quoted(advice, "ulimit")[0]}; exec "$@"'
     restart([member])
     hold_connections(member, 400)
     operator.sees_it_end(writer(member))
@@ -263,7 +263,7 @@ def test_a_missing_permission_is_granted(lab: Lab) -> None:
     with running(lambda: client.put(b"/search/a")):
         denied = operator.trouble("permission_denied", "role grant-permission")
         (look,) = quoted(denied["advice"], "etcdctl user get")
-        (role,) = re.findall(r"Role (\w+)", operator.shell(look.replace("NAME", denied["culprit"])))
+        (role,) = re.findall(r"Role (\w+)", operator.shell(look))
         (key,) = re.findall(r"the key ([\w/]+)", denied["words"])
         operator.shell(f"etcdctl role grant-permission {role} write {key}")
         operator.sees_it_end(lambda: client.put(b"/search/a"))

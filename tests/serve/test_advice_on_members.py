@@ -75,7 +75,8 @@ def test_a_member_with_a_cluster_of_its_own_is_replaced(lab: Lab) -> None:
     found([stray])
     advice = operator.advice("split_cluster", "member add")
     stop(stray, how=signal.SIGTERM)
-    operator.shell(f"{quoted(advice, 'etcdctl member remove')[0]} {old_id:x}")
+    assert "etcdctl member remove" in advice
+    operator.shell(f"etcdctl member remove {old_id:x}")
     operator.add(stray)
     shutil.rmtree(stray.folder)
     stray.command = command

@@ -18,6 +18,7 @@ from typing import Any
 import grpc
 import pytest
 
+from advice import Operator
 from api_server import MAPS, Api, start_api_server, start_controllers
 from budget import Report, names
 from members import (
@@ -358,6 +359,46 @@ def test_the_holder_of_a_lock_that_others_wait_for_is_named(lab: Lab) -> None:
     assert "holds the lock /locks/db and" in stuck["words"] and "3 other" in stuck["words"]
     assert f"lease revoke {leases[0]:x}" in stuck["advice"]
     assert "/elections" not in stuck["words"]
+
+
+@pytest.mark.extended
+def test_a_stray_key_that_holds_a_lock_is_named(lab: Lab) -> None:
+    member = lab.single()
+    member.client.put(b"/locks/db/read me")
+    waiter = lab.spawn(
+        "waiter", "etcdctl", f"--endpoints={member.url}", "lock", "/locks/db", "true"
+    )
+    stuck = trouble(member, "stuck_lock")
+    assert (stuck["culprit"], stuck["severity"]) == ("/locks/db/read me", "hurt")
+    Operator(member).follow(stuck["advice"])
+    assert waiter.wait() == 0
+
+
+@pytest.mark.extended
+def test_leases_that_each_new_leader_prolongs_are_found(lab: Lab) -> None:
+    members = lab.cluster()
+    with repeated(lambda turn: members[0].client.put_leased(b"/events/%d" % turn, 5), 0.3):
+        time.sleep(12)
+        assert doctor(f"--endpoints={members[0].url}")["verdict"]["status"] == "healthy"
+        with repeated(lambda turn: move_leader(members, members[turn % 3]), 2):
+            assert "new leader" in trouble(members[0], "overdue_leases")["words"]
+
+
+@pytest.mark.extended
+def test_leases_that_are_younger_than_their_time_are_no_leak(lab: Lab) -> None:
+    member = lab.single()
+    with repeated(lambda turn: member.client.put_leased(b"/sessions/%d" % turn, 600), 0.02):
+        pile = trouble(member, "lease_leak")
+    assert pile["severity"] == "note" and "lives for 10 minutes" in pile["words"]
+
+
+@pytest.mark.extended
+def test_the_advised_limit_covers_no_other_key(lab: Lab) -> None:
+    member = lab.single()
+    with repeated(lambda _: member.client.put(b"job 1", bytes(30_000)), 0.1):
+        assert "laconic limit 'job 1' " in trouble(member, "hot_key")["advice"]
+        member.client.put(b"job 10")
+        until(lambda: trouble(member, "hot_key")["containment"] is None)
 
 
 def test_a_restart_does_not_hide_a_stuck_lock(lab: Lab) -> None:

@@ -1,13 +1,16 @@
 """Spans: in a collector, in a Chrome trace, and in the budget."""
 
 import json
+import os
 import signal
 from collections import Counter
 
+import grpc
 import pytest
 
 from api_server import MAPS, Api, start_api_server
 from budget import observed, trace_syncs
+from certificates import Authority
 from collector import Collector, Span
 from members import (
     LACONIC,
@@ -15,12 +18,14 @@ from members import (
     Lab,
     Member,
     assert_same_keys,
+    initial_cluster,
     leader_first,
     page,
     run,
     stop,
     until,
 )
+from rpc import fails
 from test_damage import assert_filled, fill, overwrite_value
 
 CALLER = "00f067aa0ba902b7"
@@ -128,6 +133,52 @@ def test_a_repair_has_a_span(lab: Lab) -> None:
     until(lambda: collector.named("repair", task="serve_copies"))
 
 
+def test_the_variables_and_conventions_of_opentelemetry_hold(lab: Lab) -> None:
+    ours = Authority(lab, "ours")
+    collector = Collector(
+        lab, grpc.ssl_server_credentials([(ours.key.read_bytes(), ours.cert.read_bytes())])
+    )
+    variables = {
+        "OTEL_EXPORTER_OTLP_CERTIFICATE": str(ours.ca),
+        "OTEL_EXPORTER_OTLP_HEADERS": "api-key=a%20b, team=x",
+        "OTEL_RESOURCE_ATTRIBUTES": "k8s.cluster.name=main",
+    }
+    member = Member(lab)
+    member.start(*collector.flags, initial_cluster([member]), env=os.environ | variables)
+    member.wait_until_ready()
+    with fails("OUT_OF_RANGE", "future revision"):
+        metadata = [*in_trace(1), ("tracestate", "vendor=7")]
+        member.client.method("Range")({"key": b"a", "revision": 99}, metadata=metadata)
+    (span,) = until(lambda: collector.named("etcdserverpb.KV/Range"))
+    assert (collector.headers["api-key"], span.fields["k8s.cluster.name"]) == ("a b", "main")
+    assert (span.fields["rpc.method"], span.fields["rpc.response.status_code"]) == (
+        span.name,
+        "OUT_OF_RANGE",
+    )
+    assert (span.has_failed, span.vendor_state) == (False, "vendor=7")
+
+
+@pytest.mark.extended
+def test_a_batch_is_sent_again_only_where_otlp_allows_it(lab: Lab) -> None:
+    collector = Collector(lab)
+    member = lab.single(*collector.flags)
+    until(lambda: collector.named("election"))
+
+    def arrived() -> list[int]:
+        return [int(it.trace, 16) for it in collector.named("etcdserverpb.Maintenance/Status")]
+
+    codes = grpc.StatusCode
+    answers: list[grpc.StatusCode | int] = [codes.INVALID_ARGUMENT, codes.UNAVAILABLE, 1]
+    for trace, answer in enumerate(answers, 1):
+        collector.answers.append(answer)
+        member.client.method("Status")({}, metadata=in_trace(trace))
+        until(lambda: not collector.answers)
+        if answer == codes.UNAVAILABLE:
+            until(arrived)
+    until(lambda: member.metric("laconic_spans_exported_total", "rejected") == 2)
+    assert arrived() == [2, 3]
+
+
 def test_a_stalled_or_dead_collector_loses_only_spans(lab: Lab) -> None:
     collector = Collector(lab)
     collector.answering.clear()
@@ -142,6 +193,7 @@ def test_a_stalled_or_dead_collector_loses_only_spans(lab: Lab) -> None:
     until(lambda: arrives(1))
     # Each put has at least six spans, and the queue holds 4,096.
     assert 500 < len(collector.named(PUT, prefix="/a/")) < 1_500
+    assert member.metric("laconic_spans_exported_total", "dropped") > 0
     collector.server.stop(0).wait()
     put_many(member, 20)
     member.process.wait_for("cannot export spans")

@@ -147,7 +147,7 @@ impl Source {
                 evidence.problems.push(failure.message);
                 evidence
             }
-            // Without a leader, members cannot check a login. They still tell everyone of the outage.
+            // Without a leader, members cannot check a login. They report the outage to anyone.
             Err(failure) => {
                 let access = credentials(endpoints).ok();
                 access

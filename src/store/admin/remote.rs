@@ -98,7 +98,8 @@ fn summary(failures: &[(Url, String)]) -> String {
 impl Remote {
     /// Whether a `failure` of [`Remote::find`] came from a server that lacks Laconic's pages.
     pub fn may_be_etcd(failure: &str) -> bool {
-        failure.contains(OLD_VERSION)
+        // A proxy for gRPC may also answer with an error of its own, or reset the stream.
+        [OLD_VERSION, FOREIGN, "stream error"].iter().any(|sign| failure.contains(sign))
     }
 
     /// Finds the members from those at `endpoints`.

@@ -250,8 +250,8 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
                  and then go silent while TCP repeats a segment. That happened {}.",
                 counted(link.closes, "time", "times"),
             );
-            let advice = "Find the largest packet that passes, with ping's options -M do and -s. Lower \
-                          the MTU of the interface or the tunnel to that.";
+            let advice = "Find the largest packet that passes, with ping's options -M do and -s. \
+                          Lower the MTU of the interface or the tunnel to that.";
             (Kind::MtuMismatch, words, advice.to_owned())
         }
         Fault::Cut => {

@@ -87,8 +87,8 @@ fn explain(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
 fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     if figures.longest_pause_us < figures.longest_turn_us {
         let words = format!(
-            "sent its heartbeats up to {} late. etcd's log blames the disk for that, but a pause or \
-             a lack of CPU looks the same.",
+            "sent its heartbeats up to {} late. etcd's log blames the disk for that, but a pause \
+             or a lack of CPU looks the same.",
             time(figures.longest_turn_us)
         );
         let advice = "While that happens, run the doctor with --endpoints. It tells those apart.";

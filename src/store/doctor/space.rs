@@ -269,8 +269,8 @@ fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
         suspect.culprit
     );
     suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
-                      `etcdctl snapshot save backup.db` now. Then replace that member, or restore all \
-                      as in docs/recover.md."
+                      `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
+                      all as in docs/recover.md."
         .into();
     Some(suspect)
 }

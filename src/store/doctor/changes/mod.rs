@@ -6,7 +6,8 @@ mod figures;
 mod series;
 mod shift;
 
-use laconic_history::Period;
+use laconic_history::{Ending, Event, MemberHistory, Period};
+use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::phrases::{about, few, time_of_day, under};
@@ -54,6 +55,20 @@ pub struct Change {
     pub words: String,
 }
 
+/// Whether a crash has cost `member` its slices for much of `period`. Its clients' requests are
+/// missing from the sums then.
+fn has_lost_history(member: &MemberHistory, period: Period) -> bool {
+    let slices = member.during(period).iter().map(|slice| slice.period);
+    let known: u64 =
+        slices.map(|it| it.until.min(period.until).since(it.from.max(period.from)).0).sum();
+    let later = member.during(Period::new(period.from, Micros::NEVER)).iter();
+    let is_abrupt = |event: &Event| {
+        matches!(event, Event::Started { after: Ending::Crash | Ending::Unknown, .. })
+    };
+    2 * known < period.length().0
+        && later.flat_map(|slice| &slice.events).any(|(_, it)| is_abrupt(it))
+}
+
 struct Candidate<'a> {
     figure: Figure,
     subject: Subject<'a>,
@@ -91,6 +106,10 @@ impl Candidate<'_> {
         if is_summed && self.shift.is_rise() && !scene.evidence.absent.is_empty() {
             return true;
         }
+        let lower = axis.period(if self.shift.is_rise() { past } else { steps });
+        if is_summed && scene.members().any(|member| has_lost_history(member, lower)) {
+            return true;
+        }
         if self.group() != Group::Load {
             return false;
         }
@@ -98,7 +117,6 @@ impl Candidate<'_> {
         let whole = Subject { operation: self.subject.operation, ..Subject::default() };
         let sum = all.get(&(self.figure, whole));
         let moved = sum.and_then(|sum| Some(sum.mean(steps)? - sum.mean(past)?)).unwrap_or(0.0);
-        let lower = axis.period(if self.shift.is_rise() { past } else { steps });
         let mut slices = scene.members().flat_map(|member| member.during(lower));
         moved / (after - before) < 0.5 && slices.any(|slice| slice.sources.len() >= FULL_TABLE)
     }

@@ -106,7 +106,7 @@ fn uptime(scene: &Scene, axis: &Axis) -> Vec<f64> {
     longest
 }
 
-/// The text that stands for `error`: the first of the `known` ones that differs only in its numbers.
+/// The text that stands for `error`: the first `known` text that differs only in its numbers.
 fn class_of<'a>(error: &'a str, known: &mut Vec<&'a str>) -> &'a str {
     let error = error_without_times(error);
     if let Some(same) = known.iter().find(|text| is_same_error(text, error)) {

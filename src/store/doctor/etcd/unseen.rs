@@ -29,8 +29,8 @@ fn of_sampling(scene: &Scene, etcd: &Etcd) -> Vec<String> {
     let unreached = names(&|rank| !was_asked(rank) && !is_absent(rank));
     if !unreached.is_empty() {
         lines.push(format!(
-            "This machine does not reach {unreached}, although the other members do. Run the doctor \
-             there, or add URLs that work to --endpoints."
+            "This machine does not reach {unreached}, although the other members do. Run the \
+             doctor there, or add URLs that work to --endpoints."
         ));
     }
     if etcd.logged.is_empty() {
@@ -42,8 +42,8 @@ fn of_sampling(scene: &Scene, etcd: &Etcd) -> Vec<String> {
             )
         });
         lines.push(format!(
-            "Only the logs show the past, the clients of slow requests, and rejected certificates.{} \
-             {SAVE_LOG}",
+            "Only the logs show the past, the clients of slow requests, and rejected \
+             certificates.{} {SAVE_LOG}",
             elections.unwrap_or_default()
         ));
     }

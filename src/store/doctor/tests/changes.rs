@@ -63,3 +63,18 @@ fn the_second_morning_is_as_the_day_before() {
     };
     assert_eq!([9, 17, 33].map(is_daily), [false, false, true]);
 }
+
+#[test]
+fn history_that_a_crash_has_lost_is_no_change_of_the_load() {
+    let mut world = World::new();
+    world.each(FOLLOWER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/jobs/", requests(500)));
+    world.evidence.members[2].slices.drain(..70);
+    assert!(!world.diagnose().changes.is_empty());
+    let after = laconic_history::Ending::Crash;
+    world.event(
+        FOLLOWER,
+        70,
+        &laconic_history::Event::Started { after, number: 2, memory_kills: None },
+    );
+    assert!(world.diagnose().changes.is_empty());
+}

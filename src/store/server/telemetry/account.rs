@@ -188,7 +188,7 @@ impl Profiler {
     /// The span that the caller with these `headers` is in, if this member exports spans.
     pub fn caller(&self, headers: &HeaderMap) -> Option<Parent> {
         self.exported_per_million?;
-        Parent::parse(headers.get(Parent::HEADER)?.to_str().ok()?)
+        Parent::of_headers(headers)
     }
 
     /// Counts a request, and returns the parent of its span if it gets one. As in etcd, a `caller`
@@ -281,7 +281,7 @@ fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
         error = Empty,
         otel.name = Empty,
         otel.kind = "server",
-        otel.status_code = Empty,
+        code = Empty,
     )
 }
 
@@ -293,9 +293,9 @@ fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) 
     }
     if let Some(error) = &served.error {
         // The store's own errors have fixed texts. Any other could quote the request.
-        let text = Some(&*error.text).filter(|text| text.starts_with("etcdserver:"));
+        let is_own = |text: &&str| text.starts_with("etcdserver:") || text.starts_with("laconic:");
+        let text = Some(&*error.text).filter(is_own);
         span.record("error", display(text.unwrap_or("the call has failed")));
-        span.record("otel.status_code", "error");
     }
 }
 

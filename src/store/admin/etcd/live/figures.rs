@@ -161,8 +161,22 @@ impl Pages<'_> {
         }
     }
 
+    /// The most that a member can have sent in `length_us` only to keep a link open. Only the
+    /// sender counts those bytes for the link, and before 3.7 they are as many as those of a vote.
+    fn idle_bytes(&self, length_us: u64) -> u64 {
+        const STREAMS: u64 = 2;
+        const INTERVAL_US: u64 = 1_666_000;
+        const BYTES: u64 = 30;
+        let is_old = self.now.series("etcd_server_version").any(|(labels, _)| {
+            let version = label(labels, "server_version");
+            ["3.4.", "3.5.", "3.6."].iter().any(|old| version.starts_with(old))
+        });
+        if is_old { STREAMS * length_us.div_ceil(INTERVAL_US) * BYTES } else { 0 }
+    }
+
     fn add_links(&self, slice: &mut Slice, roster: &mut Roster) {
         let length = slice.period.length().0;
+        let idle_bytes = self.idle_bytes(length);
         for (rank, link) in &mut slice.links {
             let is_peer = |labels: &str, name: &str, roster: &mut Roster| {
                 parse_id(label(labels, name)).is_some_and(|id| roster.rank_of(id) == *rank)
@@ -172,10 +186,11 @@ impl Pages<'_> {
                 own.map(|(_, value)| value).sum::<f64>()
             };
             let is_active = sum(self.now, "etcd_network_active_peers", "Remote") > 0.0;
+            let sent_bytes = sum(self.rise, "etcd_network_peer_sent_bytes_total", "To") as u64;
             *link = Link {
                 down_us: if is_active { 0 } else { length },
                 closes: sum(self.rise, "etcd_network_disconnected_peers_total", "Remote") as u64,
-                sent_bytes: sum(self.rise, "etcd_network_peer_sent_bytes_total", "To") as u64,
+                sent_bytes: sent_bytes.saturating_sub(idle_bytes),
                 received_bytes: sum(self.rise, "etcd_network_peer_received_bytes_total", "From")
                     as u64,
                 ..Link::default()

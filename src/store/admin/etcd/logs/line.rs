@@ -1,4 +1,4 @@
-//! Finds etcd's JSON in a line, whatever journalctl, kubectl or a container runtime has put around it.
+//! Finds etcd's JSON in a line, whatever journalctl, kubectl or a container runtime has added.
 
 use std::time::UNIX_EPOCH;
 

@@ -1,5 +1,5 @@
-//! Reads the logs of etcd's members. `line` finds the JSON in each line, `entry` says what it means,
-//! and `replay` makes a member's slices of its entries.
+//! Reads the logs of etcd's members. `line` finds the JSON in each line, `entry` says what it
+//! means, and `replay` makes a member's slices of its entries.
 //!
 //! etcd logs only what is slow or fails. So these slices have no ordinary requests and no
 //! ordinary syncs.
@@ -172,6 +172,8 @@ fn read(
     loop {
         bytes.clear();
         match read_line(&mut text, &mut bytes, MAX_LINE_BYTES) {
+            // The second half of CRLF is no line.
+            Ok(true) if bytes.is_empty() => continue,
             Ok(true) => number += 1,
             Ok(false) => break,
             Err(error) => {
@@ -211,8 +213,9 @@ fn read(
         _ if journals.is_empty() => {
             "not a file of `laconic doctor --out`, a snapshot or a log of etcd".to_owned()
         }
+        Some(only) if unknown.len() == 1 => format!("line {only} is not etcd's JSON"),
         Some(first) => {
-            format!("{} of its lines are not etcd's JSON, first line {first}", unknown.len())
+            format!("{} lines are not etcd's JSON, the first being line {first}", unknown.len())
         }
         None => return journals,
     };

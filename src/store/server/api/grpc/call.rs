@@ -228,11 +228,13 @@ impl Call {
             _ if has_left => return,
             _ => ErrorKind::Mistake,
         };
+        self.account.span().record("code", status.code() as i64);
         self.account.fail(RequestError::new(kind, status.message().to_owned()));
     }
 
     /// The status for an `error` of this call, in the form after which its client goes elsewhere.
     pub fn status(&self, error: Error, kind: CallKind) -> Status {
+        self.account.span().record("code", status(error).code() as i64);
         match (error, kind) {
             // A client logs in to learn whether it must, and a stream ends when either side stops.
             (Error::AuthNotEnabled, _) | (Error::Stopped, CallKind::Stream) => {

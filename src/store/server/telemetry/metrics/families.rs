@@ -93,7 +93,7 @@ pub fn describe() {
         BUDGET_DECISIONS,
         "Decisions of the controller, by the limit that they follow."
     );
-    describe_counter!(SPANS_EXPORTED, "Spans that were sent to the collector, by outcome.");
+    describe_counter!(SPANS_EXPORTED, "Spans for the collector, by outcome.");
     describe_counter!(REQUESTS, "Requests that needed consensus, by the role of this member.");
     describe_counter!(SYNCS, "Writes that were synced to disk, by cause.");
     describe_counter!(REPAIRS, "Repairs of this member's data, by kind.");

@@ -1,15 +1,17 @@
-//! Sends batches of spans to a collector, with gRPC and without TLS, as etcd does.
+//! Sends batches of spans to a collector with gRPC, and follows OTLP's rules for its answers.
 
 use std::error::Error;
-use std::io;
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use std::{fmt, io};
 
 use h2::client::SendRequest;
 use hyper::Request;
-use hyper::http::uri::Authority;
 use metrics::counter;
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use opentelemetry_proto::transform::common::tonic::ResourceAttributesWithSchema;
 use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
 use opentelemetry_sdk::Resource;
@@ -17,19 +19,57 @@ use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
 use prost::bytes::Bytes;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tonic::Code;
 
+use super::destination::Destination;
+use super::rpc::add_conventions;
 use crate::tasks::locked;
 use crate::telemetry::metrics::families::SPANS_EXPORTED;
 
 const METHOD: &str = "opentelemetry.proto.collector.trace.v1.TraceService/Export";
-/// OpenTelemetry's default for one export.
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// gRPC puts a flag and a length before each message.
+const FRAME_BYTES: usize = 5;
+const MAX_ANSWER_BYTES: usize = 64 << 10;
+/// A batch is sent again for this long, as in etcd. The pause between two attempts doubles.
+const RETRY_TIME: Duration = Duration::from_secs(60);
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 
-#[derive(Debug)]
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// How one attempt has ended.
+enum Outcome {
+    /// The collector has taken the batch, except for this many spans.
+    Taken { rejected: u64 },
+    /// A later attempt may succeed.
+    Failed(String),
+    /// OTLP forbids another attempt.
+    Refused(Code),
+}
+
+impl Outcome {
+    fn of(code: Code, body: &[u8]) -> Outcome {
+        use Code::*;
+        match code {
+            Ok => {
+                let answer =
+                    ExportTraceServiceResponse::decode(body.get(FRAME_BYTES..).unwrap_or_default());
+                let partial = answer.unwrap_or_default().partial_success.unwrap_or_default();
+                Outcome::Taken { rejected: partial.rejected_spans.max(0) as u64 }
+            }
+            Cancelled | DeadlineExceeded | Aborted | OutOfRange | Unavailable | DataLoss => {
+                Outcome::Failed(format!("it answers {code:?}"))
+            }
+            _ => Outcome::Refused(code),
+        }
+    }
+}
+
 struct Connection {
     sender: SendRequest<Bytes>,
     /// Dropping this closes the socket, also if the collector has stopped reading.
@@ -37,9 +77,14 @@ struct Connection {
 }
 
 impl Connection {
-    async fn open(address: &Authority) -> Result<Connection, Box<dyn Error>> {
-        let stream = TcpStream::connect(address.as_str()).await?;
+    async fn open(destination: &Destination) -> Result<Connection, Box<dyn Error>> {
+        let stream = TcpStream::connect(destination.address.as_str()).await?;
         stream.set_nodelay(true)?;
+        let host = destination.address.host().trim_matches(['[', ']']).to_owned();
+        let stream: Box<dyn Stream> = match &destination.tls {
+            Some(tls) => Box::new(tls.connect(host.try_into()?, stream).await?),
+            None => Box::new(stream),
+        };
         let (sender, connection) = h2::client::handshake(stream).await?;
         let mut task = JoinSet::new();
         // Its error is also that of the next call.
@@ -47,89 +92,153 @@ impl Connection {
         Ok(Connection { sender, _task: task })
     }
 
-    async fn call(&self, address: &Authority, message: Bytes) -> Result<(), Box<dyn Error>> {
-        let request = Request::post(format!("http://{address}/{METHOD}"))
+    /// An error is one of the connection.
+    async fn call(
+        &self,
+        destination: &Destination,
+        message: Bytes,
+    ) -> Result<Outcome, Box<dyn Error>> {
+        let scheme = if destination.tls.is_some() { "https" } else { "http" };
+        let mut request = Request::post(format!("{scheme}://{}/{METHOD}", destination.address))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())?;
+        request.headers_mut().extend(destination.headers.clone());
         let (response, mut output) =
             self.sender.clone().ready().await?.send_request(request, false)?;
         output.send_data(message, true)?;
         let (head, mut body) = response.await?.into_parts();
-        while let Some(chunk) = body.data().await {
-            body.flow_control().release_capacity(chunk?.len())?;
+        let mut answer = Vec::new();
+        while let Some(chunk) = body.data().await.transpose()? {
+            body.flow_control().release_capacity(chunk.len())?;
+            answer.extend(chunk.into_iter().take(MAX_ANSWER_BYTES - answer.len()));
         }
         let trailers = body.trailers().await?.unwrap_or(head.headers);
         let status = trailers.get("grpc-status").ok_or("it does not speak gRPC")?;
-        match Code::from_bytes(status.as_bytes()) {
-            Code::Ok => Ok(()),
-            code => Err(format!("it answers {code:?}").into()),
-        }
+        Ok(Outcome::of(Code::from_bytes(status.as_bytes()), &answer))
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Link {
     connection: Option<Connection>,
     has_failed: bool,
 }
 
 impl Link {
-    async fn send(&mut self, address: &Authority, message: Bytes) -> Result<(), Box<dyn Error>> {
+    async fn send(
+        &mut self,
+        destination: &Destination,
+        message: Bytes,
+    ) -> Result<Outcome, Box<dyn Error>> {
         // The collector may have closed the old connection while it was idle.
         if let Some(old) = self.connection.take()
-            && old.call(address, message.clone()).await.is_ok()
+            && let Ok(outcome) = old.call(destination, message.clone()).await
         {
             self.connection = Some(old);
-            return Ok(());
+            return Ok(outcome);
         }
-        let new = Connection::open(address).await?;
-        new.call(address, message).await?;
+        let new = Connection::open(destination).await?;
+        let outcome = new.call(destination, message).await?;
         self.connection = Some(new);
-        Ok(())
+        Ok(outcome)
     }
 }
 
+/// Counts what has become of this many `spans`.
+pub fn count(outcome: &'static str, spans: u64) {
+    counter!(SPANS_EXPORTED, "outcome" => outcome).increment(spans);
+}
+
 /// The exporter of the batch processor. It runs, and may block, on that processor's thread.
-#[derive(Debug)]
 pub struct Collector {
-    address: Authority,
+    destination: Destination,
     resource: ResourceAttributesWithSchema,
+    /// How many spans wait in the processor's queue.
+    queued: Arc<AtomicUsize>,
     link: Mutex<Link>,
     runtime: Runtime,
 }
 
+/// It leaves out the headers, which may be secret.
+impl fmt::Debug for Collector {
+    fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        write!(out, "the collector at {}", self.destination.address)
+    }
+}
+
 impl Collector {
-    pub fn new(address: Authority, resource: &Resource) -> io::Result<Collector> {
+    pub fn new(
+        destination: Destination,
+        resource: &Resource,
+        queued: Arc<AtomicUsize>,
+    ) -> io::Result<Collector> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        Ok(Collector { address, resource: resource.into(), link: Mutex::default(), runtime })
+        Ok(Collector {
+            destination,
+            resource: resource.into(),
+            queued,
+            link: Mutex::default(),
+            runtime,
+        })
     }
 
     /// The batch as one uncompressed message of gRPC.
-    fn encode(&self, batch: Vec<SpanData>) -> Bytes {
+    fn encode(&self, mut batch: Vec<SpanData>) -> Bytes {
+        batch.iter_mut().for_each(add_conventions);
         let resource_spans = group_spans_by_resource_and_scope(batch, &self.resource);
         let request = ExportTraceServiceRequest { resource_spans }.encode_to_vec();
         [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat().into()
+    }
+
+    /// Sends `message` once, and logs the first failure in a row.
+    fn attempt(&self, message: Bytes) -> Outcome {
+        let mut link = locked(&self.link);
+        let sending = link.send(&self.destination, message);
+        let sent = self
+            .runtime
+            .block_on(async { tokio::time::timeout(self.destination.timeout, sending).await });
+        let sent = sent.unwrap_or_else(|_| Err("it does not answer".into()));
+        let outcome = sent.unwrap_or_else(|error| Outcome::Failed(error.to_string()));
+        let failure = match &outcome {
+            Outcome::Taken { rejected: 0 } => None,
+            Outcome::Taken { rejected } => Some(format!("it rejects {rejected} of a batch")),
+            Outcome::Failed(cause) => Some(cause.clone()),
+            Outcome::Refused(code) => Some(format!("it answers {code:?}")),
+        };
+        let collector = self.destination.address.as_str();
+        match (std::mem::replace(&mut link.has_failed, failure.is_some()), failure) {
+            (false, Some(cause)) => tracing::warn!(collector, "cannot export spans: {cause}"),
+            (true, None) => tracing::info!(collector, "spans are exported again"),
+            _ => {}
+        }
+        outcome
     }
 }
 
 impl SpanExporter for Collector {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        self.queued.fetch_sub(batch.len(), Ordering::Relaxed);
         let spans = batch.len() as u64;
-        let mut link = locked(&self.link);
-        let sending = link.send(&self.address, self.encode(batch));
-        let sent = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, sending).await });
-        let sent = sent.unwrap_or_else(|_| Err("it does not answer".into()));
-
-        let collector = self.address.as_str();
-        let had_failed = std::mem::replace(&mut link.has_failed, sent.is_err());
-        match &sent {
-            Err(error) if !had_failed => tracing::warn!(collector, "cannot export spans: {error}"),
-            Ok(()) if had_failed => tracing::info!(collector, "spans are exported again"),
-            _ => {}
-        }
-        let outcome = if sent.is_ok() { "ok" } else { "fail" };
-        counter!(SPANS_EXPORTED, "outcome" => outcome).increment(spans);
-        sent.map_err(|error| OTelSdkError::InternalFailure(error.to_string()))
+        let message = self.encode(batch);
+        let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let rejected = loop {
+            match self.attempt(message.clone()) {
+                Outcome::Taken { rejected } => break rejected.min(spans),
+                Outcome::Refused(_) => break spans,
+                Outcome::Failed(cause) => {
+                    count("fail", spans);
+                    if began.elapsed() + pause > RETRY_TIME {
+                        count("dropped", spans);
+                        return Err(OTelSdkError::InternalFailure(cause));
+                    }
+                }
+            }
+            std::thread::sleep(pause);
+            pause = LONGEST_PAUSE.min(2 * pause);
+        };
+        count("ok", spans - rejected);
+        count("rejected", rejected);
+        Ok(())
     }
 }

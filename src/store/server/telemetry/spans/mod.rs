@@ -1,15 +1,18 @@
 //! The member's `tracing` spans, and the three layers that read them.
 //!
 //! - `timing` always runs. It feeds `laconic trace`, and the budget's times of messages.
-//! - `chrome` writes a file, and `otlp` sends to a `collector`. Each needs its flag.
+//! - `chrome` writes a file, and `otlp` sends to a `collector` at a `destination`. Each needs its
+//!   flag. `rpc` adds the attributes that tracing tools expect of a call.
 //!
 //! Only sampled work gets a span. A field has a name, a number or a key's prefix, never a value.
 //! Numbers are `i64`, the only integer of OTLP. Texts are `%`, or a Chrome trace quotes them.
 
 mod chrome;
 mod collector;
+mod destination;
 mod otlp;
 mod parent;
+mod rpc;
 mod timing;
 
 use tracing::Level;
@@ -70,7 +73,7 @@ pub fn layers(flags: &Flags) -> Result<(Vec<SpanLayer>, Outputs), Failure> {
         outputs.chrome = Some(flusher);
     }
     if let Some(collector) = flags.collector() {
-        let started = otlp::Provider::start(flags, collector);
+        let started = otlp::Provider::start(flags, destination::Destination::new(collector)?);
         let provider =
             started.map_err(|error| Failure::environment("cannot export spans", error))?;
         layers.push(provider.layer().with_filter(ours()).boxed());

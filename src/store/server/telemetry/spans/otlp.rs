@@ -4,18 +4,23 @@
 //! sends the queue, so a slow or dead collector delays no request.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use hyper::http::uri::Authority;
-use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
+use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::resource::EnvResourceDetector;
 use opentelemetry_sdk::trace::{
-    BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
+    BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider, Span, SpanData,
+    SpanProcessor,
 };
 use tracing_subscriber::{Layer, Registry};
 
-use super::collector::Collector;
+use super::collector::{Collector, count};
+use super::destination::Destination;
 use crate::flags::Flags;
 
 const MAX_QUEUED_SPANS: usize = 4_096;
@@ -23,18 +28,57 @@ const EXPORT_PAUSE: Duration = Duration::from_secs(1);
 /// A member that stops waits this long for the collector.
 const LAST_EXPORT: Duration = Duration::from_millis(300);
 
+/// Counts the spans that find the queue full. The library would drop them without a figure.
+#[derive(Debug)]
+struct Queue {
+    batches: BatchSpanProcessor,
+    queued: Arc<AtomicUsize>,
+}
+
+impl SpanProcessor for Queue {
+    fn on_start(&self, span: &mut Span, context: &Context) {
+        self.batches.on_start(span, context);
+    }
+
+    fn on_end(&self, span: SpanData) {
+        if !span.span_context.is_sampled() {
+            return;
+        }
+        if self.queued.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_SPANS {
+            self.batches.on_end(span);
+        } else {
+            self.queued.fetch_sub(1, Ordering::Relaxed);
+            count("dropped", 1);
+        }
+    }
+
+    fn force_flush(&self) -> OTelSdkResult {
+        self.batches.force_flush()
+    }
+
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.batches.shutdown_with_timeout(timeout)
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.batches.set_resource(resource);
+    }
+}
+
 /// The source of exported spans.
 pub struct Provider(SdkTracerProvider);
 
 impl Provider {
-    pub fn start(flags: &Flags, address: Authority) -> io::Result<Provider> {
+    pub fn start(flags: &Flags, destination: Destination) -> io::Result<Provider> {
         // A trace crosses members, so each needs a name even if the operator gives none.
         let instance = flags.distributed_tracing_instance_id.as_ref().unwrap_or(&flags.name);
         let resource = Resource::builder_empty()
+            .with_detector(Box::new(EnvResourceDetector::new()))
             .with_service_name(flags.distributed_tracing_service_name.clone())
             .with_attribute(KeyValue::new("service.instance.id", instance.clone()))
             .build();
-        let collector = Collector::new(address, &resource)?;
+        let queued = Arc::new(AtomicUsize::new(0));
+        let collector = Collector::new(destination, &resource, queued.clone())?;
         let batches = BatchConfigBuilder::default()
             .with_max_queue_size(MAX_QUEUED_SPANS)
             .with_scheduled_delay(EXPORT_PAUSE);
@@ -42,7 +86,7 @@ impl Provider {
         // The member has sampled already, so that other work costs no span at all.
         let provider = SdkTracerProvider::builder()
             .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
-            .with_span_processor(processor.build());
+            .with_span_processor(Queue { batches: processor.build(), queued });
         Ok(Provider(provider.build()))
     }
 

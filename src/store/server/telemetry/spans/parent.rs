@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use hyper::HeaderMap;
 use opentelemetry::Context;
 use opentelemetry::propagation::TextMapPropagator;
 use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState};
@@ -37,6 +38,16 @@ impl Parent {
     pub fn parse(header: &str) -> Option<Parent> {
         let headers = HashMap::from([(Parent::HEADER.to_owned(), header.to_owned())]);
         Parent::of_context(&TraceContextPropagator::new().extract(&headers))
+    }
+
+    /// The parent in the `headers` of a call, with the state that its vendors have attached.
+    pub fn of_headers(headers: &HeaderMap) -> Option<Parent> {
+        headers.get(Parent::HEADER)?;
+        let text =
+            |name: &str| Some((name.to_owned(), headers.get(name)?.to_str().ok()?.to_owned()));
+        let known =
+            HashMap::<_, _>::from_iter([Parent::HEADER, "tracestate"].into_iter().filter_map(text));
+        Parent::of_context(&TraceContextPropagator::new().extract(&known))
     }
 
     /// The value of [`Parent::HEADER`]; empty unless this is an exported span.
