@@ -169,7 +169,8 @@ def recording_proxy(member: Member) -> Iterator[tuple[str, list[tuple[str, bytes
         def service(self, details: Any) -> Any:
             def forward(request: bytes, _context: object) -> Any:
                 calls.append((details.method.rpartition("/")[2], request))
-                return member.client.channel.unary_unary(details.method)(request)
+                call: Any = member.client.channel.unary_unary(details.method)
+                return call(request)
 
             return grpc.unary_unary_rpc_method_handler(forward)
 
