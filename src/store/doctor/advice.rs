@@ -4,6 +4,11 @@ use std::fmt;
 
 use laconic_history::counts::bytes_of;
 
+/// The shell's words for the current revision.
+pub const REVISION: &str =
+    "$(etcdctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}')";
+pub const DISARM: &str = "`etcdctl alarm disarm`";
+
 /// Steps in whole sentences. The step that ends an outage comes first.
 #[derive(Clone, Debug, Default)]
 pub struct Advice(Vec<String>);

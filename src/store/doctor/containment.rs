@@ -33,11 +33,11 @@ fn is_own(scene: &Scene, suspect: &Suspect, prefix: &str) -> bool {
     !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
 }
 
-/// Whether the members have found no other key that begins with `key`, each time in `sum`.
+/// Whether no other key begins with `key` in `sum`. Members of 0.3 do not look for such keys, so
+/// their history shows only the busiest.
 fn is_lone(key: &str, sum: &Slice) -> bool {
-    let mut rows =
-        sum.keys.iter().filter(|row| row.what == key && row.tally.commits > 0).peekable();
-    rows.peek().is_some() && rows.all(|row| row.is_lone_key)
+    let mut rows = sum.keys.iter().filter(|row| row.what.starts_with(key));
+    rows.all(|row| row.what == key && !row.covers_other_keys)
 }
 
 /// The bytes that `prefix` may hold, as a round size.

@@ -217,7 +217,8 @@ fn faults(scene: &Scene, run: Vec<Measured>) -> Vec<Faulty> {
 /// What the figures of a cut link say about its cause.
 fn why_cut(scene: &Scene, link: &Link) -> String {
     if scene.etcd().is_some() {
-        "A firewall, a wrong peer URL, a rejected certificate and a frozen member all look like that."
+        "A firewall, a wrong peer URL, a rejected certificate and a frozen member all look like \
+         that."
             .to_owned()
     } else if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
         "TCP saw no loss, so a proxy in between has held the data back.".to_owned()
@@ -289,7 +290,8 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
             let words = format!("A round trip over the network {links} takes {trip}.");
             let remedy = scene.by_product(
                 "start the members with --profile=regions",
-                "set --heartbeat-interval to the round trip, and --election-timeout to ten times that",
+                "set --heartbeat-interval to the round trip, and --election-timeout to ten times \
+                 that",
             );
             let advice = format!(
                 "If the distance is intended, {remedy}. Otherwise check the route with mtr."

@@ -84,7 +84,8 @@ const HABITS: [Habit; 8] = [
                 (read_us > 0).then(|| format!("takes {} to read, and ", time(each(read_us))));
             let keys = (keys > 0).then(|| format!("{} with ", counted(each(keys), "key", "keys")));
             format!(
-                "{senders} sends expensive reads{}: {} ranges a second, each of which {}returns {}{}.",
+                "{senders} sends expensive reads{}: {} ranges a second, each of which \
+                 {}returns {}{}.",
                 under(&all.what),
                 rate(requests, *seconds),
                 reading.unwrap_or_default(),

@@ -4,7 +4,7 @@ use laconic_budget::words::percent;
 use laconic_history::counts::{Storage, part};
 use laconic_history::{MemberHistory, Period, Slice, Stock};
 
-use crate::advice::Advice;
+use crate::advice::{Advice, DISARM, REVISION};
 use crate::containment::{self, Target};
 use crate::etcd;
 use crate::kind::Kind;
@@ -14,10 +14,6 @@ use crate::scene::{SECOND, Scene};
 use crate::suspect::Suspect;
 use crate::trend::stopped_compaction;
 
-/// The shell's words for the current revision.
-pub const REVISION: &str =
-    "$(etcdctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}')";
-pub const DISARM: &str = "`etcdctl alarm disarm`";
 /// The retentions to choose from, with their seconds. With less, watchers could not reconnect.
 const RETENTIONS: [(&str, f64); 7] = [
     ("1h", 3_600.0),
@@ -105,7 +101,8 @@ fn advice(
         let quota = 2 * filling.quota;
         return Advice::from([
             format!(
-                "Delete what is not needed under {prefix}, and run `etcdctl compact {REVISION}`.{disarm}"
+                "Delete what is not needed under {prefix}, and run \
+                 `etcdctl compact {REVISION}`.{disarm}"
             ),
             format!(
                 "If all is needed, set `--quota-backend-bytes={quota}` on all members.{disarm}"

@@ -6,12 +6,13 @@ use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, Slice, Stock};
 
+use crate::advice::DISARM;
 use crate::containment;
 use crate::etcd;
 use crate::kind::Kind;
 use crate::past::goes_on;
 use crate::phrases::{about, byte_rate, size};
-use crate::quota::{DISARM, add_holders};
+use crate::quota::add_holders;
 use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
 use crate::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};

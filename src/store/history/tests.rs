@@ -209,7 +209,7 @@ fn a_saved_file_is_read_packed_or_not_and_others_are_refused() {
     for bytes in [&*packed, plain.as_bytes(), format!("\u{feff}{plain}").as_bytes()] {
         assert_eq!(Evidence::decode(bytes).unwrap().members[0].slices, [troubled(0)]);
     }
-    let later = plain.replace("\"laconic_evidence\":1", "\"laconic_evidence\":2");
+    let later = plain.replace("\"laconic_evidence\":1", "\"laconic_evidence\":3");
     for (bytes, words) in [
         (&packed[..packed.len() / 2], "cannot be read to its end"),
         (b"{}", "not a file of"),

@@ -25,9 +25,9 @@ pub struct Use {
     /// Their key or prefix.
     #[serde(skip_serializing_if = "is_default")]
     pub what: String,
-    /// Whether the member has checked that `what` is a key, and that no other key begins with it.
+    /// Whether the member has found that `what` is no key, or that another key begins with it.
     #[serde(skip_serializing_if = "is_default")]
-    pub is_lone_key: bool,
+    pub covers_other_keys: bool,
     /// What they have done.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub tally: Tally,
@@ -54,7 +54,7 @@ impl Use {
         match rows.iter_mut().find(is_same) {
             Some(row) => {
                 row.tally.add(&self.tally);
-                row.is_lone_key &= self.is_lone_key;
+                row.covers_other_keys |= self.covers_other_keys;
             }
             None => rows.push(self.clone()),
         }
@@ -219,7 +219,7 @@ impl UseTable {
             is_controller: row.is_controller,
             operation: row.operation.to_owned(),
             what: printable(&row.what),
-            is_lone_key: false,
+            covers_other_keys: false,
             tally: row.tally,
         });
         named.collect()

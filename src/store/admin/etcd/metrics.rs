@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_history::Work;
 
-use super::parse_id;
+use super::roster::parse_id;
 
 /// The values on one page, by their name and then by the text of their labels.
 #[derive(Clone, Default)]
@@ -94,7 +94,8 @@ fn a_histogram_gives_the_work_between_two_pages() {
     let page = |fast: u64, all: u64, sum: f64| {
         Metrics::parse(&format!(
             "# TYPE s histogram\ns_bucket{{le=\"0.256\"}} {fast}\ns_bucket{{le=\"+Inf\"}} {all}\n\
-             s_bucket{{le=\"0.002\"}} {fast}\ns_sum {sum:e}\r\ns_count {all} 1700000000\nnan NaN\n{{"
+             s_bucket{{le=\"0.002\"}} {fast}\ns_sum {sum:e}\r\n\
+             s_count {all} 1700000000\nnan NaN\n{{"
         ))
     };
     let rise = page(19, 20, 1.5).since(&page(10, 10, 1.0));

@@ -7,11 +7,10 @@ use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
 use laconic_raft::Micros;
 
-use crate::advice::{Advice, argument};
+use crate::advice::{Advice, DISARM, REVISION, argument};
 use crate::culprits::Culprits;
 use crate::kind::Kind;
 use crate::phrases::{about, size};
-use crate::quota::{DISARM, REVISION};
 use crate::scene::Scene;
 use crate::suspect::Suspect;
 use crate::thresholds::Percent;

@@ -8,10 +8,11 @@ use crate::Kind;
 
 const QUOTA: u64 = 100_000_000;
 
-fn rewriting(key: &str, is_lone_key: bool) -> World {
+fn rewriting(key: &str, covers_other_keys: bool) -> World {
     let mut world = World::new();
     let tally = Tally { commits: 2, bytes_written: 50_000, ..requests(2) };
-    let row = Use { who: CLIENT.into(), what: key.into(), is_lone_key, tally, ..Use::default() };
+    let row =
+        Use { who: CLIENT.into(), what: key.into(), covers_other_keys, tally, ..Use::default() };
     world.each(LEADER, LATE, |_, slice| row.add_to(&mut slice.keys));
     world.level(Stock::Quota, |_| Level::new(0, QUOTA));
     world
@@ -29,8 +30,8 @@ fn filling() -> World {
 
 #[test]
 fn a_key_is_limited_only_if_no_other_key_begins_with_it() {
-    assert_eq!(rewriting("job1", true).trouble().containment.unwrap()[2], "job1");
-    assert_eq!(rewriting("job1", false).trouble().containment, None);
+    assert_eq!(rewriting("job1", false).trouble().containment.unwrap()[2], "job1");
+    assert_eq!(rewriting("job1", true).trouble().containment, None);
 }
 
 #[test]
@@ -44,7 +45,7 @@ fn a_prefix_is_limited_only_if_no_other_client_has_written_there() {
 
 #[test]
 fn a_name_that_needs_quotes_gets_them() {
-    let advice = |key| rewriting(key, true).trouble().advice;
+    let advice = |key| rewriting(key, false).trouble().advice;
     assert!(advice("my job's").contains(r"`laconic limit 'my job'\''s' --bytes=25MB --writes=1`"));
     assert!(advice(r"-a\n").contains(r"`laconic limit --bytes=25MB --writes=1 -- $'-a\n'`"));
 }

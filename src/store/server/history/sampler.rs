@@ -281,7 +281,7 @@ impl Sampler {
         self.measure_holdings(now, &mut slice);
         let state = self.handle.view().state.clone();
         self.lease_ages.measure(&state, now, &mut slice.standing);
-        find_lone_keys(&state.keys, &mut slice);
+        mark_covering_keys(&state.keys, &mut slice);
         slice
     }
 
@@ -385,13 +385,13 @@ fn is_only_local(flags: &Flags) -> bool {
         && flags.advertise_client_urls.iter().any(|url| is_loopback(url) == Some(false))
 }
 
-/// Marks the written keys with which no other key begins. A limit on `job1` would hit `job10` too.
-fn find_lone_keys(keys: &Keys, slice: &mut Slice) {
+/// Marks the written keys with which another key begins. A limit on `job1` would hit `job10` too.
+fn mark_covering_keys(keys: &Keys, slice: &mut Slice) {
     for row in slice.keys.iter_mut().filter(|row| row.tally.commits > 0) {
         let key = bytes_of(&row.what);
         let end = [&key[..], &[u8::MAX; 8]].concat();
         let found = Vec::from_iter(keys.range(&key, &end, keys.revision()).take(2));
-        row.is_lone_key = matches!(found[..], [only] if only.key() == &key[..]);
+        row.covers_other_keys = !matches!(found[..], [only] if only.key() == &key[..]);
     }
 }
 

@@ -6,7 +6,7 @@ use laconic_history::counts::Tally;
 use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Slice, Stock, Use};
 
 use crate::etcd::metrics::{Metrics, label};
-use crate::etcd::{Roster, parse_id};
+use crate::etcd::roster::{Roster, parse_id};
 
 /// etcd keeps this many files for itself, and takes no connection beyond that.
 const RESERVED_FILES: u64 = 150;

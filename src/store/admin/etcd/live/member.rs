@@ -13,8 +13,8 @@ use laconic_server::for_admin::Url;
 use super::figures::{Pages, add_levels};
 use super::links::IDLE_BYTES;
 use super::probes::{Probes, Recent};
-use crate::etcd::Roster;
 use crate::etcd::metrics::Metrics;
+use crate::etcd::roster::Roster;
 
 /// Each new watcher is behind for a moment, so only this time of it counts.
 const LATE_WATCHERS: Micros = Micros::from_seconds(5);

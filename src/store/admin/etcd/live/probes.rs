@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::Code;
 
-use super::within;
+use super::cluster::within;
 use crate::connection::{Access, Connection, Error, code_of};
 
 const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";

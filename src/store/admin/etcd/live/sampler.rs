@@ -12,13 +12,14 @@ use laconic_server::for_admin::Url;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
+use super::cluster::{Cluster, list_members, within};
 use super::divergence::{Comparison, Position};
+use super::links;
 use super::member::{Round, Sampled};
 use super::probes::{Probes, Recent, Target};
-use super::{Cluster, links, list_members, within};
 use crate::connection;
-use crate::etcd::Roster;
 use crate::etcd::metrics::Metrics;
+use crate::etcd::roster::Roster;
 
 /// The length of a slice.
 const ROUND: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@ use laconic_history::counts::{longest_prefix, printable, printable_in_full};
 use laconic_history::{Act, ErrorKind, Sign};
 
 use super::line::Line;
-use crate::etcd::parse_id;
+use crate::etcd::roster::parse_id;
 
 const MAX_ERROR_BYTES: usize = 200;
 

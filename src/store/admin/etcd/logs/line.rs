@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 use laconic_raft::Micros;
 use serde_json::{Map, Value};
 
-use crate::etcd::parse_id;
+use crate::etcd::roster::parse_id;
 
 /// One line of etcd's log.
 pub struct Line {
@@ -97,7 +97,10 @@ impl Line {
 
 #[test]
 fn a_line_is_found_in_each_wrapping() {
-    let json = r#"{"level":"warn","ts":"1970-01-02T01:00:00.5+0100","caller":"a.go:1","msg":"m","took":"1m2.5s"}"#;
+    let json = concat!(
+        r#"{"level":"warn","ts":"1970-01-02T01:00:00.5+0100","#,
+        r#""caller":"a.go:1","msg":"m","took":"1m2.5s"}"#,
+    );
     let quoted = serde_json::to_string(json).unwrap();
     for text in [
         json.replace("01:00:00.5+0100", "00:00:00.5Z"),

@@ -1,16 +1,17 @@
 //! Reads the logs of etcd's members. `line` finds the JSON in each line, `entry` says what it
-//! means, and `replay` makes a member's slices of its entries.
+//! means, `members` finds the cluster, and `replay` makes a member's slices of its entries.
 //!
 //! etcd logs only what is slow or fails. So these slices have no ordinary requests and no
 //! ordinary syncs.
 
 mod entry;
 mod line;
+mod members;
 mod replay;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use laconic_history::counts::{Observation, Peer, printable};
+use laconic_history::counts::{Observation, printable};
 use laconic_history::{Evidence, MemberHistory};
 use laconic_raft::Micros;
 use laconic_server::Failure;
@@ -18,14 +19,13 @@ use laconic_util::text_file::read_line;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::files::LogFile;
-use super::{Roster, parse_id};
+use super::roster::{Roster, parse_id};
 use entry::Entry;
 use line::Line;
+use members::Members;
 use replay::Replay;
 
 const MAX_LINE_BYTES: usize = 1 << 20;
-/// A client is the reader of a prefix if it gets this percentage of the bytes.
-const OWN_PERCENT: u64 = 80;
 const TEXT_FORMAT: &str = "it has the text format of etcd 3.4, which the doctor does not read; \
                            start etcd with --logger=zap";
 
@@ -36,98 +36,6 @@ struct Journal {
     /// The name from the last start, or else that of the file.
     name: String,
     entries: Vec<(Micros, Entry)>,
-}
-
-/// What all logs together say about the cluster.
-#[derive(Default)]
-struct Members {
-    roster: Roster,
-    /// The members that any line names.
-    ids: BTreeSet<u64>,
-    /// Those of them that were not removed, by rank.
-    peers: BTreeMap<u8, Peer>,
-    removed: BTreeSet<u64>,
-    names: BTreeMap<u64, String>,
-    /// The peer URL of each ID, and the name of each peer URL.
-    urls: BTreeMap<u64, String>,
-    names_of_urls: BTreeMap<String, String>,
-    clusters: BTreeSet<u64>,
-    /// When a leader was asked to transfer its role.
-    transfers: Vec<Micros>,
-    /// The client that reads nearly all that was slow under each prefix.
-    readers: BTreeMap<String, String>,
-}
-
-impl Members {
-    fn rank_of(&mut self, id: u64) -> u8 {
-        self.roster.rank_of(id)
-    }
-
-    fn name_of(&self, id: u64) -> String {
-        let by_url = || self.names_of_urls.get(self.urls.get(&id)?);
-        self.names.get(&id).or_else(by_url).cloned().unwrap_or_else(|| format!("{id:x}"))
-    }
-
-    fn add(&mut self, id: u64) {
-        self.ids.insert(id);
-    }
-
-    /// Gives ranks in the order of the names. Returns all members, also the removed ones.
-    fn rank_all(&mut self) -> BTreeMap<u8, Peer> {
-        let peer = |id: &u64| Peer { id: *id, name: self.name_of(*id), ..Peer::default() };
-        let mut peers = Vec::from_iter(self.ids.iter().map(peer));
-        peers.sort_by(|one, other| one.name.cmp(&other.name));
-        let all = BTreeMap::from_iter(peers.into_iter().map(|peer| (self.rank_of(peer.id), peer)));
-        self.peers = all.clone();
-        self.peers.retain(|_, peer| !self.removed.contains(&peer.id));
-        all
-    }
-
-    /// Learns the members and their names from `line`.
-    fn learn(&mut self, line: &Line, entry: &Entry) {
-        for (name, url) in
-            line.text("initial-cluster").split(',').filter_map(|it| it.split_once('='))
-        {
-            self.names_of_urls.insert(url.to_owned(), name.to_owned());
-        }
-        for (id, urls) in [
-            ("added-peer-id", "added-peer-peer-urls"),
-            ("recovered-remote-peer-id", "recovered-remote-peer-urls"),
-        ] {
-            if let Some((id, url)) = line.id(id).zip(line.first_of(urls)) {
-                self.add(id);
-                self.urls.insert(id, url.to_owned());
-            }
-        }
-        match *entry {
-            Entry::PeerUp(id) | Entry::PeerDown { id, .. } | Entry::PeerUnhealthy { id, .. } => {
-                self.add(id)
-            }
-            Entry::Leader(Some((id, _))) => self.add(id),
-            Entry::Removed(id) => drop(self.removed.insert(id)),
-            Entry::Transfer => self.transfers.push(line.at),
-            _ => {}
-        }
-        self.clusters.extend(line.id("cluster-id"));
-    }
-
-    fn find_readers(&mut self, journals: &[Journal]) {
-        let mut bytes = BTreeMap::<&str, BTreeMap<&str, u64>>::new();
-        for (_, entry) in journals.iter().flat_map(|journal| &journal.entries) {
-            if let Entry::Slow(request) = entry
-                && let Some(client) =
-                    request.client.as_ref().filter(|_| request.operation == "range")
-            {
-                *bytes.entry(&request.prefix).or_default().entry(client).or_default() +=
-                    request.bytes;
-            }
-        }
-        for (prefix, clients) in bytes {
-            let all: u64 = clients.values().sum();
-            let main = clients.into_iter().find(|(_, own)| *own >= all / 100 * OWN_PERCENT);
-            self.readers.extend(main.map(|(client, _)| (prefix.to_owned(), client.to_owned())));
-        }
-    }
 }
 
 impl Journal {
@@ -241,7 +149,7 @@ fn add_history(evidence: &mut Evidence, mut history: MemberHistory) {
 /// # Errors
 /// If no file is a log of etcd and there is no other evidence, or they are of another cluster.
 pub fn add_logs(evidence: &mut Evidence, files: Vec<LogFile>) -> Result<(), Failure> {
-    let mut members = Members { roster: Roster::of(evidence), ..Members::default() };
+    let mut members = Members::new(Roster::of(evidence));
     let mut problems = Vec::new();
     let journals =
         Vec::from_iter(files.into_iter().flat_map(|it| read(it, &mut members, &mut problems)));
@@ -253,7 +161,7 @@ pub fn add_logs(evidence: &mut Evidence, files: Vec<LogFile>) -> Result<(), Fail
     if id.is_some_and(|id| !members.clusters.is_empty() && !members.clusters.contains(&id)) {
         return Err(Failure::input("--endpoints", "the logs are of another cluster"));
     }
-    members.find_readers(&journals);
+    members.find_readers(journals.iter().flat_map(|it| &it.entries).map(|(_, entry)| entry));
     let mut by_member = BTreeMap::<u64, Vec<(Micros, Entry)>>::new();
     for Journal { id, name, entries } in journals {
         let id = id.unwrap_or_else(|| xxh3_64(name.as_bytes()));

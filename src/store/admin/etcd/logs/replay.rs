@@ -10,8 +10,8 @@ use laconic_history::{
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 
-use super::Members;
 use super::entry::{Entry, Request};
+use super::members::Members;
 
 const SECOND: Micros = Micros::from_seconds(1);
 /// Beyond this many slices, the older half becomes coarser.

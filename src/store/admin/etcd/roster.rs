@@ -1,0 +1,35 @@
+//! The IDs of etcd's members, and their ranks in the evidence.
+
+use laconic_history::Evidence;
+
+/// Gives each member's ID a rank, so that all sources of one cluster agree on them.
+#[derive(Clone, Default)]
+pub struct Roster(Vec<u64>);
+
+impl Roster {
+    /// Beyond this many members, all share the last rank.
+    const MAX_MEMBERS: usize = 250;
+
+    /// The ranks that `evidence` has given already.
+    pub fn of(evidence: &Evidence) -> Roster {
+        let mut ids = Vec::new();
+        for (rank, peer) in evidence.members.iter().flat_map(|member| &member.state.members) {
+            ids.resize(ids.len().max(usize::from(*rank) + 1), 0);
+            ids[usize::from(*rank)] = peer.id;
+        }
+        Roster(ids)
+    }
+
+    pub fn rank_of(&mut self, id: u64) -> u8 {
+        let known = self.0.iter().position(|known| *known == id);
+        if known.is_none() && self.0.len() < Roster::MAX_MEMBERS {
+            self.0.push(id);
+        }
+        known.unwrap_or(self.0.len() - 1) as u8
+    }
+}
+
+/// A member's ID, as etcd's metrics and logs write it.
+pub fn parse_id(text: &str) -> Option<u64> {
+    u64::from_str_radix(text, 16).ok().filter(|id| *id != 0)
+}
