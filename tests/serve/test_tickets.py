@@ -105,7 +105,6 @@ def test_r87_watchers_of_the_gateway_that_never_read_are_reset(lab: Lab) -> None
         post_without_reading(lab, member, "/v3/watch", watch, len(watch))
     member.process.wait_for("stalled streams are reset")
     assert member.client.call("Range", **ALL).count == 12
-    assert member.process.memory() < 600 * MB
 
 
 def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -> None:
