@@ -113,9 +113,9 @@ def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -
     before = member.process.memory()
     everything = rpc_pb2.RangeRequest(**ALL).SerializeToString()
     stalled = []
-    for number in range(1, 41):
+    for _ in range(40):
         stalled.append(ask_without_reading(lab, member, "KV/Range", everything))
-        until(lambda n=number: member.metric("grpc_server_handled_total", "Range") >= n)
+        until(lambda: member.metric("grpc_server_handled_total", "Range") >= len(stalled))
     assert member.client.call("Range", **ALL).count == 24
     assert member.process.memory() < before + 600 * MB
     # Only the stream is reset, and its connection goes on.
