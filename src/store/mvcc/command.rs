@@ -184,8 +184,8 @@ pub enum Write {
     /// Sets or removes the limit of a prefix.
     #[prost(message, tag = "20")]
     Limit(Limit),
-    /// Gives each full prefix its grace from this entry on (rule R86). Earlier entries keep the rule
-    /// by which the members of that time have judged them.
+    /// Gives each full prefix its grace from this entry on (rule R86). Earlier entries keep the
+    /// rule by which the members of that time have judged them.
     #[prost(message, tag = "21")]
     BeginGrace(()),
 }

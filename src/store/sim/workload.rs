@@ -56,7 +56,8 @@ impl Cluster {
         }
     }
 
-    /// Sets or removes a limit, or begins the grace. A limit is small, so that it refuses many puts.
+    /// Sets or removes a limit, or begins the grace. A limit is small, so that it refuses many
+    /// puts.
     pub fn change_limit(&mut self) {
         let Some(host) = self.any_running() else { return };
         // The entries before and after this one are judged by different rules.

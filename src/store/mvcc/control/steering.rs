@@ -1,9 +1,10 @@
 //! Decides how long a leader's writes wait for each other (rules R59 and R85).
 //!
-//! After each window, the leader asks two questions. Can the writers share batches? If not, no write
-//! waits. And which gap between batches would have kept the budget? The gap is the longest that any
-//! window has needed within [`MEMORY`]. So the gap rises at once, and falls only when an old need
-//! expires: it cannot swing. A lighter load does not feel the old gap, because it leaves tokens over.
+//! After each window, the leader asks two questions. Can the writers share batches? If not, no
+//! write waits. And which gap between batches would have kept the budget? The gap is the longest
+//! that any window has needed within [`MEMORY`]. So the gap rises at once, and falls only when an
+//! old need expires: it cannot swing. A lighter load does not feel the old gap, because it leaves
+//! tokens over.
 
 use std::collections::VecDeque;
 

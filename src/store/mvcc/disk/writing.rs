@@ -240,8 +240,8 @@ impl<F: Files> Disk<F> {
         Ok(saved.bytes)
     }
 
-    /// Syncs the last write. If the segment has no room for another like the recent ones, the next segment
-    /// is made at the same time.
+    /// Syncs the last write. If the segment has no room for another like the recent ones, the next
+    /// segment is made at the same time.
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.

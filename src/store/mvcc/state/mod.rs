@@ -290,7 +290,8 @@ impl State {
         }
     }
 
-    /// Ends the revision in progress, whose values came from `source`, and counts it for the limits.
+    /// Ends the revision in progress, whose values came from `source`, and counts it for the
+    /// limits.
     fn close_revision(&mut self, source: Source) {
         if self.limits.are_touched(&self.keys) {
             Arc::make_mut(&mut self.limits).on_revision(&self.keys);

@@ -27,7 +27,8 @@ pub struct Answers {
     /// The outlet of each room whose answer is on its way.
     outlets: Mutex<BTreeMap<u64, Weak<Outlet>>>,
     rooms: AtomicU64,
-    /// Only one of the waiting answers looks for stalled streams. It has the time of the last warning.
+    /// Only one of the waiting answers looks for stalled streams. It has the time of the last
+    /// warning.
     resetting: tokio::sync::Mutex<Option<Instant>>,
 }
 

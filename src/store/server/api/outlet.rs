@@ -1,7 +1,7 @@
 //! Hands a large answer to its connection piece by piece, so that the member can take it back.
 //!
-//! h2 accepts any amount of data from a body, and keeps it until the client reads. So an outlet gives
-//! h2 a piece only when the previous piece has left. The rest stays here, where
+//! h2 accepts any amount of data from a body, and keeps it until the client reads. So an outlet
+//! gives h2 a piece only when the previous piece has left. The rest stays here, where
 //! [`Outlet::reset`] can free it.
 
 use std::pin::Pin;

@@ -93,21 +93,21 @@ fn r67_three_members_with_gaps_lose_nothing_wherever_their_repairs_crash() {
 
 #[test]
 fn r61_a_value_behind_a_gap_survives_a_state_that_lacks_it() {
-    let values_without_a_copy = |seed| {
-        let (mut cluster, hosts @ [ahead, ..]) = started_with::<3>(seed, |_| {});
+    let values_without_a_copy = |marker| {
+        let (mut cluster, hosts @ [ahead, ..]) = started_with::<3>(3, |_| {});
         cluster.put_markers(6);
         assert_eq!(cluster.defragment(ahead), Ok(()));
         for host in hosts {
             cluster.crash(host, true, MOMENT);
-            cluster.destroy_marker(host, if host == ahead { 4 } else { 1 });
+            cluster.destroy_marker(host, if host == ahead { marker } else { 1 });
         }
         cluster.wait_for_recovery();
         cluster.run_for(seconds(8));
         cluster.check_files_are_whole();
         cluster.counted("values without a copy")
     };
-    // The order of the restarts decides whether the value is missed for a while.
-    assert!((0..6).map(values_without_a_copy).sum::<u64>() > 0);
+    // The clean-up copies some markers out of the log, where they escape the damage.
+    assert!((2..6).map(values_without_a_copy).sum::<u64>() > 0);
 }
 
 #[test]

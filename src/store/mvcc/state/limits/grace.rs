@@ -7,7 +7,7 @@
 
 use prost::Message;
 
-use super::{cost_of, most_of};
+use super::puts::{cost_of, most_of};
 use crate::api::{PutRequest, Request};
 use crate::state::keys::{Keys, quota_bytes};
 use crate::values::{Revision, Version};

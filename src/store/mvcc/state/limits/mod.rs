@@ -5,14 +5,16 @@
 //! full prefix still accepts.
 
 mod grace;
+mod puts;
 mod sums;
 
 use prost::Message;
 
-use super::keys::{Change, Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};
-use crate::api::{Bytes, Limit, LimitUse, PutRequest, Request, RequestOp};
+use super::keys::{Change, Keys, quota_bytes};
+use crate::api::{Bytes, Limit, LimitUse, Request};
 use crate::error::Error;
 use grace::{Grace, drawn};
+use puts::{cost_of, most_of};
 use sums::Sums;
 
 /// Each put is compared with all of them.
@@ -42,29 +44,6 @@ pub struct Limits {
     accounts: Vec<(Sums, Grace)>,
     is_used: bool,
     has_grace: bool,
-}
-
-/// What `put` adds.
-fn cost_of(keys: &Keys, put: &PutRequest) -> u64 {
-    if put.ignore_value {
-        return keys.get(&put.key).map_or(0, quota_bytes);
-    }
-    (put.key.len() + put.value.len()) as u64 + QUOTA_OVERHEAD_BYTES
-}
-
-/// The highest sum of `bytes` over the puts that one branch of `request` makes under `prefix`.
-fn most_of(prefix: &[u8], request: &Request, bytes: &dyn Fn(&PutRequest) -> u64) -> u64 {
-    match request {
-        Request::Put(put) if put.key.starts_with(prefix) => bytes(put),
-        Request::Txn(txn) => {
-            let of_branch = |branch: &[RequestOp]| -> u64 {
-                let requests = branch.iter().flat_map(|op| &op.request);
-                requests.map(|inner| most_of(prefix, inner, bytes)).sum()
-            };
-            of_branch(&txn.success).max(of_branch(&txn.failure))
-        }
-        Request::Put(_) | Request::Range(_) | Request::DeleteRange(_) => 0,
-    }
 }
 
 /// What the version of `change` adds. A deletion adds nothing.

@@ -1,5 +1,6 @@
-//! Makes a connection's large responses wait until its client has read the earlier ones. So a client
-//! that merely reads slowly does not fill the member's bound, and none of its calls is reset.
+//! Makes a connection's large responses wait until its client has read the earlier ones. So a
+//! client that merely reads slowly does not fill the member's bound, and none of its calls is
+//! reset.
 
 use std::cell::Cell;
 use std::sync::Arc;

@@ -198,10 +198,10 @@ impl<'a> StreamWatchers<'a> {
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut patience = Patience::new(&self.api.node);
         loop {
-            let room = match self.wants_old_values {
-                true => Some(self.api.answers.room_for_stream(OLD_VALUE_BYTES).await),
-                false => None,
-            };
+            let mut room = None;
+            if self.wants_old_values {
+                room = Some(self.api.answers.room_for_stream(OLD_VALUE_BYTES).await);
+            }
             let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
             let bytes: usize = ready.iter().flatten().map(Message::encoded_len).sum();
             self.room = room.filter(|_| bytes > 0).map(Box::new);
