@@ -84,7 +84,7 @@ def test_a_backup_gives_up_on_a_member_that_hangs_and_tries_another(lab: Lab) ->
 
 def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_restart(lab: Lab) -> None:
     member = lab.single()
-    doctor = LACONIC, "doctor", f"--endpoints={member.url}"
+    doctor = LACONIC, "doctor", "--full", f"--endpoints={member.url}"
     assert "No member remembers a backup" in run(*doctor, status=None)
     before = time.time()
     run(LACONIC, "backup", lab.folder / "backups", f"--pid={member.process.child.pid}")

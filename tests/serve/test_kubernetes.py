@@ -43,6 +43,7 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(lab: Lab) -> None:
     # Heartbeats are rare with this goal, so the observed period has quiet ends.
     members, port = lab.cluster("--failover-goal=15s"), next(PORTS)

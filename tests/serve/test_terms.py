@@ -2,6 +2,8 @@
 
 import shutil
 
+import pytest
+
 from guides import NAMES, Machines, blocks
 from members import COMMANDS, ROOT, Lab, Store, found, move_leader, run, stop, until
 from snapshots import save
@@ -28,6 +30,7 @@ def test_r57_each_restore_has_another_cluster_id(lab: Lab, store: Store) -> None
     assert "already been bootstrapped" in run(*COMMANDS["laconic"], *flags[lost], status=4)
 
 
+@pytest.mark.extended
 def test_r57_each_move_has_another_cluster_id(lab: Lab) -> None:
     machines = Machines(lab)
     machines.start_etcd()
