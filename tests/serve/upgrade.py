@@ -154,7 +154,7 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     own = {"identity", "laconic", "member"}
     foreign = {"log-20261229", "log-1", "state-00000000000020261229", "values-20261229"}
     foreign |= {"damaged-copy.tar.gz", "salvage", "outdated", "forked"}
-    foreign |= {"snapshot-20261229", "snapshot-20261230"}
+    foreign |= {"snapshot-20261229", "snapshot-20261230", "laconic.new"}
     member.command[0] = LACONIC
     assert_serves(member, values)
     assert_unchanged()
