@@ -102,6 +102,16 @@ def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(
     assert os.listdir(member.folder) == []
 
 
+def test_r88_a_member_creates_no_file_in_its_emptied_subfolder(lab: Lab) -> None:
+    fill(member := lab.single())
+    empty(member.files)
+    member.process.wait_for("the data folder was deleted")
+    # A stop saves the history.
+    member.process.signal(signal.SIGTERM)
+    assert member.process.wait() == 0
+    assert os.listdir(member.files) == []
+
+
 def test_r89_a_member_without_its_folder_counts_for_no_quorum(lab: Lab) -> None:
     victim, *others = lab.cluster()
     fill(victim)

@@ -199,8 +199,10 @@ impl Usage {
         while let Some((key, mut bytes_returned)) = events.next() {
             // Neighbours mostly count in the same rows, which are then looked up once.
             let prefix = longest_prefix(key);
+            let is_alike =
+                |(next, _): &(&[u8], u64)| *next == key || longest_prefix(next) == prefix;
             let mut count = 1;
-            while let Some((_, bytes)) = events.next_if(|(key, _)| longest_prefix(key) == prefix) {
+            while let Some((_, bytes)) = events.next_if(is_alike) {
                 bytes_returned += bytes;
                 count += 1;
             }

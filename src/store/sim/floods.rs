@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::admission::{Flow, Gate, Place, Window, cost_of};
+use laconic_mvcc::admission::{Ended, Flow, Gate, Place, Window, cost_of};
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::{RequestId, Write};
 use laconic_mvcc::control::Goals;
@@ -70,8 +70,9 @@ impl Front {
             let waits = cluster.process(self.host).asked.contains_key(id);
             if !waits {
                 let took = cluster.now.since(since);
-                self.gate.window().set_sync_time(cluster.node(self.host).sync_time());
-                self.gate.window().on_ended(cluster.now, took, cost_of(put.bytes));
+                let batch_time = cluster.node(self.host).batch_time();
+                self.gate
+                    .on_ended(cluster.now, Ended { cost: cost_of(put.bytes), took, batch_time });
                 self.gate.release(cost_of(put.bytes), |put| next.push(put));
                 answered.push(put);
             }

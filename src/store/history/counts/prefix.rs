@@ -55,6 +55,10 @@ pub fn printable(name: &[u8]) -> String {
 
 /// All of `name` as such a text. Different names stay different.
 pub fn printable_in_full(name: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_graphic() && *byte != b'\\';
+    if name.iter().all(is_plain) {
+        return String::from_utf8_lossy(name).into_owned();
+    }
     let mut text = String::with_capacity(name.len());
     for chunk in name.utf8_chunks() {
         for letter in chunk.valid().chars() {

@@ -8,9 +8,10 @@ const BYTES: u64 = 6_000;
 const COMPARED_KEYS: u64 = 256;
 const CHANGED_KEYS: u64 = 4;
 
-/// A read is large from this many keys on, or if its one value has this size.
+/// A read of a range is large from this many keys on.
 const LARGE_KEYS: u64 = 100;
-const LARGE_BYTES: u64 = 64 << 10;
+/// A read of one key is large if its value has this size.
+pub const LARGE_BYTES: u64 = 64 << 10;
 
 /// The memory of a decoded operation or comparison, besides its keys and values.
 const PART_BYTES: u64 = 150;

@@ -1,7 +1,9 @@
 //! Lets a window of requests in, and the others wait fairly (rule R87).
 
+use laconic_raft::Micros;
+
 use super::queue::{FairQueue, Flow, Place};
-use super::window::Window;
+use super::window::{Ended, Window};
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
@@ -59,9 +61,9 @@ impl<T> Gate<T> {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 
-    /// The window, to tell it how long requests take.
-    pub const fn window(&mut self) -> &mut Window {
-        &mut self.window
+    /// Tells the window how long an admitted write has taken.
+    pub fn on_ended(&mut self, now: Micros, ended: Ended) {
+        self.window.on_ended(now, ended, self.queue.count() > 0);
     }
 
     /// An admitted request has turned out to have this much more `cost`.

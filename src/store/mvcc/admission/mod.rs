@@ -9,8 +9,10 @@ mod queue;
 mod rates;
 mod window;
 
-pub use cost::{cost_of, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values};
+pub use cost::{
+    LARGE_BYTES, cost_of, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values,
+};
 pub use gate::{Gate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, Place};
 pub use rates::Rates;
-pub use window::Window;
+pub use window::{Ended, Window};

@@ -13,12 +13,29 @@ const SYNCS_IN_A_ROW: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
-/// The quickest request is measured anew after this time.
+/// The size is chosen anew after this time.
 const PERIOD: Micros = Micros::from_millis(100);
+/// Under a flood, an admitted request is assumed to take at most this many times as long as its
+/// path. Any further delay shows that the path itself has become slower.
+const MAX_STRETCH: u64 = 4;
+
+/// A write that has succeeded.
+#[derive(Clone, Copy, Debug)]
+pub struct Ended {
+    /// Its cost.
+    pub cost: u64,
+    /// Its time since its admission.
+    pub took: Micros,
+    /// How long a batch can now wait for more writes, plus the usual time of its sync.
+    pub batch_time: Micros,
+}
 
 /// The cost that may be in progress. It keeps the CPUs busy, and leaves little to queue up in the
 /// log. A slow disk, a long link or a batch wait delays even the quickest request, and needs that
 /// much more in progress for the same rate.
+///
+/// Under a flood, even the quickest request waits behind the others in the window. A window that
+/// followed that time would grow on its own backlog, so it keeps the time from before the flood.
 #[derive(Debug)]
 pub struct Window {
     min: u64,
@@ -26,8 +43,8 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
-    /// How long a sync of the log usually takes.
-    sync: Micros,
+    /// How long a write takes when it waits behind no other.
+    path: Micros,
     /// The cost of the requests that have ended in this period.
     ended: u64,
     period_began: Micros,
@@ -36,15 +53,15 @@ pub struct Window {
 impl Window {
     /// A window of a size from `min` to `max`.
     pub const fn new(min: u64, max: u64) -> Window {
-        let zero = Micros(0);
+        let never = Micros::NEVER;
         Window {
             min,
             max,
             size: min,
-            quickest: Micros::NEVER,
-            sync: zero,
+            quickest: never,
+            path: never,
             ended: 0,
-            period_began: zero,
+            period_began: Micros(0),
         }
     }
 
@@ -63,14 +80,9 @@ impl Window {
         self.size
     }
 
-    /// The member's syncs now take this long. A disk that is slow for many bytes must not make the
-    /// window grow without end, so this has a bound.
-    pub fn set_sync_time(&mut self, sync: Micros) {
-        self.sync = sync.min(LONGEST_BACKLOG);
-    }
-
-    /// A request of this `cost` has ended `now`, after it `took` this long from its admission.
-    pub fn on_ended(&mut self, now: Micros, took: Micros, cost: u64) {
+    /// A write has ended `now`. The window `is_flooded` if other writes wait for their turn.
+    pub fn on_ended(&mut self, now: Micros, ended: Ended, is_flooded: bool) {
+        let Ended { cost, took, batch_time } = ended;
         self.quickest = self.quickest.min(took);
         self.ended += cost;
         let period = now.since(self.period_began);
@@ -78,8 +90,12 @@ impl Window {
         if period < PERIOD.max(self.quickest) {
             return;
         }
-        let for_syncs = SYNCS_IN_A_ROW * self.sync.0;
-        let wanted = self.min.saturating_mul(self.quickest.0 + for_syncs) / SHORT_PATH.0;
+        let shortest_path = Micros(self.quickest.0 / MAX_STRETCH);
+        self.path =
+            if is_flooded { self.path.clamp(shortest_path, self.quickest) } else { self.quickest };
+        // A disk that is slow for many bytes must not make the window grow without end.
+        let for_syncs = SYNCS_IN_A_ROW * batch_time.min(LONGEST_BACKLOG).0;
+        let wanted = self.min.saturating_mul(self.path.0 + for_syncs) / SHORT_PATH.0;
         let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
         // One stall must not let a whole flood in.
         self.size = wanted.min(backlog).min(2 * self.size).clamp(self.min, self.max);

@@ -18,6 +18,11 @@ impl Node {
         self.leadership.steering.as_deref().filter(|_| !self.settings.goals.budget.is_empty())
     }
 
+    /// How long a batch can wait for more writes, plus the usual time of a sync here.
+    pub fn batch_time(&self) -> Micros {
+        self.longest_wait(Micros(0)) + self.timers.sync()
+    }
+
     /// The controller of a leader that is elected now; `None` if no write may wait.
     pub(super) fn new_steering(&self) -> Option<Box<Steering>> {
         let goals = self.settings.goals;

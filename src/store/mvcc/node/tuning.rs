@@ -19,11 +19,6 @@ impl Node {
         self.timers.round_trip(member)
     }
 
-    /// How long a sync of this member's log usually takes.
-    pub fn sync_time(&self) -> Micros {
-        self.timers.sync()
-    }
-
     /// This process has not run for `length`. Call this before passing in what arrived meanwhile.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
         self.timers.on_pause(now, length);

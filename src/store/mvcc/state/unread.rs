@@ -130,6 +130,14 @@ impl Draft {
         self.is_needless
     }
 
+    /// The size of the values in its response to a range, also of those that it lacks.
+    pub fn value_bytes(&self) -> u64 {
+        let Response::Range(range) = &self.response else { return 0 };
+        let loaded = range.kvs.iter().map(|version| version.value.len() as u64);
+        let missing = self.unread.iter().flat_map(|unread| &unread.missing);
+        loaded.chain(missing.map(|(_, version)| version.numbers().value_bytes)).sum()
+    }
+
     /// Whether it lacks nothing.
     pub const fn is_complete(&self) -> bool {
         self.unread.is_none()

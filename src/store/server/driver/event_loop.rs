@@ -422,7 +422,7 @@ impl Driver {
             }
             Action::Apply(job) => self.apply(job),
             Action::Written(id, result, timeline) => {
-                self.waiting.on_written(id, result, timeline, self.node.sync_time());
+                self.waiting.on_written(id, result, timeline, self.node.batch_time());
             }
             Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
             Action::Record(_) if self.telemetry.profiler.is_off => {}

@@ -23,8 +23,8 @@ enum Answer {
 impl Answer {
     fn deliver(self) {
         match self {
-            Answer::Write(waiter, result, timeline, sync) => {
-                waiter.answer_write(result, timeline, sync)
+            Answer::Write(waiter, result, timeline, batch_time) => {
+                waiter.answer_write(result, timeline, batch_time)
             }
             Answer::Read(waiter, result, timeline) => waiter.answer_read(result, timeline),
         }
@@ -93,7 +93,7 @@ impl Waiting {
         id: RequestId,
         result: Result<Outcome, Error>,
         timeline: Timeline,
-        sync: Micros,
+        batch_time: Micros,
     ) {
         let is_overloaded = matches!(result, Err(Error::Timeout | Error::TooManyRequests));
         if is_overloaded || self.is_abandoned(id) {
@@ -101,7 +101,7 @@ impl Waiting {
         }
         // The node's own writes have no client.
         if let Some(waiter) = self.writes.remove(&id) {
-            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline, sync));
+            self.answer(waiter.is_client(), Answer::Write(waiter, result, timeline, batch_time));
         }
     }
 

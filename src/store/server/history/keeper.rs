@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use laconic_history::file;
 
+use crate::member::folder::is_emptied;
 use crate::security::tls::Tls;
 use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
 use crate::telemetry::sensors::meters::Meters;
@@ -37,6 +38,14 @@ pub struct Keeper {
     is_busy: bool,
 }
 
+/// Replaces the file, unless the folder was emptied: a reset of the machine must leave nothing.
+fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
+    if is_emptied(folder) {
+        return Err(io::Error::other("the member's files are gone"));
+    }
+    file::replace(folder, records)
+}
+
 fn keep(
     folder: &Path,
     meters: &Meters,
@@ -51,7 +60,7 @@ fn keep(
             Ok(Job::Append(records)) => (file::append(folder, &records), records),
             Ok(Job::Replace(records)) => {
                 HISTORY_SYNCS.fetch_add(1, Ordering::Relaxed);
-                (file::replace(folder, &records), records)
+                (replace(folder, &records), records)
             }
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return,

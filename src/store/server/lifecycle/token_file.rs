@@ -8,6 +8,7 @@ use laconic_wal::names::{TOKENS, UNFINISHED};
 use tokio::sync::Mutex;
 
 use crate::api::context::Api;
+use crate::member::folder::is_emptied;
 use crate::security::auth::now;
 use crate::tasks;
 
@@ -34,10 +35,11 @@ pub async fn save(api: Arc<Api>) {
     let write = move || {
         let Some(simple) = api.tokens.simple() else { return };
         let uses = simple.encode_uses();
-        if uses == *saved {
+        let folder = api.flags.subfolder();
+        // A reset of the machine must leave nothing.
+        if uses == *saved || is_emptied(&folder) {
             return;
         }
-        let folder = api.flags.subfolder();
         let new = folder.join(format!("{TOKENS}{UNFINISHED}"));
         match fs::write(&new, &uses).and_then(|()| fs::rename(&new, folder.join(TOKENS))) {
             Ok(()) => *saved = uses,

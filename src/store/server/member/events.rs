@@ -70,13 +70,13 @@ impl<T> Waiter<T> {
         self.reply.is_closed()
     }
 
-    /// `sync` is the usual time of a sync, which the gate needs.
-    pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline, sync: Micros) {
+    /// The gate needs the node's `batch_time`.
+    pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline, batch_time: Micros) {
         if let Some(account) = self.payer.into_account() {
             account.served().add_write(timeline);
         }
         if let Some(ticket) = self.ticket.filter(|_| result.is_ok()) {
-            ticket.finish(sync);
+            ticket.finish(batch_time);
         }
         self.reply.send(result);
     }

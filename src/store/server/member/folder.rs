@@ -30,6 +30,12 @@ fn inode_at(path: &Path) -> io::Result<(u64, u64)> {
     path.metadata().map(|found| (found.dev(), found.ino()))
 }
 
+/// Whether the subfolder at `path` has lost both copies of its identity.
+pub fn is_emptied(path: &Path) -> bool {
+    let is_missing = |name| matches!(path.join(name).try_exists(), Ok(false));
+    is_missing(IDENTITY) && is_missing(IDENTITY_COPY)
+}
+
 impl OwnFolder {
     pub fn at(path: PathBuf) -> io::Result<OwnFolder> {
         Ok(OwnFolder { inode: inode_at(&path)?, path, loss: OnceLock::new() })
@@ -41,11 +47,10 @@ impl OwnFolder {
             Ok(inode) => inode != self.inode,
             Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
-        let is_missing = |name| matches!(self.path.join(name).try_exists(), Ok(false));
         if is_elsewhere {
             Some(Loss::Elsewhere)
         } else {
-            (is_missing(IDENTITY) && is_missing(IDENTITY_COPY)).then_some(Loss::Emptied)
+            is_emptied(&self.path).then_some(Loss::Emptied)
         }
     }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{self, Flow, Place, Window};
+use laconic_mvcc::admission::{self, Ended, Flow, Place, Window};
 use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
@@ -100,9 +100,9 @@ impl Ticket {
         state.release(std::mem::replace(&mut self.cost, cost), wake);
     }
 
-    /// Its request has succeeded, so the window learns how long that took, and how long a `sync`
-    /// takes.
-    pub fn finish(mut self, sync: Micros) {
+    /// Its write has succeeded, so the window learns how long that took, and the node's
+    /// `batch_time`.
+    pub fn finish(mut self, batch_time: Micros) {
         let Stage::Admitted { at } = std::mem::replace(&mut self.stage, Stage::Ended) else {
             unreachable!("a request has run before its turn")
         };
@@ -110,8 +110,7 @@ impl Ticket {
         let now = Instant::now();
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
-        state.window().set_sync_time(sync);
-        state.window().on_ended(micros(now - *ORIGIN), took, self.cost);
+        state.on_ended(micros(now - *ORIGIN), Ended { cost: self.cost, took, batch_time });
         state.release(self.cost, wake);
     }
 }

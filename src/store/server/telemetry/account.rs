@@ -1,7 +1,7 @@
 //! Follows each call from its arrival to its last byte. Then it is counted for its client, its
 //! prefix and its operation, and logged if it was slow.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use laconic_mvcc::state::Members;
 use laconic_raft::{Member, Micros};
 use laconic_records::MonotonicClock;
 use prost::Message;
+use rustc_hash::FxBuildHasher;
 use tracing::Instrument;
 use tracing::field::{Empty, display};
 
@@ -196,7 +197,7 @@ impl Profiler {
     fn sample(&self, caller: Option<Parent>) -> Option<Parent> {
         const MILLION: u64 = 1_000_000;
         let count = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
-        let is_drawn = |rate| hash(count) % MILLION < rate;
+        let is_drawn = |rate| scramble(count) % MILLION < rate;
         match caller {
             Some(caller) if caller.is_exported() => Some(caller),
             None if self.exported_per_million.is_some_and(is_drawn) => Some(Parent::Root),
@@ -443,9 +444,10 @@ impl Drop for Account {
     }
 }
 
-fn hash(value: impl Hash) -> u64 {
+/// A number that looks random, and is always the same for this `count`.
+fn scramble(count: u64) -> u64 {
     let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
+    count.hash(&mut hasher);
     hasher.finish()
 }
 
@@ -463,6 +465,8 @@ pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Respo
     }
     // Any change in the range changes its count or its newest revision, so no value is hashed.
     let newest = answer.kvs.iter().map(|version| version.mod_revision).max();
-    let question = hash((&served.client, &asked.key, &asked.range_end, asked.revision));
-    served.read_hashes = Some(ReadHashes { question, answer: hash((answer.count, newest)) });
+    let question =
+        FxBuildHasher.hash_one((&served.client, &asked.key, &asked.range_end, asked.revision));
+    let answer = FxBuildHasher.hash_one((answer.count, newest));
+    served.read_hashes = Some(ReadHashes { question, answer });
 }

@@ -1,6 +1,6 @@
 //! The order in which waiting requests are admitted.
 
-use laconic_mvcc::admission::{FairQueue, Flow, Window};
+use laconic_mvcc::admission::{Ended, FairQueue, Flow, Window};
 use laconic_raft::Micros;
 
 const GREEDY: Flow = Flow { client: 1, part: 0 };
@@ -48,6 +48,11 @@ fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
     assert!(shares(&flows)[20].abs_diff(5_000) <= 20);
 }
 
+/// A write of this `cost` that took this many `millis`, on a disk whose syncs take no time.
+const fn write(cost: u64, millis: u64) -> Ended {
+    Ended { cost, took: Micros::from_millis(millis), batch_time: Micros(0) }
+}
+
 #[test]
 fn a_window_follows_the_quickest_request() {
     let mut window = Window::new(100, 4_000);
@@ -55,7 +60,7 @@ fn a_window_follows_the_quickest_request() {
     let mut size_after = |millis: &[u64]| {
         for took in millis.iter().cycle().take(5_000) {
             now += Micros::from_millis(1);
-            window.on_ended(now, Micros::from_millis(*took), 20);
+            window.on_ended(now, write(20, *took), false);
         }
         window.size()
     };
@@ -70,7 +75,7 @@ fn r87_a_window_does_not_grow_on_its_own_backlog() {
     let mut window = Window::new(100, 4_000);
     // A link carries one request in a millisecond.
     for now in 1..=60_000 {
-        window.on_ended(Micros::from_millis(now), Micros::from_millis(window.size()), 1);
+        window.on_ended(Micros::from_millis(now), write(1, window.size()), true);
         assert!(window.size() <= 400);
     }
 }
@@ -79,10 +84,27 @@ fn r87_a_window_does_not_grow_on_its_own_backlog() {
 fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() {
     let mut window = Window::new(100, 4_000);
     let sync = Micros::from_millis(300);
-    window.set_sync_time(sync);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
-        window.on_ended(Micros(round * sync.0), sync + sync, window.size() / 2);
+        let ended = Ended { batch_time: sync, ..write(window.size() / 2, 600) };
+        window.on_ended(Micros(round * sync.0), ended, true);
     }
     assert_eq!(window.size(), 4_000);
+}
+
+#[test]
+fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
+    let mut window = Window::new(100, 4_000);
+    window.on_ended(Micros::from_millis(100), write(1, 3), false);
+    let mut now = Micros::from_millis(100);
+    // The cluster finishes a cost of 5 in a millisecond, so the window alone adds 20 ms.
+    let mut size_after = |path_millis: u64| {
+        for _ in 0..60_000 {
+            now += Micros::from_millis(1);
+            window.on_ended(now, write(5, path_millis.max(window.size() / 5)), true);
+        }
+        window.size()
+    };
+    assert_eq!(size_after(3), 100);
+    assert_eq!(size_after(200), 500);
 }

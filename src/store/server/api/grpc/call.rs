@@ -18,7 +18,7 @@ use super::access::{self, CREDENTIALS, Credentials};
 use super::codec::{Encode, ResponseCodec};
 use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
-use super::retry::{is_go_client, learner_code, needs_first_token, not_started};
+use super::retry::{GoClient, learner_code, needs_first_token, not_started};
 use crate::api::context::Api;
 use crate::member::contact::Standing;
 use crate::member::view::View;
@@ -137,7 +137,8 @@ impl Call {
         let caller = api.profiler.caller(headers);
         let account = Account::open(&api.profiler, &client.name, operation(path), timing, caller);
         account.span().record("otel.name", path.trim_start_matches('/'));
-        let is_go_client = is_go_client(headers);
+        let go_client = GoClient::of(headers);
+        let is_go_client = go_client.is_some();
         {
             let mut served = account.served();
             served.act = act(path);
@@ -153,12 +154,12 @@ impl Call {
             uri,
             requires_leader: requires_leader(headers),
             is_go_client,
-            learner_code: learner_code(headers),
+            learner_code: learner_code(go_client),
             uses_gzip: headers.get(&ENCODING).is_some_and(|name| name == "gzip"),
             timeout: timeout_of(headers),
         };
         if call.path().ends_with("/Authenticate") {
-            call.credentials.needs_token = needs_first_token(headers);
+            call.credentials.needs_token = needs_first_token(go_client);
         }
         if call.api.node.is_auth_enabled() {
             // Without the box, this step would enlarge the future of every call.
@@ -313,8 +314,7 @@ impl Call {
             Box::pin(self.wait_for_election()).await?;
         }
         // A range is refused later, unless it is serializable.
-        let is_for_learners = needs_no_quorum(path) || path.contains("KV/Range");
-        if !is_for_learners && api.node.is_learner() {
+        if api.node.is_learner() && !needs_no_quorum(path) && !path.contains("KV/Range") {
             return Err(Error::NotForLearner);
         }
         let permitted = CREDENTIALS.scope(self.credentials.clone(), async {

@@ -22,9 +22,10 @@ fn small_buffers() -> BufferSettings {
 
 /// Decodes a request, and counts its bytes.
 pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
+    let size = bytes.len() as u64;
     // gRPC prescribes this code for a message that cannot be parsed.
     let request = Q::decode(bytes).map_err(|error| Status::internal(error.to_string()))?;
-    SERIES.client_bytes_received.increment(request.encoded_len() as u64);
+    SERIES.client_bytes_received.increment(size);
     Ok(request)
 }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use laconic_history::counts::{longest_prefix, printable};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values};
+use laconic_mvcc::admission::{
+    LARGE_BYTES, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values,
+};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
@@ -229,10 +231,8 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
-    let is_list = is_list(api, &request);
-    // One small value is found more quickly than another thread is woken.
-    if !is_one_key || request.needs_values() || is_list {
-        return Box::pin(scan_keys(api, request, caller, is_list)).await;
+    if !is_one_key || request.needs_values() {
+        return Box::pin(scan_keys(api, request, caller)).await;
     }
     let draft = {
         let state = &api.node.view().state;
@@ -240,6 +240,11 @@ async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
         state.permit(caller.as_ref(), Need::Keys(&request))?;
         state.draft(&request)?
     };
+    // One small value is found more quickly than another thread is woken.
+    if draft.value_bytes() >= LARGE_BYTES {
+        drop(draft);
+        return Box::pin(scan_keys(api, request, caller)).await;
+    }
     let response = values::complete(&api.node, draft).await?;
     account::update(|served| account::note_read(served, &request, &response));
     Ok(response)
@@ -250,12 +255,8 @@ fn is_list(api: &Api, request: &Request) -> bool {
 }
 
 /// Answers a read that may take long.
-async fn scan_keys(
-    api: &Api,
-    request: Request,
-    caller: Option<Caller>,
-    is_list: bool,
-) -> Result<Response, Error> {
+async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
+    let is_list = is_list(api, &request);
     let account = account::current();
     let turn = api.admission.sort(&request).await?;
     let request = Arc::new(request);

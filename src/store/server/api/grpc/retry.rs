@@ -8,29 +8,31 @@ use tonic::{Code, Status};
 
 static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
-/// The major and minor version of etcd's Go client. Other clients do not send it.
-fn go_client_version(headers: &HeaderMap) -> Option<(u32, u32)> {
-    let mut numbers = headers.get(&API_VERSION)?.to_str().ok()?.split('.');
-    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+/// The major and minor version of etcd's Go client.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub struct GoClient(u32, u32);
+
+impl GoClient {
+    /// `None` for other clients, which do not send their version.
+    pub fn of(headers: &HeaderMap) -> Option<GoClient> {
+        let mut numbers = headers.get(&API_VERSION)?.to_str().ok()?.split('.');
+        Some(GoClient(numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+    }
 }
 
 /// The code with which a learner refuses a unary call. Each version of the Go client retries only
 /// the code that the same version of etcd sends.
-pub fn learner_code(headers: &HeaderMap) -> Code {
-    if go_client_version(headers) >= Some((3, 6)) {
-        Code::FailedPrecondition
-    } else {
-        Code::Unavailable
-    }
+pub fn learner_code(client: Option<GoClient>) -> Code {
+    if client >= Some(GoClient(3, 6)) { Code::FailedPrecondition } else { Code::Unavailable }
 }
 
 /// Whether the client never sends a token if its first login has brought none.
-pub fn needs_first_token(headers: &HeaderMap) -> bool {
-    go_client_version(headers).is_some_and(|version| version < (3, 5))
+pub fn needs_first_token(client: Option<GoClient>) -> bool {
+    client.is_some_and(|version| version < GoClient(3, 5))
 }
 
 pub fn is_go_client(headers: &HeaderMap) -> bool {
-    go_client_version(headers).is_some()
+    GoClient::of(headers).is_some()
 }
 
 /// The Go client repeats a write only after this text, but then up to 100 times.

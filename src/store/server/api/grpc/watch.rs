@@ -7,7 +7,7 @@ use std::time::Duration;
 use laconic_history::{ErrorKind, RequestError, Stock};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
-use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchRequest, WatchResponse};
+use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
 use laconic_mvcc::watch::{Watchers, refusal};
 use prost::Message;
@@ -62,11 +62,13 @@ pub async fn watch(
             () = woken.notified() => {}
             _ = rare_changes.changed() => {}
         }
-        for response in &mut ready {
-            api.complete(&mut response.header);
-            SERIES.events.increment(response.events.len() as u64);
-        }
         if !ready.is_empty() {
+            let own = api.header().unwrap_or_default();
+            for header in ready.iter_mut().map(|response| &mut response.header) {
+                let revision = header.take().unwrap_or_default().revision;
+                *header = Some(ResponseHeader { revision, ..own });
+            }
+            SERIES.events.increment(ready.iter().map(|it| it.events.len() as u64).sum());
             account::note_events(ready.iter().flat_map(|response| &response.events));
             stream.send(ready, &responses).await?;
         }
@@ -198,13 +200,13 @@ impl<'a> StreamWatchers<'a> {
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut patience = Patience::new(&self.api.node);
         loop {
-            let mut room = None;
-            if self.wants_old_values {
-                room = Some(self.api.answers.room_for_stream(OLD_VALUE_BYTES).await);
-            }
+            // A stream that waited for room with its responses in hand would escape the bound.
+            let one_value = u64::from(self.api.flags.max_request_bytes);
+            let most = if self.wants_old_values { OLD_VALUE_BYTES } else { one_value };
+            let room = self.api.answers.room_for_stream(most.max(1)).await;
             let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
             let bytes: usize = ready.iter().flatten().map(Message::encoded_len).sum();
-            self.room = room.filter(|_| bytes > 0).map(Box::new);
+            self.room = (bytes > 0).then(|| Box::new(room));
             if let Some(room) = &mut self.room {
                 room.ticket.set_cost(bytes as u64);
             }
