@@ -82,7 +82,7 @@ def test_a_backup_gives_up_on_a_member_that_hangs_and_tries_another(lab: Lab) ->
         assert "1 keys" in run(LACONIC, "backup", lab.folder / "backups", endpoints)
 
 
-def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_restart(lab: Lab) -> None:
+def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: Lab) -> None:
     member = lab.single()
     doctor = LACONIC, "doctor", "--full", f"--endpoints={member.url}"
     assert "No member remembers a backup" in run(*doctor, status=None)
@@ -90,7 +90,8 @@ def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_restart(lab: 
     run(LACONIC, "backup", lab.folder / "backups", f"--pid={member.process.child.pid}")
     taken = until(lambda: member.metric(METRIC))
     assert before <= taken <= time.time()
-    stop(member, how=signal.SIGTERM)
+    until(lambda: "sent the last backup" in run(LACONIC, "doctor", "--full", member.folder, status=None))
+    stop(member)
     member.restart()
     assert member.metric(METRIC) == taken
     assert "m1 sent the last backup" in run(*doctor, status=None)

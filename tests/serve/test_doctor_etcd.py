@@ -254,6 +254,18 @@ def test_the_logs_name_the_client_of_expensive_ranges(lab: Lab) -> None:
 
 @extended
 @each_version
+def test_a_lost_majority_is_reported_although_no_login_works(lab: Lab, version: Store) -> None:
+    survivor, *others = lab.cluster(CHEAP, store=version)
+    enable(survivor.client)
+    stop(*others)
+    until(lambda: survivor.metric("etcd_server_has_leader") == 0)
+    answer = doctor(endpoints(survivor), "--user=root:ROOT", BRIEFLY)
+    assert (answer["verdict"]["status"], accused(answer)[0][0]) == ("hurt", "lost_majority")
+    assert "laconic serve" not in json.dumps(answer)
+
+
+@extended
+@each_version
 def test_missing_members_and_a_lost_majority(lab: Lab, version: Store) -> None:
     leader, killed, frozen = members = lab.cluster(store=version)
     with running(writer(leader)):

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laconic_admin::Remote;
-use laconic_admin::etcd::{Cluster, Input};
+use laconic_admin::etcd::{Cluster, Input, find_outage};
 use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
@@ -149,10 +149,10 @@ impl Source {
             }
             // Without a leader, members cannot check a login. They report the outage to anyone.
             Err(failure) => {
-                let access = credentials(endpoints).ok();
-                access
-                    .and_then(|it| Remote::find_outage(&endpoints.endpoints, &it))
-                    .ok_or(failure)?
+                let Ok(access) = credentials(endpoints) else { return Err(failure) };
+                let urls = &endpoints.endpoints;
+                let of_etcd = || find_outage(urls, sampling.metrics_urls, &access);
+                Remote::find_outage(urls, &access).or_else(of_etcd).ok_or(failure)?
             }
         };
         Ok(Source::Stored(evidence.into()))

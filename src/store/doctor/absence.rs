@@ -144,6 +144,12 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
     }
 }
 
+/// Whether a member sends to the others while their `link` to it stays closed, as after a move to
+/// another address.
+const fn only_calls_out(link: &Link) -> bool {
+    link.received_bytes > 0 && link.opens == 0 && link.refusals + link.timeouts > link.rejections
+}
+
 /// A member that does not answer now. `silence` is what the others have noticed.
 fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
     let name = scene.name(rank);
@@ -192,6 +198,15 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
             format!("Look for a firewall or a proxy in front of the client port of {name}.")
         };
         suspect.advice = step.into();
+    } else if period.length() > NOTICE && only_calls_out(&latest) {
+        let (why, advice) = rejection(&latest.error, &name, Some(&name));
+        suspect.kind = Kind::PeerUnreachable;
+        suspect.words = format!(
+            "{name} is running, because it calls the other members. But they cannot call it: \
+             {why}. Their calls end with: {}.",
+            latest.error
+        );
+        suspect.advice = advice.into();
     } else {
         add_why(scene, &mut suspect, link);
     }

@@ -136,8 +136,13 @@ fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
     run.iter().for_each(|one| all.merge(one.link));
     // If the kernel saw no loss, a short silence is more likely a busy thread than the network.
     let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
+    // A machine without free CPU acknowledges late, and TCP then repeats a segment without any loss.
+    let is_starved = |one: &Measured| {
+        [one.from, one.to].iter().any(|rank| scene.was_held_back(*rank, one.slice.period))
+    };
+    let is_doubtful = has_clean_tcp || (all.tcp_segments > 0 && run.iter().any(is_starved));
     let is_long =
-        all.longest_probe_us >= scene.us(if has_clean_tcp { LONG_SILENCE } else { SHORT_SILENCE });
+        all.longest_probe_us >= scene.us(if is_doubtful { LONG_SILENCE } else { SHORT_SILENCE });
     // If calls are refused or taken, the packets get through.
     let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
     // A call that is still in progress shows nothing, while bytes come the other way.

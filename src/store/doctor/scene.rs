@@ -151,6 +151,14 @@ impl<'a> Scene<'a> {
         })
     }
 
+    /// Whether the threads of `rank` have waited for a CPU for a notable part of `period`.
+    pub fn was_held_back(&self, rank: u8, period: Period) -> bool {
+        self.during(rank, period).iter().any(|Slice { processor, period, .. }| {
+            let waited = processor.run_queue_us.max(processor.throttled_us);
+            4 * waited >= period.length().0
+        })
+    }
+
     /// Whether `rank` may have lacked entries that the others had, during its `slice`.
     pub fn is_behind(&self, rank: u8, slice: &Slice) -> bool {
         let own = slice.syncs.longest_us.max(slice.applying.longest_us);

@@ -3,7 +3,7 @@
 
 use laconic_budget::words::counted;
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{ErrorKind, Failures, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Failures, MemberHistory, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::kind::Kind;
@@ -142,6 +142,17 @@ fn has_worked_with(scene: &Scene, leases: u64, time: Micros) -> bool {
     slices.iter().filter(had_as_few).map(|slice| slice.period.length().0).sum::<u64>() >= GAP.0
 }
 
+/// How many more connections the clients had in the minute before `time` than at that time.
+fn closed_connections(scene: &Scene, time: Micros) -> u64 {
+    let closed = |member: &MemberHistory| {
+        let slices = member.during(Period::new(time.since(MINUTE), time)).iter();
+        let counts = slices.map(|it| it.levels.get(&Stock::Connections).map_or(0, |it| it.value));
+        let (most, last) = counts.fold((0, 0), |(most, _), count| (count.max(most), count));
+        most - last
+    };
+    scene.members().map(closed).sum()
+}
+
 /// Whether a large part of all leases lapsed soon after `time`, and no new ones took their place.
 fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
     let period = Period::new(time.since(SECOND), time + MINUTE);
@@ -153,7 +164,9 @@ fn is_mass_lapse(scene: &Scene, time: Micros) -> bool {
     };
     let lost = before.saturating_sub(after).min(lapsed);
     let is_many = lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before);
-    is_many && !has_worked_with(scene, after, time)
+    // A worker that ends closes its connection. A worker that is shut out cannot do that.
+    let have_ended = 2 * closed_connections(scene, time) >= lost;
+    is_many && !have_ended && !has_worked_with(scene, after, time)
 }
 
 /// Leases whose clients have stopped to renew them.

@@ -38,6 +38,8 @@ pub struct SaveSchedule {
     /// The bytes that may be written. It is negative after trouble.
     allowance: i64,
     saved_at: Micros,
+    /// Whether the member's state has news that a crash must not lose.
+    has_news: bool,
     /// The size of the file; `None` if it must be rewritten.
     file_bytes: Option<u64>,
 }
@@ -53,7 +55,18 @@ const fn cost(bytes: u64) -> i64 {
 impl SaveSchedule {
     /// The schedule for a file of this size; `None` if there is no good one.
     pub const fn new(file_bytes: Option<u64>) -> SaveSchedule {
-        SaveSchedule { unsaved: Vec::new(), allowance: 0, saved_at: Micros(0), file_bytes }
+        SaveSchedule {
+            unsaved: Vec::new(),
+            allowance: 0,
+            saved_at: Micros(0),
+            has_news: false,
+            file_bytes,
+        }
+    }
+
+    /// The member has sent a backup. Its time is saved as soon as trouble would be.
+    pub const fn on_backup(&mut self) {
+        self.has_news = true;
     }
 
     /// Takes the newest slice.
@@ -73,9 +86,9 @@ impl SaveSchedule {
         let is_writing = newest.spent.log_syncs > 0;
         let has_trouble = self.unsaved.iter().any(Slice::is_notable);
         let debt = (-self.allowance).max(0) as u64;
-        let is_urgent = has_trouble
-            && (is_writing || newest.shows_suffering())
-            && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
+        let is_worth_credit =
+            self.has_news || (has_trouble && (is_writing || newest.shows_suffering()));
+        let is_urgent = is_worth_credit && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
         let credit = if is_urgent { MAX_DEBT } else { 0 };
         let is_due = is_urgent || (is_writing && waited >= CALM_PAUSE);
         if !is_due || self.allowance + credit < cost(1) {
@@ -96,6 +109,7 @@ impl SaveSchedule {
     fn begin(&mut self, slices: Vec<Packed>) -> Save {
         self.saved_at = self.unsaved.last().map_or(self.saved_at, |last| last.period.until);
         self.unsaved.clear();
+        self.has_news = false;
         // The header and the framing need some room too.
         let fits = |bytes: u64| bytes + size(&slices) + (64 << 10) <= MAX_FILE_BYTES;
         if self.file_bytes.is_some_and(fits) { Save::Append(slices) } else { Save::Rewrite }

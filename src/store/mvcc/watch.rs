@@ -30,8 +30,6 @@ use crate::watch_response::{compacted, fragments, response};
 const RESPONSE_BYTES: usize = 256 << 10;
 /// The most revisions in one response, as in etcd.
 const RESPONSE_REVISIONS: usize = 1_000;
-/// The most responses of one poll. The client then reads these while the next are built.
-const POLL_RESPONSES: usize = 128;
 /// What a response costs towards that size, besides its events.
 const HEADER_BYTES: usize = 64;
 /// A poll is quick if at most this many watchers have news, and each is at most this many changes
@@ -287,7 +285,7 @@ impl Watchers {
             } else {
                 responses.push(response);
             }
-            if bytes >= RESPONSE_BYTES || responses.len() >= POLL_RESPONSES {
+            if bytes >= RESPONSE_BYTES {
                 break;
             }
         }

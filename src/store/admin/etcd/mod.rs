@@ -15,7 +15,7 @@ mod snapshot;
 mod usual;
 
 pub use files::{Input, LogFile};
-pub use live::{Cluster, Sampler};
+pub use live::{Cluster, Sampler, find_outage};
 pub use logs::add_logs;
 pub use snapshot::{Snapshot, add_snapshot};
 pub use usual::Installation;

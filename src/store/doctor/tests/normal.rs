@@ -1,7 +1,7 @@
 //! What the past makes normal, and when a trouble is over.
 
 use laconic_history::counts::Tally;
-use laconic_history::{ErrorKind, Level, Period, Stock};
+use laconic_history::{Absent, ErrorKind, Level, Link, Period, Stock};
 
 use super::world::*;
 use crate::Severity::*;
@@ -96,4 +96,43 @@ fn leases_leak_only_once_they_could_have_expired() {
         world.trouble().severity
     };
     assert_eq!([600, 30].map(severity), [Note, Warning]);
+}
+
+#[test]
+fn workers_that_close_their_connections_have_ended_and_are_not_shut_out() {
+    let severity = |connections_after: u64| {
+        let mut world = World::new();
+        let falling = |second, end, after| Level::new(if second < end { 40 } else { after }, 0);
+        world.level(Stock::Connections, |second| falling(second, 70, connections_after));
+        world.level(Stock::Leases, |second| falling(second, 80, 10));
+        world.each(LEADER, ONCE, |_, slice| slice.standing.lapsed_leases = 30);
+        world.trouble().severity
+    };
+    assert_eq!((severity(40), severity(10)), (Warning, Note));
+}
+
+#[test]
+fn a_short_silence_on_a_machine_without_free_cpu_is_no_partition() {
+    let is_partition = |run_queue_us: u64| {
+        let mut world = World::new();
+        let repeating = Link { tcp_segments: 50, tcp_retransmissions: 1, ..Link::default() };
+        world.link(ONCE, &Link { longest_probe_us: 600_000, ..repeating });
+        world.each(FOLLOWER, ONCE, |_, slice| slice.processor.run_queue_us = run_queue_us);
+        world.diagnose().troubles.iter().any(|trouble| trouble.kind == Kind::Partition)
+    };
+    assert_eq!((is_partition(0), is_partition(400_000)), (true, false));
+}
+
+#[test]
+fn a_member_that_calls_from_another_address_is_not_missing() {
+    let kind = |received_bytes: u64| {
+        let mut world = World::new();
+        world.stop(2, LATE);
+        world.evidence.members.pop();
+        world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+        let refused = Link { down_us: 1_000_000, refusals: 2, ..Link::default() };
+        world.link(LATE, &Link { received_bytes, ..refused });
+        world.trouble().kind
+    };
+    assert_eq!((kind(0), kind(16)), (Kind::MissingMember, Kind::PeerUnreachable));
 }

@@ -121,6 +121,8 @@ struct Sampler {
     pauses: Processor,
     /// Whether it has looked for the locks from before the start.
     has_adopted_locks: bool,
+    /// The time of the last backup that the schedule knows of.
+    known_backup: Option<Micros>,
     /// How long the thread sleeps.
     tick: Micros,
 }
@@ -153,6 +155,7 @@ impl Sampler {
             reading: NodeReading::default(),
             pauses: Processor::default(),
             has_adopted_locks: false,
+            known_backup: sources.telemetry.meters.last_backup(),
             tick: BUSY_TICK,
             handle: sources.handle,
             flags: sources.flags,
@@ -229,6 +232,10 @@ impl Sampler {
         self.peers.probe_suspicious(&slice, self.flags.latency_goal());
         self.history.push(Packed::of(&slice));
         self.schedule.add(slice);
+        let backup = self.telemetry.meters.last_backup();
+        if std::mem::replace(&mut self.known_backup, backup) != backup {
+            self.schedule.on_backup();
+        }
         self.collect_save(Duration::ZERO);
         if !self.keeper.is_busy()
             && let Some(save) = self.schedule.due()

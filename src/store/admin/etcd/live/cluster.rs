@@ -15,7 +15,7 @@ use crate::etcd::metrics::Metrics;
 use crate::etcd::snapshot::{Snapshot, check_room};
 
 const FIND_TIMEOUT: Duration = Duration::from_secs(8);
-const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
+pub const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A running cluster of etcd.
 #[derive(Clone)]
@@ -170,7 +170,7 @@ impl Cluster {
 }
 
 /// The URL in `text`, which may lack its scheme or end with the page's path.
-fn metrics_url(text: &str) -> Result<Url, Failure> {
+pub fn metrics_url(text: &str) -> Result<Url, Failure> {
     let scheme = if text.contains("://") { "" } else { "http://" };
     let url = format!("{scheme}{}", text.trim().trim_end_matches("/metrics")).parse();
     url.map_err(|cause| Failure::input(format!("--metrics-urls {text}"), cause))

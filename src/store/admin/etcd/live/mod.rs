@@ -12,14 +12,17 @@
 //! `probes` makes the calls to one member, `member` turns the answers and the `figures` of its
 //! metrics into slices, and `sampler` does that for all.
 //! `cluster` finds the members, `divergence` compares their revisions, and `links` their traffic.
+//! `outage` reads only the metrics, of a cluster that cannot check a login.
 
 mod cluster;
 mod divergence;
 mod figures;
 mod links;
 mod member;
+mod outage;
 mod probes;
 mod sampler;
 
 pub use cluster::Cluster;
+pub use outage::find_outage;
 pub use sampler::Sampler;
