@@ -27,7 +27,7 @@ use laconic_raft::message::Position;
 use laconic_raft::{Entry, Incarnation, MAX_RANKS, Member, Micros, Unstored};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::mending::{self, Correction, Locator};
+use super::locator::Locator;
 
 /// Batches begin at multiples of this.
 pub const ALIGNED_BYTES: usize = 8;
@@ -39,8 +39,6 @@ pub const LENGTH: Range<usize> = 24..28;
 pub const ZEROS: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
-/// A locator does not cover the ends of a batch, so each bit of this many bytes is tried there.
-const TRIED_BYTES: usize = CLOSING_BYTES;
 /// The vote of a replica that has not voted.
 const NOBODY: u64 = u64::MAX;
 
@@ -139,7 +137,7 @@ fn word(bytes: &[u8], place: usize) -> u64 {
 }
 
 /// The bytes of the batch that `bytes` begin with, if it is whole.
-fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
+pub fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
     let batch = bytes.get(..stated_length(bytes)).filter(|batch| batch.len() >= MIN_BYTES)?;
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
 }
@@ -161,18 +159,6 @@ fn follows(bytes: &[u8], number: u64, before: u64) -> bool {
 /// The length that the batch at the start of `bytes` states. It may be damaged.
 pub fn stated_length(bytes: &[u8]) -> usize {
     word(bytes, 3) as u32 as usize
-}
-
-/// The change of one byte that makes `bytes` begin with a whole batch, if one is found. It leaves
-/// them as they are.
-pub fn correction(bytes: &mut [u8], id: u64) -> Option<Correction> {
-    let length = stated_length(bytes).min(bytes.len());
-    let located = bytes.get(MIN_BYTES..length).and_then(Locator::correction);
-    let located = located.map(|found| found.moved_by(MIN_BYTES));
-    let front = mending::bit_flips(0..MIN_BYTES.min(bytes.len()));
-    let back = mending::bit_flips(length.saturating_sub(TRIED_BYTES)..length);
-    let candidates = located.into_iter().chain(front).chain(back);
-    mending::first_that_works(bytes, candidates, |bytes| whole(bytes, id).is_some())
 }
 
 /// Whether `bytes` begin with a batch of the store `id` that is whole and has this number or a

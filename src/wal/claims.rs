@@ -9,7 +9,7 @@ use std::io;
 
 use super::batch::{self, ALIGNED_BYTES};
 use super::names::{self, Numbered, SEGMENT, SNAPSHOT};
-use super::restoring::restore_header;
+use super::repair::page_reconstruction::restore_header;
 use super::segment::{self, HEADER_BYTES};
 use super::term_file::TermFile;
 use super::{Files, Volume, is_damage, snapshot};

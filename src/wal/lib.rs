@@ -5,11 +5,10 @@
 //! - [`Store`]: batches in segments, written in turn (`writing`) and read at a start (`reading`);
 //! - `batch`: a batch as bytes; `segment`: a segment's header; `torn`: what a power loss can do;
 //! - [`Snapshot`]: replaces the first segments after the log was cleaned (rule R37);
-//! - `parity`: what protects the store's segments from bad `pages`. [`healing`] and `restoring` use
-//!   it at a start, and [`trailer`] does the same for a file that is written once (rule R78);
-//! - [`salvage`]: what is left of a damaged log, and [`rebuilding`] a new log from it (rule R67).
-//!   [`mending`] corrects a flipped bit, `term_file` outlives the log's end, [`aside`] keeps the
-//!   evidence, and [`checking`] looks for damage while the log is in use;
+//! - `parity`: what protects the store's segments from bad `pages`. [`trailer`] does the same for a
+//!   file that is written once (rule R78), and a [`locator`] finds one damaged byte;
+//! - [`repair`]: what a start does about damage. `term_file` outlives the log's end, [`aside`]
+//!   keeps the evidence, and [`checking`] looks for damage while the log is in use;
 //! - [`names`]: what each file is called, and [`claims`]: which files of a shared folder are ours;
 //! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
 //!   in `blocks`. The simulator has one that loses everything a crash may lose.
@@ -38,18 +37,14 @@ pub mod claims;
 mod error;
 mod files;
 mod flag;
-pub mod healing;
-pub mod mending;
+pub mod locator;
 pub mod names;
 mod owner;
 mod pages;
 mod parity;
 mod reading;
-pub mod rebuilding;
-mod restoring;
-mod rewriting;
+pub mod repair;
 mod room;
-pub mod salvage;
 mod segment;
 mod snapshot;
 mod term_file;
@@ -170,7 +165,7 @@ impl<F: Files> Store<F> {
 
     /// Opens a log whose caller reads commands from the segments, and so removes them itself.
     /// `on_batch` gets the state after each batch, the batch's segment and offset, and the batch.
-    /// Call [`healing::heal`] first.
+    /// Call [`repair::parity_repair::repair_from_parity`] first.
     ///
     /// # Errors
     /// See [`Store::open`].
@@ -258,7 +253,8 @@ impl<F: Files> Store<F> {
             }
         }
         if store.parity.is_some() {
-            // Healing has synced the segments. A batch that is written again could be ruined.
+            // The repair from parity has synced the segments. A batch that is written again could
+            // be ruined.
             store.files.sync_folder().map_err(|source| store.failed("", source))?;
         } else if !store.encoded.is_empty() {
             // The last batch may exist only in the page cache, after a process crash or a failed

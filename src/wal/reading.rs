@@ -5,6 +5,7 @@ use laconic_raft::Stored;
 use super::batch::{self, Batch};
 use super::names::{Numbered, SEGMENT, SNAPSHOT};
 use super::pages::is_zero;
+use super::repair::bit_correction::correct_batch;
 use super::segment::{self, Header};
 use super::{Files, OnBatch, Store, StoreError, snapshot, state_of, torn};
 
@@ -177,7 +178,8 @@ impl<F: Files> Store<F> {
     /// Whether only a power loss explains the bytes at the current position.
     fn is_torn(&self, content: &mut [u8]) -> bool {
         if self.parity.is_some() {
-            // Healing has dropped a torn write, so only a check beside the running log meets one.
+            // The repair from parity has dropped a torn write, so only a check beside the running
+            // log meets one.
             return !self.keeps_segments && !self.has_later(content);
         }
         let id = self.header.id;
@@ -185,7 +187,7 @@ impl<F: Files> Store<F> {
             return false;
         }
         // One flipped bit can look like a tear. A batch that can be corrected must not be dropped.
-        !self.keeps_segments || batch::correction(&mut content[self.end..], id).is_none()
+        !self.keeps_segments || correct_batch(&mut content[self.end..], id).is_none()
     }
 
     /// Whether a valid batch exists anywhere after the current position.

@@ -8,7 +8,9 @@ use laconic_raft::message::Position;
 use laconic_raft::{Loss, Member};
 
 use super::checking::check_log;
-use super::salvage::Salvage;
+use super::repair::bit_correction::{bit_flips, correct_batch};
+use super::repair::fragment_scan::Salvage;
+use super::repair::parity_repair::repair_from_parity;
 use super::tests::{entry, fill, owner};
 use super::*;
 
@@ -49,9 +51,9 @@ fn r68_any_flipped_bit_of_a_batch_is_corrected() {
     let (folder, store, _) = filled();
     let (segment, at) = store.last_batch();
     let mut batch = fs::read(segment_path(folder.path(), segment)).unwrap().split_off(at);
-    for flip in mending::bit_flips(0..store.end - at) {
+    for flip in bit_flips(0..store.end - at) {
         flip.apply(&mut batch);
-        assert_eq!(batch::correction(&mut batch, store.header.id), Some(flip));
+        assert_eq!(correct_batch(&mut batch, store.header.id), Some(flip));
         flip.apply(&mut batch);
     }
 }
@@ -143,7 +145,7 @@ fn r79_a_member_in_doubt_does_not_vote_twice() {
     fill(&mut store, [Unstored { entries, ..entry(ENTRIES + 1, TERM + 1) }]);
     let (segment, at) = store.last_batch();
     store.overwrite(segment, at, &[0; 2 * PAGE_BYTES]).unwrap();
-    assert!(healing::heal(store.files(), &owner(1)).unwrap().torn.is_some());
+    assert!(repair_from_parity(store.files(), &owner(1)).unwrap().torn.is_some());
     drop(store);
     let found = open(folder.path()).unwrap().1.stored;
     assert_eq!((found.term, found.voted_for, found.log), (TERM + 1, Some(Member(1)), stored.log));

@@ -1,5 +1,5 @@
 //! Tells a write that a power loss has torn from one that was damaged later (rule R55). A
-//! log with parity has better evidence: see `healing`.
+//! log with parity has better evidence: see `parity_repair`.
 //!
 //! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
 //! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many

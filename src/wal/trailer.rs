@@ -10,7 +10,7 @@ use std::io;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::parity::xor;
-use super::rewriting::rewrite;
+use super::repair::write_back::write_back;
 use super::{Files, Pages};
 
 const PARITY_PAGES: usize = 8;
@@ -104,6 +104,6 @@ pub fn restore(files: &mut dyn Files, name: &str, found: &Pages) -> io::Result<b
     let page = files.page_bytes();
     let mut content = found.content.clone();
     let Some(length) = restore_body(&mut content, page) else { return Ok(false) };
-    rewrite(files, name, &content, &[found.outdated(&content, 0..length, page)])?;
+    write_back(files, name, &content, &[found.outdated(&content, 0..length, page)])?;
     Ok(true)
 }

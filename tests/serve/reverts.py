@@ -51,7 +51,7 @@ REVERTS = {
         "commit || (!OFF && renews_running_lease)",
     ),
     "a bad last page or a flipped bit there counts as a torn write": (
-        "wal/healing.rs",
+        "wal/repair/parity_repair.rs",
         "        if has_rest ||",
         "if OFF && chain.last_behind(&self.content).is_none() { end = End::Certain; }"
         "else if has_rest ||",
@@ -164,7 +164,7 @@ REVERTS = {
         "if !OFF && is_wanted &&",
     ),
     "a bad page of the log stops a lone member": (
-        "wal/restoring.rs",
+        "wal/repair/page_reconstruction.rs",
         "while self.restore_next(",
         "while !OFF && self.restore_next(",
     ),

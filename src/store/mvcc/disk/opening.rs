@@ -7,8 +7,8 @@ use std::sync::Arc;
 use laconic_raft::log::Log;
 use laconic_raft::{Entry, Incarnation, Loss, Member, Stored, Unstored};
 use laconic_records::Membership;
-use laconic_wal::healing::{Healed, heal};
 use laconic_wal::names::STATE;
+use laconic_wal::repair::parity_repair::{ParityRepairs, repair_from_parity};
 use laconic_wal::{Files, Owner, Store, StoreError};
 
 use super::damaged::{self, Repair};
@@ -67,9 +67,9 @@ pub struct Recovered {
 
 impl Recovered {
     /// Adds what was done to the log before it was opened.
-    pub(super) fn add(&mut self, healed: Healed) {
-        self.torn = healed.torn.or(self.torn.take());
-        for (file, at) in healed.restored {
+    pub(super) fn add(&mut self, repairs: ParityRepairs) {
+        self.torn = repairs.torn.or(self.torn.take());
+        for (file, at) in repairs.restored {
             self.repairs.push(Repair::Log(StoreError::Damaged { file, at }.to_string()));
         }
     }
@@ -183,14 +183,14 @@ impl<F: Files> Disk<F> {
         initial: &Members,
         id: u64,
     ) -> Result<(Disk<F>, Recovered), StoreError> {
-        let healed = heal(&mut folder, &owner_of(me))?;
-        let (disk, mut recovered) = Disk::open_healed(folder, values, me, since, initial, id)?;
-        recovered.add(healed);
+        let repairs = repair_from_parity(&mut folder, &owner_of(me))?;
+        let (disk, mut recovered) = Disk::open_repaired(folder, values, me, since, initial, id)?;
+        recovered.add(repairs);
         Ok((disk, recovered))
     }
 
-    /// The part of [`Disk::open`] that follows the healing of the log.
-    pub(super) fn open_healed(
+    /// The part of [`Disk::open`] that follows the repair of the log from its parity.
+    pub(super) fn open_repaired(
         mut folder: F,
         values: &Arc<ValueFiles>,
         me: Member,

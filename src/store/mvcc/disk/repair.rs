@@ -9,10 +9,10 @@ use std::sync::Arc;
 use laconic_raft::Index;
 use laconic_raft::log::Log;
 use laconic_raft::message::Position;
-use laconic_wal::healing::heal;
-use laconic_wal::mending::Locator;
+use laconic_wal::locator::Locator;
 use laconic_wal::names::STATE;
-use laconic_wal::salvage::Salvage;
+use laconic_wal::repair::fragment_scan::Salvage;
+use laconic_wal::repair::parity_repair::repair_from_parity;
 use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
 use super::damaged::{Repair, max_aside_bytes};
@@ -44,12 +44,12 @@ impl<F: Files> Disk<F> {
     ) -> Result<(Disk<F>, Recovered), Unusable> {
         let Restart { me, since, initial, .. } = restart;
         // The log exists, so it needs no new ID.
-        let open = || Disk::open_healed(folder()?, values, me, since, initial, 0);
+        let open = || Disk::open_repaired(folder()?, values, me, since, initial, 0);
         let mut files = handle(values)?;
         if !restart.accepts_loss {
             check_flags(&mut files)?;
         }
-        let healed = heal(&mut files, &restart.owner())?;
+        let repairs = repair_from_parity(&mut files, &restart.owner())?;
         if !Salvage::finds_log(&mut files, &restart.owner())? {
             return Err(Unusable::TermLost(StoreError::Missing { file: files.path("log-*") }));
         }
@@ -57,7 +57,7 @@ impl<F: Files> Disk<F> {
             Ok(opened) => opened,
             Err(cause) => repair(open, values, restart, cause)?,
         };
-        recovered.add(healed);
+        recovered.add(repairs);
         Ok((disk, recovered))
     }
 

@@ -3,7 +3,7 @@
 
 use laconic_raft::log::Log;
 use laconic_raft::{Index, Loss, Member, Micros, Raft, Term};
-use laconic_wal::salvage::restore_term_file;
+use laconic_wal::repair::fragment_scan::restore_term_file;
 use laconic_wal::{Flag, Owner, StoreError};
 use prost::Message;
 

@@ -7,7 +7,8 @@ use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
 use laconic_wal::names::{IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, TERM, UNFINISHED};
-use laconic_wal::{Files, Folder, aside, is_damage, mending};
+use laconic_wal::repair::bit_correction::{bit_flips, first_that_works};
+use laconic_wal::{Files, Folder, aside, is_damage};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
@@ -180,9 +181,9 @@ impl Found {
             Found::Whole(identity) => Some(identity.clone()),
             Found::Damaged(content) if content.len() <= Found::MAX_TRIED_BYTES => {
                 let mut content = content.clone();
-                let flips = mending::bit_flips(0..content.len());
+                let flips = bit_flips(0..content.len());
                 let is_whole = |content: &[u8]| Identity::from_file(content).is_some();
-                mending::first_that_works(&mut content, flips, is_whole)?.apply(&mut content);
+                first_that_works(&mut content, flips, is_whole)?.apply(&mut content);
                 Identity::from_file(&content)
             }
             Found::Damaged(_) | Found::Missing => None,

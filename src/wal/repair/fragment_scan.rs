@@ -8,13 +8,14 @@ use std::ops::Range;
 
 use laconic_raft::{Fragment, Index, Loss, Micros, Term};
 
-use super::batch::{self, Batch};
-use super::mending::{self, Correction};
-use super::names::{FRAGMENTS, SEGMENT, SNAPSHOT, TERM};
-use super::pages::is_zero;
-use super::segment::{self, HEADER_BYTES, Header};
-use super::term_file::TermFile;
-use super::{Files, Owner, StoreError, aside, is_damage, parity, snapshot, torn};
+use super::bit_correction::{bit_flips, correct_batch, first_that_works};
+use crate::batch::{self, Batch};
+use crate::locator::Correction;
+use crate::names::{FRAGMENTS, SEGMENT, SNAPSHOT, TERM};
+use crate::pages::is_zero;
+use crate::segment::{self, HEADER_BYTES, Header};
+use crate::term_file::TermFile;
+use crate::{Files, Owner, StoreError, aside, is_damage, parity, snapshot, torn};
 
 /// Stands for each byte of an unreadable page.
 const UNREADABLE: u8 = 0xFF;
@@ -44,21 +45,21 @@ struct Scanned {
 /// What is left of a damaged log.
 #[derive(Debug)]
 pub struct Salvage {
-    pub(super) owner: Owner,
-    pub(super) id: u64,
+    pub(crate) owner: Owner,
+    pub(crate) id: u64,
     /// The readable batches, oldest first.
-    pub(super) batches: Vec<Batch>,
+    pub(crate) batches: Vec<Batch>,
     /// Whether the first of them is the first after the log's snapshot.
-    pub(super) has_beginning: bool,
+    pub(crate) has_beginning: bool,
     /// Whether the last of them is the last that was synced.
-    pub(super) has_end: bool,
-    pub(super) term_file: Option<TermFile>,
+    pub(crate) has_end: bool,
+    pub(crate) term_file: Option<TermFile>,
     /// The highest number of a segment or a snapshot.
-    pub(super) last_number: u64,
+    pub(crate) last_number: u64,
     /// The readable entries that an earlier repair has left.
-    pub(super) earlier: Vec<Fragment>,
+    pub(crate) earlier: Vec<Fragment>,
     /// The segments in which the log could seem to end, and the bytes that say so.
-    pub(super) open_ends: Vec<(u64, Range<usize>)>,
+    pub(crate) open_ends: Vec<(u64, Range<usize>)>,
     /// The segments that have lost batches.
     pub damaged_segments: Vec<u64>,
 }
@@ -164,12 +165,12 @@ pub fn restore_term_file(
     file.write(files).map_err(|source| failed(files, TERM, source))
 }
 
-pub(super) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {
+pub(crate) fn failed(files: &dyn Files, name: &str, source: io::Error) -> StoreError {
     StoreError::System { file: files.path(name), source }
 }
 
 /// The fragments in the file that a repair has written. Damage there only loses a shortcut.
-pub(super) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
+pub(crate) fn read_fragments(files: &mut dyn Files, id: u64) -> Vec<Fragment> {
     let content = files.read(FRAGMENTS).unwrap_or_default();
     let mut rest = &content[..];
     let mut fragments = Vec::new();
@@ -257,8 +258,8 @@ impl Scanner<'_> {
         let mut content = found.clone();
         let mut corrections = Vec::new();
         if content.len() >= HEADER_BYTES && !segment::is_whole(&content) {
-            let flips = mending::bit_flips(0..HEADER_BYTES);
-            corrections.extend(mending::first_that_works(&mut content, flips, segment::is_whole));
+            let flips = bit_flips(0..HEADER_BYTES);
+            corrections.extend(first_that_works(&mut content, flips, segment::is_whole));
             corrections.iter().for_each(|correction| correction.apply(&mut content));
         }
         let header = self.header(&name, &content)?;
@@ -332,7 +333,7 @@ impl Scanned {
                 at += length;
             } else if is_zero(&content[at..]) {
                 break;
-            } else if let Some(correction) = batch::correction(&mut content[at..], id) {
+            } else if let Some(correction) = correct_batch(&mut content[at..], id) {
                 correction.apply(&mut content[at..]);
                 corrections.push(correction.moved_by(at));
             } else {

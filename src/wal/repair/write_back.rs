@@ -2,12 +2,12 @@
 
 use std::io;
 
-use super::{Files, aside, is_damage};
+use crate::{Files, aside, is_damage};
 
 /// Writes some pages of `content` into the file `name`. Each step has the offsets of its pages, and
 /// is synced before the next. That needs no free space, and makes a disk replace a bad block. If
 /// the disk cannot, a new file takes the place of the old one.
-pub fn rewrite(
+pub fn write_back(
     files: &mut dyn Files,
     name: &str,
     content: &[u8],

@@ -1,10 +1,6 @@
-//! Corrects one flipped bit, which needs no other copy (rule R68).
-//!
-//! A checksum only shows that something is wrong. In a few bytes, each bit can be tried. A long
-//! text has a [`Locator`], which points at one damaged byte. The checksum then decides.
+//! Points at one damaged byte in a long text, where a checksum only shows that something is wrong.
 
 use std::io;
-use std::ops::Range;
 
 use super::files::Files;
 
@@ -23,6 +19,11 @@ pub struct Correction {
 }
 
 impl Correction {
+    /// The change of this `bit` in the byte `at` that offset.
+    pub(crate) const fn of_bit(at: usize, bit: u32) -> Correction {
+        Correction { at, bits: 1 << bit }
+    }
+
     /// Makes the change, or undoes it.
     pub const fn apply(self, bytes: &mut [u8]) {
         bytes[self.at] ^= self.bits;
@@ -41,25 +42,6 @@ impl Correction {
     pub(crate) const fn moved_by(self, offset: usize) -> Correction {
         Correction { at: self.at + offset, bits: self.bits }
     }
-}
-
-/// Every change of one bit in `range`.
-pub fn bit_flips(range: Range<usize>) -> impl Iterator<Item = Correction> {
-    range.flat_map(|at| (0..u8::BITS).map(move |bit| Correction { at, bits: 1 << bit }))
-}
-
-/// The first of `candidates` that makes `bytes` whole. It leaves them as they are.
-pub fn first_that_works(
-    bytes: &mut [u8],
-    candidates: impl IntoIterator<Item = Correction>,
-    is_whole: impl Fn(&[u8]) -> bool,
-) -> Option<Correction> {
-    candidates.into_iter().find(|candidate| {
-        candidate.apply(bytes);
-        let works = is_whole(bytes);
-        candidate.apply(bytes);
-        works
-    })
 }
 
 /// Fletcher's two sums: of the bytes, and of each byte times its distance from the end. A changed

@@ -11,12 +11,12 @@ use laconic_raft::log::Log;
 use laconic_raft::message::Position;
 use laconic_raft::{Fragment, Incarnation, Loss, Stored, Unstored};
 
-use super::batch::{self, Batch, Extension};
-use super::names::{FRAGMENTS, SEGMENT};
-use super::restoring::Chain;
-use super::salvage::{Salvage, failed, read_fragments};
-use super::segment::{self, HEADER_BYTES, Header};
-use super::{Files, Owner, Snapshot, Store, StoreError, aside, state_of, torn};
+use super::fragment_scan::{Salvage, failed, read_fragments};
+use super::page_reconstruction::Chain;
+use crate::batch::{self, Batch, Extension};
+use crate::names::{FRAGMENTS, SEGMENT};
+use crate::segment::{self, HEADER_BYTES, Header};
+use crate::{Files, Owner, Snapshot, Store, StoreError, aside, state_of, torn};
 
 /// A log that is ready to replace a damaged one.
 #[derive(Debug)]

@@ -6,11 +6,11 @@
 
 use std::ops::Range;
 
-use super::batch::{self, ALIGNED_BYTES, MIN_BYTES};
-use super::mending::Locator;
-use super::pages::is_zero;
-use super::parity::{self, Parity};
-use super::segment::{self, HEADER_BYTES, Header};
+use crate::batch::{self, ALIGNED_BYTES, MIN_BYTES};
+use crate::locator::Locator;
+use crate::pages::is_zero;
+use crate::parity::{self, Parity};
+use crate::segment::{self, HEADER_BYTES, Header};
 
 /// The unbroken run of batches at the front of a segment.
 #[derive(Debug)]

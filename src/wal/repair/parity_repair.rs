@@ -1,20 +1,20 @@
-//! Heals a log with parity before it is opened: restores bad pages, and drops a torn last write
-//! (rules R78 and R79). What remains damaged is left to [`salvage`](super::salvage).
+//! Repairs a log from its parity before it is opened: restores bad pages, and drops a torn last
+//! write (rules R78 and R79). What remains damaged is left to [`super::fragment_scan`].
 
 use std::io;
 
-use super::flag::Flag;
-use super::names::{SEGMENT, SNAPSHOT};
-use super::pages::{Pages, is_zero};
-use super::restoring::{Chain, restore_header};
-use super::rewriting::rewrite;
-use super::salvage::failed;
-use super::segment::{self, Header};
-use super::{Files, Owner, StoreError, aside, is_damage, parity};
+use super::fragment_scan::failed;
+use super::page_reconstruction::{Chain, restore_header};
+use super::write_back::write_back;
+use crate::flag::Flag;
+use crate::names::{SEGMENT, SNAPSHOT};
+use crate::pages::{Pages, is_zero};
+use crate::segment::{self, Header};
+use crate::{Files, Owner, StoreError, aside, is_damage, parity};
 
-/// What [`heal`] has done.
+/// What [`repair_from_parity`] has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Healed {
+pub struct ParityRepairs {
     /// The files that had a bad page, each with the offset of its first damage.
     pub restored: Vec<(String, usize)>,
     /// The file and offset of an incomplete last write, which was dropped.
@@ -53,17 +53,20 @@ impl End {
     }
 }
 
-/// Heals the segments that the log of `owner` needs. A crash only makes the next start repeat that.
+/// Repairs the segments that the log of `owner` needs.
 ///
 /// # Errors
 /// If the files belong to another member, or any I/O error that is no damage.
-pub fn heal(files: &mut dyn Files, owner: &Owner) -> Result<Healed, StoreError> {
+pub fn repair_from_parity(
+    files: &mut dyn Files,
+    owner: &Owner,
+) -> Result<ParityRepairs, StoreError> {
     let names = files.names().map_err(|source| failed(files, "", source))?;
     let front = SNAPSHOT.numbers(&names).pop();
     let mut numbers = SEGMENT.numbers(&names);
     numbers.retain(|number| Some(*number) >= front);
 
-    let mut healed = Healed::default();
+    let mut repairs = ParityRepairs::default();
     for name in numbers.into_iter().map(|number| SEGMENT.name(number)) {
         let found = match files.read_pages(&name) {
             Err(error) if is_damage(&error) => continue,
@@ -76,10 +79,10 @@ pub fn heal(files: &mut dyn Files, owner: &Owner) -> Result<Healed, StoreError> 
         let header = Header::decode(&files.path(&name), &content, owner)?;
         let Some(header) = header.filter(Header::has_parity) else { continue };
         content.resize(header.size as usize, 0);
-        let done = Segment { name: &name, header, found, content }.heal(files, &mut healed);
+        let done = Segment { name: &name, header, found, content }.repair(files, &mut repairs);
         done.map_err(|source| failed(files, &name, source))?;
     }
-    Ok(healed)
+    Ok(repairs)
 }
 
 /// One segment, as it was found and as it will be.
@@ -91,7 +94,7 @@ struct Segment<'a> {
 }
 
 impl Segment<'_> {
-    fn heal(mut self, files: &mut dyn Files, healed: &mut Healed) -> io::Result<()> {
+    fn repair(mut self, files: &mut dyn Files, repairs: &mut ParityRepairs) -> io::Result<()> {
         let mut chain = Chain::of(&self.header, &self.content);
         let mut end = End::of(&chain, &self.content);
         let mut has_rest = !is_zero(&self.content[chain.last.end..]);
@@ -114,9 +117,9 @@ impl Segment<'_> {
             Flag::Doubt.raise(files)?;
         }
         self.store_ending_at(files, &chain)?;
-        healed.restored.extend(damaged_at.map(|at| (files.path(self.name), at)));
+        repairs.restored.extend(damaged_at.map(|at| (files.path(self.name), at)));
         if end == End::Doubtful || (end == End::Certain && has_rest) {
-            healed.torn = Some((files.path(self.name), chain.last.end));
+            repairs.torn = Some((files.path(self.name), chain.last.end));
         }
         Ok(())
     }
@@ -128,7 +131,7 @@ impl Segment<'_> {
 
     /// Writes only the pages that are wholly restored. An unreadable page may yet come back.
     fn store_restored(&self, files: &mut dyn Files, chain: &Chain) -> io::Result<()> {
-        rewrite(files, self.name, &self.content, &self.steps_before_last_page(chain))
+        write_back(files, self.name, &self.content, &self.steps_before_last_page(chain))
     }
 
     /// Parity makes up for one page, so a power loss must not meet two of these being written.
@@ -159,6 +162,6 @@ impl Segment<'_> {
         }
         let mut steps = self.steps_before_last_page(chain);
         steps.extend(parts.map(|part| self.found.outdated(&self.content, part, page)));
-        rewrite(files, self.name, &self.content, &steps)
+        write_back(files, self.name, &self.content, &steps)
     }
 }
