@@ -5,10 +5,10 @@ use laconic_history::{Ending, ErrorKind, Event, Link, Period, Sign};
 use laconic_raft::Micros;
 
 use crate::advice::Advice;
+use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;
 use crate::phrases::{rejection, time};
 use crate::restarts::{self, advice_after, failed_start, last_words, stalemate};
-use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Resource, Suspect, runs_within, span};
 use crate::thresholds::LONG_PAUSE;
 
@@ -26,18 +26,19 @@ struct Silence {
 }
 
 /// Whether `link` shows that the other member does not answer.
-pub const fn is_silent(scene: &Scene, link: &Link) -> bool {
-    link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= scene.us(LONG_PAUSE))
+pub const fn is_silent(context: &Context, link: &Link) -> bool {
+    link.down_us > 0 || (link.probes == 0 && link.longest_probe_us >= context.us(LONG_PAUSE))
 }
 
 /// The times at which the member with this `rank` was silent, and has no history.
-fn silences(scene: &Scene, rank: u8) -> Vec<Silence> {
-    let slices =
-        scene.members().flat_map(|it| scene.around(it).iter().map(|slice| (it.state.rank, slice)));
+fn silences(context: &Context, rank: u8) -> Vec<Silence> {
+    let slices = context
+        .members()
+        .flat_map(|it| context.around(it).iter().map(|slice| (it.state.rank, slice)));
     let seen = slices.filter_map(|(witness, slice)| {
-        let link = slice.links.get(&rank).filter(|link| is_silent(scene, link))?;
-        let is_known =
-            was_running(scene, rank, slice.period) || scene.has_left(witness, slice.period.until);
+        let link = slice.links.get(&rank).filter(|link| is_silent(context, link))?;
+        let is_known = was_running(context, rank, slice.period)
+            || context.has_left(witness, slice.period.until);
         let began = slice.period.until.since(Micros(link.longest_probe_us));
         (!is_known).then_some((Period::new(slice.period.from.min(began), slice.period.until), link))
     });
@@ -50,9 +51,9 @@ fn silences(scene: &Scene, rank: u8) -> Vec<Silence> {
 }
 
 /// Whether some member has heard from `rank` in each second of `period`, and in the one after it.
-fn was_heard(scene: &Scene, rank: u8, period: Period) -> bool {
-    let is_heard = |link: &Link| link.received_bytes + link.probes > 0 && !is_silent(scene, link);
-    scene.members().any(|member| {
+fn was_heard(context: &Context, rank: u8, period: Period) -> bool {
+    let is_heard = |link: &Link| link.received_bytes + link.probes > 0 && !is_silent(context, link);
+    context.members().any(|member| {
         let slices = member.during(period.widened(Micros(0), SECOND));
         let reaches_on =
             slices.last().is_some_and(|last| last.period.from >= period.until.since(SECOND));
@@ -61,15 +62,16 @@ fn was_heard(scene: &Scene, rank: u8, period: Period) -> bool {
 }
 
 /// Whether `rank` is known to have run throughout `period`.
-pub fn was_running(scene: &Scene, rank: u8, period: Period) -> bool {
-    if scene.evidence.member(rank).is_none() {
-        return was_heard(scene, rank, period);
+pub fn was_running(context: &Context, rank: u8, period: Period) -> bool {
+    if context.evidence.member(rank).is_none() {
+        return was_heard(context, rank, period);
     }
-    let slices = scene.during(rank, period);
+    let slices = context.during(rank, period);
     let (Some(first), Some(last)) = (slices.first(), slices.last()) else { return false };
     let has_no_gap = slices.is_sorted_by(|one, next| one.period.until == next.period.from);
     // The members end their last slices a moment apart.
-    let is_last = scene.evidence.is_live && period.until + SECOND >= scene.evidence.period().until;
+    let is_last =
+        context.evidence.is_live && period.until + SECOND >= context.evidence.period().until;
     let has_end = last.period.until >= period.until || is_last;
     let mut events = slices.iter().flat_map(|slice| &slice.events);
     let has_started = events.any(|(at, event)| is_start(event) && *at >= period.from);
@@ -81,8 +83,8 @@ const fn is_start(event: &Event) -> bool {
 }
 
 /// What the other members' connections say about a member that cannot be asked.
-fn what_peers_saw(scene: &Scene, link: &Link) -> String {
-    if scene.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
+fn what_peers_saw(context: &Context, link: &Link) -> String {
+    if context.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
         return "The other members have no connection to it either.".to_owned();
     }
     if link.rejections > link.refusals + link.timeouts + link.unanswered {
@@ -102,12 +104,12 @@ fn what_peers_saw(scene: &Scene, link: &Link) -> String {
 }
 
 /// Says why the member of `suspect` is down: in its own last words, or from what the others saw.
-fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
+fn add_why(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
     let rank = suspect.members[0];
-    let name = scene.name(rank);
-    let latest = link.map(|_| scene.latest_link_to(rank)).unwrap_or_default();
+    let name = context.name(rank);
+    let latest = link.map(|_| context.latest_link_to(rank)).unwrap_or_default();
     // What has happened since its last words says more than they do.
-    if let Some(failure) = failed_start(scene, rank, suspect.span()) {
+    if let Some(failure) = failed_start(context, rank, suspect.span()) {
         let (cause, advice) = match stalemate(failure) {
             Some(both) => both,
             None => (failure, advice_after(failure)),
@@ -127,7 +129,7 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
         suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
         return;
     }
-    match (last_words(scene, rank), link) {
+    match (last_words(context, rank), link) {
         (Some((_, Ending::Failure(failure))), _) => {
             suspect.add(&format!("It ended with: {failure}."));
             suspect.advice = advice_after(&failure).into();
@@ -136,10 +138,10 @@ fn add_why(scene: &Scene, suspect: &mut Suspect, link: Option<&Link>) {
             suspect.add("It was asked to stop.");
             suspect.advice = format!("Start {name}.").into();
             if latest.timeouts + latest.unanswered > latest.refusals {
-                suspect.add(&what_peers_saw(scene, &latest));
+                suspect.add(&what_peers_saw(context, &latest));
             }
         }
-        (None, Some(link)) => suspect.add(&what_peers_saw(scene, link)),
+        (None, Some(link)) => suspect.add(&what_peers_saw(context, link)),
         (None, None) => {}
     }
 }
@@ -151,12 +153,12 @@ const fn only_calls_out(link: &Link) -> bool {
 }
 
 /// A member that does not answer now. `silence` is what the others have noticed.
-fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
-    let name = scene.name(rank);
-    let period = silence.as_ref().map_or(scene.end(), |it| it.period.joined(scene.end()));
+fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
+    let name = context.name(rank);
+    let period = silence.as_ref().map_or(context.end(), |it| it.period.joined(context.end()));
     let link = silence.as_ref().map(|silence| &silence.link);
-    let mut suspect = Suspect::of_process(Kind::MissingMember, scene, rank, [period]);
-    let unstarted = scene.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
+    let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [period]);
+    let unstarted = context.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
         suspect.words = format!("The member {name} was added, but has never joined.");
         suspect.advice = format!("Start it, or run `etcdctl member remove {:x}`.", peer.id).into();
@@ -173,11 +175,12 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
              If it does not start, read its log."
         ),
     ]);
-    let latest = scene.latest_link_to(rank);
+    let latest = context.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
     // An idle link carries nothing, but it would have closed if the process had ended.
     let is_misdirected = Sign::of(reason) == Some(Sign::Misdirected);
-    let has_open_link = scene.sum(scene.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
+    let has_open_link =
+        context.sum(context.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
     if link.is_none() && Sign::of(reason) == Some(Sign::ExpiredCertificate) {
         suspect.kind = Kind::CertificateExpired;
         suspect.resource = Resource::None;
@@ -208,28 +211,28 @@ fn missing(scene: &Scene, rank: u8, reason: &str, silence: Option<Silence>) -> S
         );
         suspect.advice = advice.into();
     } else {
-        add_why(scene, &mut suspect, link);
+        add_why(context, &mut suspect, link);
     }
     suspect
 }
 
 /// A member that was silent, and whose own history does not say why.
-fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
-    let mut suspect = Suspect::of_process(Kind::MissingMember, scene, rank, [silence.period]);
+fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
+    let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
-    if last_words(scene, rank).is_some_and(|(at, _)| at < silence.period.until) {
-        add_why(scene, &mut suspect, None);
-    } else if scene.evidence.member(rank).is_some() {
-        suspect.add(scene.by_product(
+    if last_words(context, rank).is_some_and(|(at, _)| at < silence.period.until) {
+        add_why(context, &mut suspect, None);
+    } else if context.evidence.member(rank).is_some() {
+        suspect.add(context.by_product(
             "Its history ends without a stop, so it crashed or was killed.",
             "Nothing shows that it was asked to stop, so it crashed, was killed or is frozen.",
         ));
     } else {
-        suspect.add(&what_peers_saw(scene, &silence.link));
+        suspect.add(&what_peers_saw(context, &silence.link));
         suspect.advice = format!(
             "Give the doctor the {} of that member too.",
-            scene.by_product("data folder", "log")
+            context.by_product("data folder", "log")
         )
         .into();
     }
@@ -237,68 +240,68 @@ fn silent(scene: &Scene, rank: u8, silence: &Silence) -> Suspect {
 }
 
 /// A member whose own history ends with a failure that no other member has noticed.
-fn failed(scene: &Scene, rank: u8) -> Option<Suspect> {
-    let (at, Ending::Failure(failure)) = last_words(scene, rank)? else { return None };
+fn failed(context: &Context, rank: u8) -> Option<Suspect> {
+    let (at, Ending::Failure(failure)) = last_words(context, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
-    let mut suspect = Suspect::of_process(Kind::Crash, scene, rank, [period]);
+    let mut suspect = Suspect::of_process(Kind::Crash, context, rank, [period]);
     suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
     suspect.advice = advice_after(&failure).into();
     Some(suspect)
 }
 
-fn suspects_of(scene: &Scene, rank: u8) -> Vec<Suspect> {
-    let mut silences = silences(scene, rank);
-    let absent = scene.evidence.absent.iter().find(|it| it.rank == rank && scene.is_now());
+fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
+    let mut silences = silences(context, rank);
+    let absent = context.evidence.absent.iter().find(|it| it.rank == rank && context.is_now());
     let lasts = |silence: &mut Silence| {
-        absent.is_some() && silence.period.until + SECOND >= scene.end().from
+        absent.is_some() && silence.period.until + SECOND >= context.end().from
     };
     let last_silence = silences.pop_if(lasts);
-    let restarts = restarts::restarts(scene, rank, |period| {
+    let restarts = restarts::restarts(context, rank, |period| {
         let noticed = silences.extract_if(.., |silence| silence.period.overlaps(period));
         let lasting = last_silence.iter().filter(|silence| silence.period.overlaps(period));
         noticed.map(|it| it.period.from).chain(lasting.map(|it| it.period.from)).min()
     });
-    let mut found = restarts::suspects(scene, rank, &restarts);
+    let mut found = restarts::suspects(context, rank, &restarts);
     if let Some(absent) = absent {
-        let mut missing = missing(scene, rank, &absent.reason, last_silence);
+        let mut missing = missing(context, rank, &absent.reason, last_silence);
         // A member that keeps crashing is one trouble, whether it is up or down at this moment.
         let recently = missing.span().widened(GAP, Micros(0));
         if let Some(crashes) = found.pop_if(|it| it.kind == Kind::Crash && it.was_seen_in(recently))
         {
-            let has_quoted = matches!(last_words(scene, rank), Some((_, Ending::Failure(_))));
+            let has_quoted = matches!(last_words(context, rank), Some((_, Ending::Failure(_))));
             if has_quoted {
                 missing.add(&format!(
                     "It has failed {} before.",
-                    counted(crashes.sightings.len() as u64, "time", "times")
+                    counted(crashes.occurrences.len() as u64, "time", "times")
                 ));
             } else {
                 missing.add(&crashes.words);
             }
-            if failed_start(scene, rank, missing.span()).is_none() {
+            if failed_start(context, rank, missing.span()).is_none() {
                 missing.advice = crashes.advice;
             }
             missing.resource = crashes.resource;
-            missing.sightings.splice(..0, crashes.sightings);
+            missing.occurrences.splice(..0, crashes.occurrences);
         }
         found.push(missing);
     }
     // A member with a history that goes on has run all the time.
-    let known_until = scene.evidence.member(rank).map(|member| member.now + NOTICE);
+    let known_until = context.evidence.member(rank).map(|member| member.now + NOTICE);
     silences.retain(|silence| known_until.is_none_or(|end| silence.period.until > end));
     // Founders start a moment apart.
     let is_founding = |silence: &Silence| {
-        let mut members = scene.members().map(|member| member.state.rank);
+        let mut members = context.members().map(|member| member.state.rank);
         silence.period.length() < NOTICE
-            && members.any(|it| scene.is_joining(it, silence.period.from))
+            && members.any(|it| context.is_joining(it, silence.period.from))
     };
     let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));
-    found.extend(long.map(|silence| silent(scene, rank, silence)));
+    found.extend(long.map(|silence| silent(context, rank, silence)));
     if found.iter().all(|suspect| suspect.kind != Kind::MissingMember) {
-        found.extend(failed(scene, rank));
+        found.extend(failed(context, rank));
     }
     found
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    scene.peers().flat_map(|(rank, _)| suspects_of(scene, rank)).collect()
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    context.peers().flat_map(|(rank, _)| suspects_of(context, rank)).collect()
 }

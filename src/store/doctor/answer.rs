@@ -3,11 +3,11 @@
 use laconic_budget::blocks::heading;
 use laconic_budget::{Block, text};
 
+use crate::context::GAP;
 use crate::diagnosis::Diagnosis;
 use crate::etcd::contents;
 use crate::etcd::timeline::Moment;
 use crate::phrases::{about, time_of_day};
-use crate::scene::GAP;
 use crate::suspect::Severity;
 use crate::trouble::Trouble;
 use crate::verdict::{Status, Verdict};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use laconic_history::{ErrorKind, Period, Wait};
 use laconic_raft::Micros;
 
-use crate::scene::{GAP, SECOND};
-use crate::suspect::{Resource, Sighting, Suspect};
+use crate::context::{GAP, SECOND};
+use crate::suspect::{Occurrence, Resource, Suspect};
 use crate::symptoms::Symptom;
 
 /// An election, new connections and the backlog take at most this long after a fault has ended.
@@ -16,7 +16,7 @@ const QUEUEING: u64 = 4;
 
 /// Where a suspect is, seen from a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum PathPosition {
     /// Every such request passes it.
     OnThePath,
     /// It takes the follower with this rank out of the quorums.
@@ -25,26 +25,30 @@ enum Place {
     Load,
 }
 
-fn place(resource: &Resource, symptom: &Symptom) -> Vec<Place> {
+fn place(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
     let is_here = |rank: &u8| *rank == symptom.member;
     let is_needed = |rank: &u8| is_here(rank) || symptom.leaders.contains(rank);
     let is_local = matches!(symptom.wait, Wait::Read | Wait::Send | Wait::Other);
-    let on_the_path = |holds: bool| Vec::from_iter(holds.then_some(Place::OnThePath));
+    let on_the_path = |holds: bool| Vec::from_iter(holds.then_some(PathPosition::OnThePath));
     match resource {
         Resource::None => Vec::new(),
-        Resource::Load => vec![Place::Load],
+        Resource::Load => vec![PathPosition::Load],
         Resource::Process(rank) | Resource::Processor(rank) if is_here(rank) => on_the_path(true),
         Resource::Reads(rank) => on_the_path(is_here(rank) && symptom.wait != Wait::Send),
         _ if is_local => Vec::new(),
         Resource::Applying(rank) => on_the_path(is_needed(rank)),
         Resource::Process(rank) | Resource::Processor(rank) | Resource::Disk(rank) => {
-            vec![if is_needed(rank) { Place::OnThePath } else { Place::Follower(*rank) }]
+            vec![if is_needed(rank) {
+                PathPosition::OnThePath
+            } else {
+                PathPosition::Follower(*rank)
+            }]
         }
         Resource::Links(pairs) => {
             let place = |(one, other): &(u8, u8)| match (is_needed(one), is_needed(other)) {
-                (true, true) => Some(Place::OnThePath),
-                (true, false) => Some(Place::Follower(*other)),
-                (false, true) => Some(Place::Follower(*one)),
+                (true, true) => Some(PathPosition::OnThePath),
+                (true, false) => Some(PathPosition::Follower(*other)),
+                (false, true) => Some(PathPosition::Follower(*one)),
                 (false, false) => None,
             };
             pairs.iter().filter_map(place).collect()
@@ -52,17 +56,20 @@ fn place(resource: &Resource, symptom: &Symptom) -> Vec<Place> {
     }
 }
 
-/// The time in which a sighting can hurt clients.
-fn reach(sighting: &Sighting) -> Period {
-    sighting.period.widened(Micros(0), Micros(2 * sighting.delay).clamp(SECOND, LONGEST_AFTERMATH))
+/// The time in which an occurrence can hurt clients.
+fn reach(occurrence: &Occurrence) -> Period {
+    occurrence
+        .period
+        .widened(Micros(0), Micros(2 * occurrence.delay).clamp(SECOND, LONGEST_AFTERMATH))
 }
 
 /// How much of the symptom's delay `suspect` accounts for, if it was there and is large enough.
 fn strength(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
     let window = symptom.window();
-    let near = || suspect.sightings.iter().filter(|sighting| reach(sighting).overlaps(window));
-    let delay = near().map(|sighting| sighting.delay).max()?;
-    let time: u64 = near().map(|sighting| sighting.period.length().0).sum();
+    let near =
+        || suspect.occurrences.iter().filter(|occurrence| reach(occurrence).overlaps(window));
+    let delay = near().map(|occurrence| occurrence.delay).max()?;
+    let time: u64 = near().map(|occurrence| occurrence.period.length().0).sum();
     let is_enough = match suspect.severity {
         _ if suspect.resource == Resource::Load || delay >= SECOND.0 => true,
         // A lasting fault can build up a queue of any length.
@@ -87,25 +94,28 @@ fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
     }
     fitting.sort_by_key(|(_, strength, index)| (suspects[*index].severity.is_some(), *strength));
     let followers = BTreeSet::from_iter(fitting.iter().filter_map(|(place, ..)| match place {
-        Place::Follower(rank) => Some(*rank),
+        PathPosition::Follower(rank) => Some(*rank),
         _ => None,
     }));
     let lacks_quorum = followers.len() > symptom.spare_voters;
     fitting.retain(|(place, _, index)| match place {
-        Place::OnThePath | Place::Load => true,
+        PathPosition::OnThePath | PathPosition::Load => true,
         // The leader waits for a follower that has just failed, before it turns to another.
-        Place::Follower(rank) => {
+        PathPosition::Follower(rank) => {
             let onset = suspects[*index].span().from;
             let is_new = symptom.window().overlaps(Period::new(onset, onset + SECOND + SECOND));
             lacks_quorum || is_new || symptom.wait == Wait::Follower(*rank)
         }
     });
-    let is_hard = |(place, _, index): &(Place, u64, usize)| {
-        *place != Place::Load && suspects[*index].severity.is_some()
+    let is_hard = |(place, _, index): &(PathPosition, u64, usize)| {
+        *place != PathPosition::Load && suspects[*index].severity.is_some()
     };
-    let is_direct = |(place, ..): &(Place, u64, usize)| *place == Place::OnThePath || lacks_quorum;
+    let is_direct = |(place, ..): &(PathPosition, u64, usize)| {
+        *place == PathPosition::OnThePath || lacks_quorum
+    };
     // A measured fault on the path comes first, then a load, and then the rest.
-    fitting.sort_by_key(|it| (is_hard(it) && is_direct(it), it.0 == Place::Load, is_hard(it)));
+    fitting
+        .sort_by_key(|it| (is_hard(it) && is_direct(it), it.0 == PathPosition::Load, is_hard(it)));
     fitting.into_iter().map(|(.., index)| index).collect()
 }
 
@@ -123,7 +133,7 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
         };
         let least = if kind == ErrorKind::LeaseLost { SECOND.0 } else { 0 };
         suspects.iter().position(|suspect| {
-            let is_on_path = place(&suspect.resource, symptom).contains(&Place::OnThePath);
+            let is_on_path = place(&suspect.resource, symptom).contains(&PathPosition::OnThePath);
             let is_large = suspect.severity.is_some() && suspect.longest_delay() >= least;
             is_on_path && is_large && suspect.was_seen_in(earlier)
         })
@@ -155,5 +165,5 @@ pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> 
 /// Whether `suspect` can still have hurt clients in `period`.
 pub fn reaches(suspect: &Suspect, period: Period) -> bool {
     suspect.resource != Resource::None
-        && suspect.sightings.iter().any(|it| reach(it).overlaps(period))
+        && suspect.occurrences.iter().any(|it| reach(it).overlaps(period))
 }

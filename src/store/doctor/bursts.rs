@@ -6,11 +6,11 @@ use laconic_budget::words::{capital, count, counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{Event, Period, Slice, Stock, Use};
 
+use crate::context::{Context, MINUTE};
 use crate::kind::Kind;
 use crate::past::{HABIT_AGE, goes_on, is_loop, is_new};
 use crate::phrases::{about, largest, rate, time, under};
-use crate::scene::{MINUTE, Scene};
-use crate::suspect::{Resource, Severity, Sighting, Suspect, runs, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Severity, Suspect, runs, span, warning_if};
 use crate::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS, REPEATED_READS};
 
 /// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
@@ -34,9 +34,9 @@ fn is_flooding(client: &Use, slice: &Slice) -> bool {
     part(client.tally.requests, slice.total.requests) >= 0.5 && (rate >= FLOOD_REQUESTS || is_dense)
 }
 
-fn floods(scene: &Scene) -> Vec<Suspect> {
+fn floods(context: &Context) -> Vec<Suspect> {
     let mut by_client = BTreeMap::<&str, Vec<(Period, u64)>>::new();
-    for slice in scene.members().flat_map(|member| scene.around(member)) {
+    for slice in context.members().flat_map(|member| context.around(member)) {
         for client in slice.clients.iter().filter(|client| is_flooding(client, slice)) {
             by_client.entry(&client.who).or_default().push((slice.period, client.tally.requests));
         }
@@ -49,9 +49,9 @@ fn floods(scene: &Scene) -> Vec<Suspect> {
             if (requests as f64) < FLOOD_REQUESTS * (period.seconds() / BURST_SECONDS).max(1.0) {
                 continue;
             }
-            let cluster = scene.sum(period);
-            let sightings = run.iter().map(|(period, _)| Sighting::of(*period)).collect();
-            let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), sightings);
+            let cluster = context.sum(period);
+            let occurrences = run.iter().map(|(period, _)| Occurrence::of(*period)).collect();
+            let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), occurrences);
             suspect.resource = Resource::Load;
             suspect.severity = warning_if(true);
             suspect.words = format!(
@@ -72,7 +72,7 @@ fn floods(scene: &Scene) -> Vec<Suspect> {
 
 /// Raises the `suspect` of the huge reads in these `slices`, if one client keeps repeating the same
 /// read and did not do so before. If its other work has stopped, it never gets past that read.
-fn judge_repeats(scene: &Scene, slices: &[&Slice], suspect: &mut Suspect) {
+fn judge_repeats(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
     let reader = |slice: &Slice| {
         let row = largest(&slice.sources, |tally| tally.bytes_returned)?;
         Some((row.who.clone(), row.what.clone()))
@@ -80,18 +80,18 @@ fn judge_repeats(scene: &Scene, slices: &[&Slice], suspect: &mut Suspect) {
     let Some(last) = slices.last().and_then(|slice| reader(slice)) else { return };
     let is_same = |slice: &Slice| reader(slice).as_ref() == Some(&last);
     let times = Vec::from_iter(slices.iter().filter(|it| is_same(it)).map(|it| it.period));
-    let period = span(times.iter().copied()).joined(scene.end());
+    let period = span(times.iter().copied()).joined(context.end());
     let has_it = |slice: &Slice| {
         is_same(slice) && slice.events.iter().any(|(_, it)| matches!(it, Event::HugeRead { .. }))
     };
-    let is_habit = scene.past().any(|it| has_it(it) && it.period.from + HABIT_AGE < period.until);
+    let is_habit = context.past().any(|it| has_it(it) && it.period.from + HABIT_AGE < period.until);
     let is_repeated = is_loop(times.iter().map(|time| time.from), REPEATED_READS);
-    if is_habit || !is_repeated || !goes_on(scene, &times) {
+    if is_habit || !is_repeated || !goes_on(context, &times) {
         return;
     }
     let (who, what) = &last;
     let other_work = |period: Period| {
-        let rows = scene.sum(period).sources.into_iter().filter(|row| row.who == *who);
+        let rows = context.sum(period).sources.into_iter().filter(|row| row.who == *who);
         let others = rows.filter(|row| row.what != *what && !row.what.is_empty());
         others.map(|row| row.tally.requests).sum::<u64>() as f64 / period.seconds()
     };
@@ -108,17 +108,17 @@ fn judge_repeats(scene: &Scene, slices: &[&Slice], suspect: &mut Suspect) {
         suspect.severity = Some(Severity::Hurt);
         suspect.harm = format!("{who} does not get past that read: its other work has stopped.");
         suspect.advice.first("Raise that client's limit on the size of a response.");
-    } else if is_new(scene, period, has_it) {
+    } else if is_new(context, period, has_it) {
         suspect.is_normal = false;
     }
 }
 
 /// Single requests that are large enough to delay others.
-fn huge_requests(scene: &Scene) -> Vec<Suspect> {
+fn huge_requests(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let mut by_kind = BTreeMap::<_, Vec<_>>::new();
-        for slice in member.during(scene.period) {
+        for slice in member.during(context.period) {
             for (_, event) in &slice.events {
                 let (kind, words) = match event {
                     Event::HugeRead { words } => (Kind::HugeRange, words),
@@ -130,7 +130,7 @@ fn huge_requests(scene: &Scene) -> Vec<Suspect> {
         }
         let name = member.state.name();
         for (kind, all) in by_kind {
-            let sightings = all.iter().map(|(slice, _)| Sighting::of(slice.period)).collect();
+            let occurrences = all.iter().map(|(slice, _)| Occurrence::of(slice.period)).collect();
             let (_, request) = all[all.len() - 1];
             let advice = match kind {
                 Kind::HugeRange => "Let that client read in pages of 500 keys.",
@@ -142,12 +142,12 @@ fn huge_requests(scene: &Scene) -> Vec<Suspect> {
                 words: format!("{} was served by {name}.", capital(request)),
                 advice: advice.into(),
                 severity: warning_if(true),
-                ..Suspect::new(kind, name.clone(), sightings)
+                ..Suspect::new(kind, name.clone(), occurrences)
             };
             // etcd's logs do not show whether the client's other work goes on.
-            if kind == Kind::HugeRange && scene.etcd().is_none() {
+            if kind == Kind::HugeRange && context.etcd().is_none() {
                 let slices = Vec::from_iter(all.iter().map(|(slice, _)| *slice));
-                judge_repeats(scene, &slices, &mut suspect);
+                judge_repeats(context, &slices, &mut suspect);
             }
             found.push(suspect);
         }
@@ -156,10 +156,10 @@ fn huge_requests(scene: &Scene) -> Vec<Suspect> {
 }
 
 /// Leases that end, and take very many keys with them.
-fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
-    let Some(member) = scene.evidence.authority() else { return Vec::new() };
+fn mass_expiries(context: &Context) -> Vec<Suspect> {
+    let Some(member) = context.evidence.authority() else { return Vec::new() };
     let level = |slice: &Slice, stock| slice.levels.get(&stock).map_or(0, |level| level.value);
-    let drops = scene.around(member).windows(2).filter_map(|pair| {
+    let drops = context.around(member).windows(2).filter_map(|pair| {
         let fewer = |stock| level(&pair[0], stock).saturating_sub(level(&pair[1], stock));
         let (keys, leases) = (fewer(Stock::Keys), fewer(Stock::Leases));
         let weight = part(keys, EXPIRED_KEYS).max(part(leases, EXPIRED_LEASES));
@@ -169,12 +169,12 @@ fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
     let suspect = |run: Vec<(Period, u64, u64)>| {
         let keys: u64 = run.iter().map(|(_, keys, _)| keys).sum();
         let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
-        let sightings = run.iter().map(|(period, ..)| Sighting::of(*period)).collect();
-        let before = scene.sum(scene.lately(run[0].0.from));
+        let occurrences = run.iter().map(|(period, ..)| Occurrence::of(*period)).collect();
+        let before = context.sum(context.lately(run[0].0.from));
         let granter = before.sources.iter().filter(|source| source.operation == "lease grant");
         let granter = granter.max_by_key(|source| source.tally.requests);
         let culprit = granter.map_or_else(String::new, |source| source.who.clone());
-        let mut suspect = Suspect::new(Kind::MassExpiry, culprit, sightings);
+        let mut suspect = Suspect::new(Kind::MassExpiry, culprit, occurrences);
         suspect.resource = Resource::Load;
         suspect.severity = warning_if(keys >= EXPIRED_KEYS || leases >= EXPIRED_LEASES);
         suspect.words = format!(
@@ -193,10 +193,10 @@ fn mass_expiries(scene: &Scene) -> Vec<Suspect> {
 }
 
 /// A burst that hurts nobody is the work that a cluster is there for.
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let bursts = floods(scene).into_iter().chain(mass_expiries(scene));
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let bursts = floods(context).into_iter().chain(mass_expiries(context));
     bursts
         .map(|suspect| Suspect { is_normal: true, ..suspect })
-        .chain(huge_requests(scene))
+        .chain(huge_requests(context))
         .collect()
 }

@@ -7,11 +7,11 @@ use laconic_history::names::is_local_client;
 use laconic_history::{ErrorKind, Event, Link, Period};
 use laconic_raft::Micros;
 
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::past::is_new;
 use crate::phrases::{byte_rate, list, time};
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS};
 
 /// A busy machine repeats a segment now and then, even on loopback.
@@ -28,19 +28,19 @@ fn lasts(run: &[Measured], shows: impl Fn(&Link) -> bool) -> bool {
     seconds >= CLIENT_LINK_SECONDS && 3.0 * seconds >= whole
 }
 
-fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
+fn suspect(context: &Context, client: &str, run: &[Measured]) -> Option<Suspect> {
     let mut all = Link::default();
     run.iter().for_each(|(.., link)| all.merge(link));
     let period = span(run.iter().map(|(_, period, _)| *period));
     let ranks = BTreeSet::from_iter(run.iter().map(|(rank, ..)| *rank));
-    let members = list(ranks.iter().map(|rank| scene.name(*rank)));
+    let members = list(ranks.iter().map(|rank| context.name(*rank)));
     let is_lossy = lasts(run, |link| link.tcp_retransmissions > 0)
         && all.tcp_retransmissions >= LEAST_REPEATS
         && CLIENT_LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
     let (kind, seen) = if is_lossy {
         let repeats = counted(all.tcp_retransmissions, "segment", "segments");
         (Kind::LossyClientLink, format!("loses packets: TCP had to repeat {repeats}"))
-    } else if lasts(run, |link| link.is_far_for_a_client(Micros(scene.goal))) {
+    } else if lasts(run, |link| link.is_far_for_a_client(Micros(context.goal))) {
         (
             Kind::DistantClient,
             format!("is slow: a round trip takes up to {}", time(all.tcp_round_trip_us)),
@@ -62,7 +62,7 @@ fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
                           or for a rule of tc."
             .into();
     } else if kind == Kind::DistantClient {
-        suspect.is_normal = !is_new(scene, period, |it| it.client_links.contains_key(client));
+        suspect.is_normal = !is_new(context, period, |it| it.client_links.contains_key(client));
     }
     suspect.members = ranks.into_iter().collect();
     suspect.errors = &[ErrorKind::ShortDeadline];
@@ -71,13 +71,13 @@ fn suspect(scene: &Scene, client: &str, run: &[Measured]) -> Option<Suspect> {
 
 /// Renames a `suspect` of long or lossy links, if a client takes all that the network of one of
 /// their ends can send. The members' packets then wait in the same queue.
-pub fn blame_download(scene: &Scene, suspect: &mut Suspect) {
+pub fn blame_download(context: &Context, suspect: &mut Suspect) {
     let Resource::Links(pairs) = &suspect.resource else { return };
     let period = suspect.span();
     let is_on_all = |rank: u8| pairs.iter().all(|(one, other)| *one == rank || *other == rank);
     let mut downloads = BTreeMap::<(u8, &str), (u64, f64)>::new();
-    for rank in scene.members().map(|member| member.state.rank).filter(|rank| is_on_all(*rank)) {
-        for slice in scene.during(rank, period) {
+    for rank in context.members().map(|member| member.state.rank).filter(|rank| is_on_all(*rank)) {
+        for slice in context.during(rank, period) {
             for (client, link) in slice.client_links.iter().filter(|(_, link)| link.is_full()) {
                 let (bytes, seconds) = downloads.entry((rank, client)).or_default();
                 *bytes += link.tcp_delivered_bytes;
@@ -97,7 +97,7 @@ pub fn blame_download(scene: &Scene, suspect: &mut Suspect) {
     suspect.words = format!(
         "The network of {} is full: {client} takes {} from it, and the messages to the other \
          members wait behind that.",
-        scene.name(rank),
+        context.name(rank),
         byte_rate(bytes, seconds),
     );
     suspect.advice = "Take backups and large lists from a follower, limit their rate, or give the \
@@ -115,7 +115,7 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
     // A process that ends closes all its connections at once.
     let is_repeated =
         cuts.len() >= IDLE_CUTS && span(periods.iter().copied()).length().0 >= usual + SECOND.0;
-    let sightings = periods.into_iter().map(Sighting::of).collect();
+    let occurrences = periods.into_iter().map(Occurrence::of).collect();
     is_repeated.then(|| Suspect {
         words: format!(
             "Connections from {client} with open watches or other streams keep being closed from \
@@ -127,13 +127,13 @@ fn idle_timeout(client: &str, mut cuts: Vec<(Micros, u64)>) -> Option<Suspect> {
         severity: warning_if(true),
         // A member cannot tell the two apart, and no request has failed.
         is_normal: true,
-        ..Suspect::new(Kind::IdleTimeout, client.to_owned(), sightings)
+        ..Suspect::new(Kind::IdleTimeout, client.to_owned(), occurrences)
     })
 }
 
-fn idle_timeouts(scene: &Scene) -> Vec<Suspect> {
+fn idle_timeouts(context: &Context) -> Vec<Suspect> {
     let mut by_client = BTreeMap::<&str, Vec<_>>::new();
-    let slices = scene.members().flat_map(|member| member.during(scene.period));
+    let slices = context.members().flat_map(|member| member.during(context.period));
     for (at, event) in slices.flat_map(|slice| &slice.events) {
         if let Event::StreamsCut { who, silent_us } = event {
             by_client.entry(who).or_default().push((*at, *silent_us));
@@ -142,19 +142,19 @@ fn idle_timeouts(scene: &Scene) -> Vec<Suspect> {
     by_client.into_iter().filter_map(|(client, cuts)| idle_timeout(client, cuts)).collect()
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut by_client = BTreeMap::<&str, Vec<Measured>>::new();
-    for member in scene.members() {
-        for slice in scene.around(member) {
+    for member in context.members() {
+        for slice in context.around(member) {
             for (client, link) in &slice.client_links {
                 by_client.entry(client).or_default().push((member.state.rank, slice.period, link));
             }
         }
     }
-    let mut found = idle_timeouts(scene);
+    let mut found = idle_timeouts(context);
     for (client, all) in by_client {
         let runs = runs(all, |(_, period, _)| *period);
-        found.extend(runs.iter().filter_map(|run| suspect(scene, client, run)));
+        found.extend(runs.iter().filter_map(|run| suspect(context, client, run)));
     }
     found
 }

@@ -6,7 +6,7 @@ use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{PrefixLimit, Slice, Stock, Use};
 
 use crate::advice::quoted;
-use crate::scene::Scene;
+use crate::context::Context;
 use crate::suspect::Suspect;
 use crate::thresholds::Percent;
 use crate::trend::Growth;
@@ -23,10 +23,10 @@ pub enum Target<'a> {
 
 /// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
 /// as the members remember.
-fn is_own(scene: &Scene, suspect: &Suspect, prefix: &str) -> bool {
+fn is_own(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
     // The store of Kubernetes, and its leases, serve all controllers.
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
-    let rows = scene.past().flat_map(|slice| &slice.sources);
+    let rows = context.past().flat_map(|slice| &slice.sources);
     // A deletion names no controller, and no limit refuses it.
     let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != "delete");
     let is_of_other = |row: &Use| !suspect.culprit.overlap(&row.who.clone().into());
@@ -41,11 +41,11 @@ fn is_lone(key: &str, sum: &Slice) -> bool {
 }
 
 /// The bytes that `prefix` may hold, as a round size.
-fn allowance(scene: &Scene, prefix: &str) -> Option<String> {
+fn allowance(context: &Context, prefix: &str) -> Option<String> {
     let levels =
-        scene.members().filter_map(|it| scene.so_far(it).last()?.levels.get(&Stock::Quota));
+        context.members().filter_map(|it| context.so_far(it).last()?.levels.get(&Stock::Quota));
     let quota = levels.min_by_key(|level| level.limit)?;
-    let rows = scene.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
+    let rows = context.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
     let own = rows.filter(|(it, ..)| prefix.starts_with(it) || it.starts_with(prefix));
     let held = own.map(|(_, live, old)| live + old).max().unwrap_or(0);
     let bytes = SHARE_OF_ROOM.of((quota.limit + held).saturating_sub(quota.value).min(quota.limit));
@@ -57,24 +57,24 @@ fn allowance(scene: &Scene, prefix: &str) -> Option<String> {
 
 /// The words of the command for the culprits of `suspect`, if there is a safe one.
 pub fn command(
-    scene: &Scene,
+    context: &Context,
     suspect: &Suspect,
     target: Target,
     sum: &Slice,
 ) -> Option<Vec<String>> {
     let (prefix, rate) = match target {
-        Target::Prefix(prefix) if is_own(scene, suspect, prefix) => (prefix, None),
+        Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
         Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
             (key, Some("--writes=1".to_owned()))
         }
         Target::Prefix(_) | Target::Key(_) => return None,
     };
-    if scene.etcd().is_some() || limits(scene).iter().any(|limit| limit.prefix == prefix) {
+    if context.etcd().is_some() || limits(context).iter().any(|limit| limit.prefix == prefix) {
         return None;
     }
-    let mut flags = vec![format!("--bytes={}", allowance(scene, prefix)?)];
+    let mut flags = vec![format!("--bytes={}", allowance(context, prefix)?)];
     flags.extend(rate);
-    flags.extend(scene.endpoint().map(|url| format!("--endpoints={url}")));
+    flags.extend(context.endpoint().map(|url| format!("--endpoints={url}")));
     // JSON cannot hold other bytes, and no argument can hold a zero.
     let prefix = String::from_utf8(bytes_of(prefix)).ok().filter(|text| !text.contains('\0'))?;
     let mut words = vec!["laconic".to_owned(), "limit".to_owned()];
@@ -94,13 +94,13 @@ pub fn step(words: &[String]) -> String {
     )
 }
 
-fn limits<'a>(scene: &Scene<'a>) -> &'a [PrefixLimit] {
-    scene.evidence.authority().map_or(&[], |member| &member.prefix_limits)
+fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
+    context.evidence.authority().map_or(&[], |member| &member.prefix_limits)
 }
 
 /// In how many seconds the store's `growth` reaches the `quota`, if the limits let it get there.
-pub fn seconds_until_full(scene: &Scene, growth: &Growth, quota: u64) -> Option<f64> {
-    let all = limits(scene);
+pub fn seconds_until_full(context: &Context, growth: &Growth, quota: u64) -> Option<f64> {
+    let all = limits(context);
     let is_nested = |inner: &PrefixLimit| {
         let contains = |it: &PrefixLimit| it != inner && inner.prefix.starts_with(&it.prefix);
         all.iter().any(|outer| outer.max_bytes > 0 && contains(outer))
@@ -109,7 +109,7 @@ pub fn seconds_until_full(scene: &Scene, growth: &Growth, quota: u64) -> Option<
     if outermost.peek().is_none() {
         return growth.seconds_until(quota);
     }
-    let sum = scene.sum(growth.period);
+    let sum = context.sum(growth.period);
     // The first figure includes the limited prefixes, and the second is for when they are full.
     let (mut first, mut later) = (*growth, *growth);
     for limit in outermost {

@@ -5,10 +5,10 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::changes::{self, Change};
+use crate::context::{Context, DAY, HOUR};
 use crate::etcd::timeline::{Moment, timeline};
 use crate::etcd::unseen::unseen;
 use crate::expected::Expected;
-use crate::scene::{DAY, HOUR, Scene};
 use crate::summary::{LevelRow, MemberRow, SymptomRow};
 use crate::suspect::Suspect;
 use crate::symptoms::{self, Symptom};
@@ -51,7 +51,7 @@ pub struct Diagnosis {
 }
 
 /// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
-const FINDERS: [fn(&Scene) -> Vec<Suspect>; 12] = [
+const FINDERS: [fn(&Context) -> Vec<Suspect>; 12] = [
     absence::suspects,
     processor::suspects,
     disks::suspects,
@@ -66,36 +66,36 @@ const FINDERS: [fn(&Scene) -> Vec<Suspect>; 12] = [
     watches::suspects,
 ];
 
-fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let mut suspects = Vec::from_iter(FINDERS.iter().flat_map(|find| find(scene)));
+fn suspects(context: &Context) -> Vec<Suspect> {
+    let mut suspects = Vec::from_iter(FINDERS.iter().flat_map(|find| find(context)));
     // A quota and the load that fills it are one suspect.
-    space::add_suspects(scene, &mut suspects);
+    space::add_suspects(context, &mut suspects);
     // The finders look a little beyond the period, and that must explain nothing within it.
-    suspects.retain(|suspect| suspect.was_seen_in(scene.period));
+    suspects.retain(|suspect| suspect.was_seen_in(context.period));
     // A split replaces the members that seem missing, before they absorb any effect.
-    splits::add_suspects(scene, &mut suspects);
-    effects::fold(scene, &mut suspects);
+    splits::add_suspects(context, &mut suspects);
+    effects::fold(context, &mut suspects);
     // These are troubles of their own only if none of the causes above explains them.
-    outages::add_suspects(scene, &mut suspects);
-    settings::add_suspects(scene, &mut suspects);
-    match scene.etcd() {
-        Some(etcd) => etcd::members::add_suspects(scene, etcd, &mut suspects),
+    outages::add_suspects(context, &mut suspects);
+    settings::add_suspects(context, &mut suspects);
+    match context.etcd() {
+        Some(etcd) => etcd::members::add_suspects(context, etcd, &mut suspects),
         // No source of etcd has the past requests, and their absence is no silence.
-        None => silence::add_suspects(scene, &mut suspects),
+        None => silence::add_suspects(context, &mut suspects),
     }
     suspects
 }
 
-fn troubles(scene: &Scene, expected: &[Expected]) -> Vec<Trouble> {
-    let mut suspects = suspects(scene);
-    let left = blame::assign(&mut suspects, symptoms::all(scene));
+fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
+    let mut suspects = suspects(context);
+    let left = blame::assign(&mut suspects, symptoms::all(context));
     // An error is its own cause only if no suspect has claimed it.
     let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
-    suspects.extend(refusals::suspects(scene, errors, expected));
-    let groups = groups::groups(scene, suspects, delays, expected);
-    let mut troubles = Vec::from_iter(groups.iter().map(|group| Trouble::of(scene, group)));
+    suspects.extend(refusals::suspects(context, errors, expected));
+    let groups = groups::groups(context, suspects, delays, expected);
+    let mut troubles = Vec::from_iter(groups.iter().map(|group| Trouble::of(context, group)));
     for trouble in &mut troubles {
-        triggers::add_to(scene, trouble);
+        triggers::add_to(context, trouble);
     }
     troubles.sort_by_key(Trouble::order);
     troubles
@@ -113,32 +113,33 @@ impl Diagnosis {
 
     /// The same, in which the `expected` troubles are notes.
     pub fn expecting(evidence: &Evidence, period: Period, expected: &[Expected]) -> Diagnosis {
-        let scene = Scene::new(evidence, period);
-        let troubles = troubles(&scene, expected);
-        let has_logs = scene.etcd().is_some_and(|etcd| !etcd.logged.is_empty());
+        let context = Context::new(evidence, period);
+        let troubles = troubles(&context, expected);
+        let has_logs = context.etcd().is_some_and(|etcd| !etcd.logged.is_empty());
         // Where one source ends and another begins, every figure seems to change.
-        let is_mixed = scene.etcd().is_some_and(|it| it.sampled.is_some() && it.contents.is_some());
-        let changes = if has_logs || is_mixed { None } else { changes::largest(&scene) };
+        let is_mixed =
+            context.etcd().is_some_and(|it| it.sampled.is_some() && it.contents.is_some());
+        let changes = if has_logs || is_mixed { None } else { changes::largest(&context) };
         Diagnosis {
-            verdict: Verdict::of(&scene, &troubles),
+            verdict: Verdict::of(&context, &troubles),
             has_past: changes.is_some(),
             changes: changes.unwrap_or_default(),
-            symptoms: SymptomRow::all(&scene),
-            member_states: MemberRow::all(&scene),
-            levels: LevelRow::all(&scene),
+            symptoms: SymptomRow::all(&context),
+            member_states: MemberRow::all(&context),
+            levels: LevelRow::all(&context),
             prefix_limits: evidence
                 .authority()
                 .map(|it| it.prefix_limits.clone())
                 .unwrap_or_default(),
-            contents: scene.etcd().and_then(|etcd| etcd.contents.clone()),
-            timeline: if has_logs { timeline(&scene, &troubles) } else { Vec::new() },
-            unseen: scene.etcd().map(|etcd| unseen(&scene, etcd)).unwrap_or_default(),
+            contents: context.etcd().and_then(|etcd| etcd.contents.clone()),
+            timeline: if has_logs { timeline(&context, &troubles) } else { Vec::new() },
+            unseen: context.etcd().map(|etcd| unseen(&context, etcd)).unwrap_or_default(),
             troubles,
         }
     }
 
     /// Only the troubles of `period`, which take less time.
     pub fn troubles(evidence: &Evidence, period: Period) -> Vec<Trouble> {
-        troubles(&Scene::new(evidence, period), &[])
+        troubles(&Context::new(evidence, period), &[])
     }
 }

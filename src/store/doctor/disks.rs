@@ -4,10 +4,10 @@ use laconic_budget::words::counted;
 use laconic_history::{MemberHistory, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
 
+use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;
 use crate::phrases::{byte_rate, maintenance, subject, time};
-use crate::scene::{GAP, SECOND, Scene};
-use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, runs_within, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Suspect, runs_by_size, runs_within, span, warning_if};
 use crate::thresholds::{Delay, LONG_APPLY, LONG_SYNC, SLOW_SYNC};
 
 /// A member that writes this many bytes a second may be keeping its disk busy itself.
@@ -26,22 +26,24 @@ const CACHED_READ_US: u64 = 500;
 
 /// The times at which `delay` was at least `least`, unless the member lacked the CPU. The
 /// `usual` delay of a slice counts even then.
-fn sightings(
-    scene: &Scene,
+fn occurrences(
+    context: &Context,
     member: &MemberHistory,
     least: u64,
     delay: impl Fn(&Slice) -> u64,
     usual: impl Fn(&Slice) -> u64,
-) -> Vec<Vec<Sighting>> {
+) -> Vec<Vec<Occurrence>> {
     let rank = member.state.rank;
-    let slices = scene.around(member).iter().filter(|it| !scene.is_joining(rank, it.period.until));
+    let slices =
+        context.around(member).iter().filter(|it| !context.is_joining(rank, it.period.until));
     let own = slices.filter_map(|slice| {
         let longest =
-            Some(Sighting::of_delay(slice.period, delay(slice))).filter(|it| it.delay >= least);
-        let own = longest.filter(|it| !scene.lacked_cpu(rank, it.period, it.delay));
-        own.or(Some(Sighting::of_delay(slice.period, usual(slice))).filter(|it| it.delay >= least))
+            Some(Occurrence::of_delay(slice.period, delay(slice))).filter(|it| it.delay >= least);
+        let own = longest.filter(|it| !context.lacked_cpu(rank, it.period, it.delay));
+        own.or(Some(Occurrence::of_delay(slice.period, usual(slice)))
+                .filter(|it| it.delay >= least))
     });
-    runs_by_size(own.collect(), |sighting| *sighting)
+    runs_by_size(own.collect(), |occurrence| *occurrence)
 }
 
 /// The mean time of a sync, if there were several and the lack of the CPU explains little of it.
@@ -54,19 +56,19 @@ fn usual_sync(slice: &Slice) -> u64 {
     if count >= 3 && 2 * lacked < others { others / (count - 1) } else { 0 }
 }
 
-fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
-    let period = span(run.iter().map(|sighting| sighting.period));
-    // The first sighting reaches back into a slice that was still calm.
+fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
+    let period = span(run.iter().map(|occurrence| occurrence.period));
+    // The first occurrence reaches back into a slice that was still calm.
     let measured = Period::new(period.from + Micros(run[0].delay), period.until);
-    let sum = Slice::sum(scene.during(rank, measured));
-    let longest = run.iter().map(|sighting| sighting.delay).max().unwrap_or(0);
+    let sum = Slice::sum(context.during(rank, measured));
+    let longest = run.iter().map(|occurrence| occurrence.delay).max().unwrap_or(0);
     let mean = sum.syncs.mean_us();
-    let is_always_slow = mean >= scene.us(SLOW_SYNC);
-    let is_stall = longest >= scene.us(SHORTEST_STALL)
+    let is_always_slow = mean >= context.us(SLOW_SYNC);
+    let is_stall = longest >= context.us(SHORTEST_STALL)
         && (longest >= STALL_FACTOR * mean || sum.syncs.count <= 2);
     let seen = if is_stall {
-        let long = run.iter().filter(|sighting| 3 * sighting.delay >= longest);
-        match runs_within(Micros(0), long, |sighting| sighting.period).len() {
+        let long = run.iter().filter(|occurrence| 3 * occurrence.delay >= longest);
+        match runs_within(Micros(0), long, |occurrence| occurrence.period).len() {
             1 => format!("a disk that stalled: a sync took {}", time(longest)),
             stalls => format!(
                 "a disk that stalled {}: a sync took up to {}",
@@ -78,34 +80,34 @@ fn slow_syncs(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         format!("a slow disk: a sync takes {}, and up to {}", time(mean), time(longest))
     };
     let first = run[0].period;
-    let (kind, role) = if scene.leaders(first).contains(&rank) {
+    let (kind, role) = if context.leaders(first).contains(&rank) {
         (Kind::SlowLeaderDisk, "the leader")
     } else {
         (Kind::SlowFollowerDisk, "a follower")
     };
-    let is_lasting = is_always_slow && sum.syncs.time_us >= scene.us(LASTING);
+    let is_lasting = is_always_slow && sum.syncs.time_us >= context.us(LASTING);
     let seconds = sum.period.seconds();
-    let name = scene.name(rank);
+    let name = context.name(rank);
     let mut suspect = Suspect {
         members: vec![rank],
         resource: Resource::Disk(rank),
         words: format!("{name}, {role}, has {seen}."),
         advice: ADVICE.into(),
-        severity: warning_if(is_lasting || longest >= scene.us(LONG_SYNC)),
+        severity: warning_if(is_lasting || longest >= context.us(LONG_SYNC)),
         may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,
         ..Suspect::new(kind, name, run)
     };
     if is_stall {
-        let around = Slice::sum(scene.during(rank, period.widened(GAP, GAP)));
+        let around = Slice::sum(context.during(rank, period.widened(GAP, GAP)));
         let usual = usual_sync(&around);
-        if usual >= scene.us(SLOW_SYNC) {
+        if usual >= context.us(SLOW_SYNC) {
             suspect.add(&format!("The other syncs at that time took {} on average.", time(usual)));
         }
     }
     if sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds {
         suspect.add(&format!("It wrote {}.", byte_rate(sum.spent.bytes_written, seconds)));
     }
-    suspect.add(&maintenance(&Slice::sum(scene.during(rank, period.widened(SECOND, SECOND)))));
+    suspect.add(&maintenance(&Slice::sum(context.during(rank, period.widened(SECOND, SECOND)))));
     suspect
 }
 
@@ -116,9 +118,9 @@ fn read_delay(slice: &Slice) -> u64 {
     slice.disk.longest_read_us.max(if is_from_cache { 0 } else { per_second })
 }
 
-fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
-    let disk = Slice::sum(scene.during(rank, span(run.iter().map(|it| it.period)))).disk;
-    let name = scene.name(rank);
+fn slow_reads(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
+    let disk = Slice::sum(context.during(rank, span(run.iter().map(|it| it.period)))).disk;
+    let name = context.name(rank);
     let words = format!(
         "{name} reads values slowly from its disk: {} took {} each, and up to {}.",
         counted(disk.reads, "read", "reads"),
@@ -135,14 +137,14 @@ fn slow_reads(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
 }
 
 /// The longest job, unless it has mostly waited for the disk. etcd syncs twice in each job.
-fn apply_delay(scene: &Scene, slice: &Slice) -> u64 {
+fn apply_delay(context: &Context, slice: &Slice) -> u64 {
     let longest = slice.applying.longest_us;
-    let waited = scene.by_product(read_delay(slice), 3 * slice.syncs.longest_us);
+    let waited = context.by_product(read_delay(slice), 3 * slice.syncs.longest_us);
     if 2 * waited >= longest { 0 } else { longest }
 }
 
-fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
-    let name = scene.name(rank);
+fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
+    let name = context.name(rank);
     let mut suspect = Suspect {
         members: vec![rank],
         resource: Resource::Applying(rank),
@@ -151,17 +153,18 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
         ..Suspect::new(Kind::SlowApply, name, run)
     };
     let longest = suspect.longest_delay();
-    suspect.severity = warning_if(longest >= scene.us(LONG_APPLY));
+    suspect.severity = warning_if(longest >= context.us(LONG_APPLY));
     suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
-    let sum = scene.sum(suspect.span().widened(SECOND, SECOND));
-    let own = Slice::sum(scene.during(rank, suspect.span().widened(SECOND, SECOND)));
-    if scene.etcd().is_some() && own.sources.iter().any(|source| source.operation == "defragment") {
+    let sum = context.sum(suspect.span().widened(SECOND, SECOND));
+    let own = Slice::sum(context.during(rank, suspect.span().widened(SECOND, SECOND)));
+    if context.etcd().is_some() && own.sources.iter().any(|source| source.operation == "defragment")
+    {
         suspect.add("It was being defragmented, and serves nothing meanwhile.");
         suspect.advice = "Defragment one member at a time, while no client uses it.".into();
         suspect.is_normal = true;
         return suspect;
     }
-    if scene.etcd().is_some() {
+    if context.etcd().is_some() {
         suspect.add("That is the time in which it commits its database file to the disk.");
         suspect.advice.then(ADVICE);
     }
@@ -171,23 +174,28 @@ fn slow_applying(scene: &Scene, rank: u8, run: Vec<Sighting>) -> Suspect {
     suspect
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let rank = member.state.rank;
-        let syncs = sightings(
-            scene,
+        let syncs = occurrences(
+            context,
             member,
-            scene.us(SLOW_SYNC),
+            context.us(SLOW_SYNC),
             |slice| slice.syncs.longest_us,
             usual_sync,
         );
-        found.extend(syncs.into_iter().map(|run| slow_syncs(scene, rank, run)));
-        let reads = sightings(scene, member, scene.us(SHORTEST_DELAY), read_delay, |_| 0);
-        found.extend(reads.into_iter().map(|run| slow_reads(scene, rank, run)));
-        let applying =
-            sightings(scene, member, scene.us(SHORTEST_DELAY), |it| apply_delay(scene, it), |_| 0);
-        found.extend(applying.into_iter().map(|run| slow_applying(scene, rank, run)));
+        found.extend(syncs.into_iter().map(|run| slow_syncs(context, rank, run)));
+        let reads = occurrences(context, member, context.us(SHORTEST_DELAY), read_delay, |_| 0);
+        found.extend(reads.into_iter().map(|run| slow_reads(context, rank, run)));
+        let applying = occurrences(
+            context,
+            member,
+            context.us(SHORTEST_DELAY),
+            |it| apply_delay(context, it),
+            |_| 0,
+        );
+        found.extend(applying.into_iter().map(|run| slow_applying(context, rank, run)));
     }
     found
 }

@@ -5,10 +5,10 @@ use laconic_history::Period;
 use laconic_history::counts::{ChangeCause, ExplainedChange, leader_changes};
 use laconic_raft::Micros;
 
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::phrases::time;
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Resource, Severity, Sighting, Suspect};
+use crate::suspect::{Occurrence, Resource, Severity, Suspect};
 
 /// What two suspects must have in common, besides their time.
 #[derive(Clone, Copy)]
@@ -62,8 +62,8 @@ fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
 /// If `effect` follows from `cause` or only repeats it, what that must add to its words.
 fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
     let during = cause.span().widened(SECOND, SECOND);
-    let within = effect.sightings.iter().filter(|sighting| sighting.period.overlaps(during));
-    if 2 * within.count() <= effect.sightings.len() {
+    let within = effect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(during));
+    if 2 * within.count() <= effect.occurrences.len() {
         return None;
     }
     let member = &effect.culprit;
@@ -114,8 +114,8 @@ fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
         cause.resource = effect.resource;
     }
     cause.severity = cause.severity.max(effect.severity);
-    cause.sightings.extend(effect.sightings);
-    cause.sightings.sort_by_key(|sighting| sighting.period);
+    cause.occurrences.extend(effect.occurrences);
+    cause.occurrences.sort_by_key(|occurrence| occurrence.period);
 }
 
 const fn kind_of(change: &ExplainedChange) -> Kind {
@@ -130,16 +130,22 @@ const fn kind_of(change: &ExplainedChange) -> Kind {
 }
 
 /// The suspect that has ended the leadership in `change`.
-fn cause_of_change(scene: &Scene, suspects: &[Suspect], change: &ExplainedChange) -> Option<usize> {
+fn cause_of_change(
+    context: &Context,
+    suspects: &[Suspect],
+    change: &ExplainedChange,
+) -> Option<usize> {
     let at = Micros(change.at_us);
     let period = Period::new(at.since(Micros(change.leaderless_us)), at).widened(SECOND, Micros(1));
     // A transfer that went as planned leaves no long silence.
     let went_wrong = change.cause == ChangeCause::Transfer && change.leaderless_us >= SECOND.0;
     let cause = if went_wrong { Kind::Partition } else { kind_of(change) };
-    let is_leader = |rank: &u8| scene.name(*rank) == change.from;
+    let is_leader = |rank: &u8| context.name(*rank) == change.from;
     let fitting = suspects.iter().enumerate().filter_map(|(index, suspect)| {
-        let near = suspect.sightings.iter().filter(|sighting| sighting.period.overlaps(period));
-        let delay = near.map(|sighting| sighting.delay).max().filter(|it| *it >= scene.goal)?;
+        let near =
+            suspect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(period));
+        let delay =
+            near.map(|occurrence| occurrence.delay).max().filter(|it| *it >= context.goal)?;
         let is_own = match (&suspect.resource, cause) {
             (Resource::Process(rank), _) | (Resource::Disk(rank), Kind::StalledDisk) => {
                 is_leader(rank)
@@ -156,18 +162,18 @@ fn cause_of_change(scene: &Scene, suspects: &[Suspect], change: &ExplainedChange
     fitting.max().map(|(.., index)| index)
 }
 
-fn lone_change(scene: &Scene, change: &ExplainedChange) -> Suspect {
+fn lone_change(context: &Context, change: &ExplainedChange) -> Suspect {
     let at = Micros(change.at_us);
     let silence = Period::new(at.since(Micros(change.leaderless_us)), at + Micros(1));
     let delay = change.leaderless_us.max(change.waited_us);
-    let sighting = Sighting { period: silence, delay };
-    let mut suspect = Suspect::new(kind_of(change), change.from.clone(), vec![sighting]);
-    let former = scene.peers().map(|(rank, _)| rank).find(|it| scene.name(*it) == change.from);
+    let occurrence = Occurrence { period: silence, delay };
+    let mut suspect = Suspect::new(kind_of(change), change.from.clone(), vec![occurrence]);
+    let former = context.peers().map(|(rank, _)| rank).find(|it| context.name(*it) == change.from);
     suspect.members = Vec::from_iter(former);
     suspect.resource = former.map_or(Resource::None, Resource::Process);
     let is_planned = change.cause == ChangeCause::Transfer;
     suspect.words.clone_from(&change.words);
-    if scene.etcd().is_some() {
+    if context.etcd().is_some() {
         // etcd does not measure what the clients have waited.
         let why = if is_planned { "on request" } else { "for a reason that was not seen" };
         suspect.words =
@@ -178,7 +184,7 @@ fn lone_change(scene: &Scene, change: &ExplainedChange) -> Suspect {
 }
 
 /// Adds the changes of leader that `suspect` has caused to its words.
-fn add_changes(scene: &Scene, suspect: &mut Suspect, changes: &[&ExplainedChange]) {
+fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedChange]) {
     let Some(last) = changes.last() else { return };
     suspect.add(&match changes.len() {
         1 if last.from == last.to => format!("{} lost the lead, and was elected again.", last.to),
@@ -186,8 +192,8 @@ fn add_changes(scene: &Scene, suspect: &mut Suspect, changes: &[&ExplainedChange
         count => format!("The leader changed {}.", counted(count as u64, "time", "times")),
     });
     suspect.severity = suspect.severity.or(Some(Severity::Warning));
-    let Some(state) = scene.evidence.authority().map(|member| &member.state) else { return };
-    if scene.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
+    let Some(state) = context.evidence.authority().map(|member| &member.state) else { return };
+    if context.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
         let timeout = time(state.timeout.0);
         suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
         suspect.advice.then("Remove --election-timeout and --heartbeat-interval.");
@@ -195,7 +201,7 @@ fn add_changes(scene: &Scene, suspect: &mut Suspect, changes: &[&ExplainedChange
 }
 
 /// Folds each suspect that follows from another into that one, and so each change of leader.
-pub fn fold(scene: &Scene, suspects: &mut Vec<Suspect>) {
+pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
     // Later suspects go first, so that of two that imply each other, the earlier one stays.
     for effect in (0..suspects.len()).rev() {
         let causes = (0..suspects.len()).filter(|cause| *cause != effect);
@@ -208,12 +214,12 @@ pub fn fold(scene: &Scene, suspects: &mut Vec<Suspect>) {
     }
 
     let changes =
-        leader_changes(&scene.evidence.observations(scene.period), |rank| scene.name(rank));
-    let causes = Vec::from_iter(changes.iter().map(|it| cause_of_change(scene, suspects, it)));
+        leader_changes(&context.evidence.observations(context.period), |rank| context.name(rank));
+    let causes = Vec::from_iter(changes.iter().map(|it| cause_of_change(context, suspects, it)));
     for (index, suspect) in suspects.iter_mut().enumerate() {
         let own = changes.iter().zip(&causes).filter(|(_, cause)| **cause == Some(index));
-        add_changes(scene, suspect, &Vec::from_iter(own.map(|(change, _)| change)));
+        add_changes(context, suspect, &Vec::from_iter(own.map(|(change, _)| change)));
     }
     let lone = changes.iter().zip(&causes).filter(|(_, cause)| cause.is_none());
-    suspects.extend(lone.map(|(change, _)| lone_change(scene, change)));
+    suspects.extend(lone.map(|(change, _)| lone_change(context, change)));
 }

@@ -8,11 +8,11 @@ use laconic_raft::Micros;
 
 use crate::advice::Advice;
 use crate::blame::{assign, reaches};
+use crate::context::{Context, SECOND};
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
 use crate::past::is_present;
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Severity, Sighting, Suspect, runs, runs_within, span};
+use crate::suspect::{Occurrence, Severity, Suspect, runs, runs_within, span};
 use crate::symptoms::{Symptom, are_an_incident};
 
 /// Beside a fault of one member that is this many times as large, that of another is chance.
@@ -34,7 +34,7 @@ pub struct Group {
 }
 
 impl Group {
-    fn new(scene: &Scene, mut suspects: Vec<Suspect>, expected: &[Expected]) -> Group {
+    fn new(context: &Context, mut suspects: Vec<Suspect>, expected: &[Expected]) -> Group {
         let symptoms = suspects.iter_mut().flat_map(|it| std::mem::take(&mut it.symptoms));
         let symptoms = Vec::from_iter(symptoms);
         let longest = suspects.iter().map(Suspect::longest_delay).max().unwrap_or(0);
@@ -44,7 +44,7 @@ impl Group {
             Reverse((it.kind == Kind::SlowLeaderDisk, it.concern(), it.longest_delay()))
         });
         Group {
-            has_hurt: are_an_incident(scene, &symptoms),
+            has_hurt: are_an_incident(context, &symptoms),
             is_expected: covers(expected, suspects[0].kind, &suspects[0].culprit),
             is_simultaneous: suspects.iter().any(|it| it.culprit != suspects[0].culprit),
             suspects,
@@ -104,15 +104,15 @@ impl Group {
 }
 
 /// A suspect for symptoms that have no known cause. It says where their time went.
-fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
+fn unexplained(context: &Context, run: &[Symptom]) -> Suspect {
     let worst = run.iter().max_by_key(|it| (it.delay, it.failed())).expect("a run is not empty");
-    let sightings = run.iter().map(|symptom| Sighting::of(symptom.period)).collect();
-    let mut suspect = Suspect::new(Kind::Unexplained, String::new(), sightings);
+    let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
+    let mut suspect = Suspect::new(Kind::Unexplained, String::new(), occurrences);
     let stage = match worst.wait {
         Wait::Queue => "their turn".to_owned(),
         Wait::Leader => "the leader".to_owned(),
         Wait::Disk => "their commit".to_owned(),
-        Wait::Follower(rank) => format!("the answer of {}", scene.name(rank)),
+        Wait::Follower(rank) => format!("the answer of {}", context.name(rank)),
         Wait::Quorum => "a quorum".to_owned(),
         Wait::Apply => "earlier entries".to_owned(),
         Wait::Read => "their keys to be read".to_owned(),
@@ -123,14 +123,14 @@ fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
         "The cause was not found. Requests waited mostly for {stage}, but no disk, link, CPU or \
          client accounts for that."
     );
-    let endpoints = scene.endpoints_flag();
+    let endpoints = context.endpoints_flag();
     suspect.advice = Advice::from([
         format!("See single requests with `laconic trace{endpoints} -o trace.json`."),
         format!(
             "Save the evidence for a bug report with `laconic doctor{endpoints} --out bug.gz`."
         ),
     ]);
-    if scene.etcd().is_some() {
+    if context.etcd().is_some() {
         suspect.words = "The cause was not found in what the doctor could see of etcd.".into();
         suspect.advice = "Give the doctor the sources that the end of this answer names.".into();
     }
@@ -142,7 +142,7 @@ fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
     if let Some(failures) = run.iter().flat_map(|it| &it.failures).max_by_key(|it| it.count) {
         suspect.add(&format!("The error was \"{}\".", error_without_times(&failures.text)));
     }
-    let events = scene.during(worst.member, worst.period).iter().flat_map(|it| &it.events);
+    let events = context.during(worst.member, worst.period).iter().flat_map(|it| &it.events);
     for (_, event) in events {
         if let Event::Slow { words } = event {
             suspect.add(&format!("For example, {words}."));
@@ -152,7 +152,7 @@ fn unexplained(scene: &Scene, run: &[Symptom]) -> Suspect {
 }
 
 /// Groups the suspects of one family that are seen at the same time.
-fn simultaneous(scene: &Scene, suspects: Vec<Suspect>, expected: &[Expected]) -> Vec<Group> {
+fn simultaneous(context: &Context, suspects: Vec<Suspect>, expected: &[Expected]) -> Vec<Group> {
     let mut families = BTreeMap::<_, Vec<Suspect>>::new();
     for suspect in suspects.into_iter().filter(|it| it.severity.is_some() || it.is_involved) {
         let culprit = (!suspect.is_shared).then(|| suspect.culprit.clone());
@@ -161,26 +161,26 @@ fn simultaneous(scene: &Scene, suspects: Vec<Suspect>, expected: &[Expected]) ->
         families.entry(family).or_default().push(suspect);
     }
     let runs = families.into_values().flat_map(|all| runs_within(SECOND, all, Suspect::span));
-    runs.map(|run| Group::new(scene, run, expected)).collect()
+    runs.map(|run| Group::new(context, run, expected)).collect()
 }
 
 /// The suspect for an `incident` that no single group has caused. If most of its symptoms fit one
 /// of the `slight` suspects or another, the one that fits the most takes the blame.
-fn main_cause(scene: &Scene, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
+fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
     let period = span(incident.iter().map(Symptom::window));
     let mut near = Vec::from_iter(slight.iter().filter(|it| reaches(it, period)).cloned());
     let is_explained = 2 * assign(&mut near, incident.clone()).len() < incident.len();
     let main = near.into_iter().max_by_key(|it| it.symptoms.len()).filter(|_| is_explained);
-    let main = main.unwrap_or_else(|| unexplained(scene, &incident));
+    let main = main.unwrap_or_else(|| unexplained(context, &incident));
     Suspect { symptoms: incident, ..main }
 }
 
 /// Merges the groups that are one trouble at several times. The worst time stays the main one.
-fn merge_recurrences(scene: &Scene, mut all: Vec<Group>) -> Vec<Group> {
+fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
     all.sort_by_cached_key(|group| {
         let failed: u64 = group.symptoms.iter().map(Symptom::failed).sum();
         let slow: u64 = group.symptoms.iter().map(|symptom| symptom.slow).sum();
-        (group.severity(), is_present(scene, &[group.span()]), failed, slow)
+        (group.severity(), is_present(context, &[group.span()]), failed, slow)
     });
     let mut merged = Vec::new();
     while let Some(mut worst) = all.pop() {
@@ -194,12 +194,12 @@ fn merge_recurrences(scene: &Scene, mut all: Vec<Group>) -> Vec<Group> {
 
 /// The groups that are worth a word: of `suspects`, and of the delays that are `left` without one.
 pub fn groups(
-    scene: &Scene,
+    context: &Context,
     suspects: Vec<Suspect>,
     mut left: Vec<Symptom>,
     expected: &[Expected],
 ) -> Vec<Group> {
-    let mut groups = simultaneous(scene, suspects, expected);
+    let mut groups = simultaneous(context, suspects, expected);
     let mut slight = Vec::new();
     for group in groups.extract_if(.., |group| !group.has_hurt && group.concern().is_none()) {
         left.extend(group.symptoms);
@@ -213,9 +213,13 @@ pub fn groups(
         symptoms.extend(left.extract_if(.., is_near));
     }
     for symptoms in runs(left, |symptom| symptom.period) {
-        if are_an_incident(scene, &symptoms) {
-            groups.push(Group::new(scene, vec![main_cause(scene, &slight, symptoms)], expected));
+        if are_an_incident(context, &symptoms) {
+            groups.push(Group::new(
+                context,
+                vec![main_cause(context, &slight, symptoms)],
+                expected,
+            ));
         }
     }
-    merge_recurrences(scene, groups)
+    merge_recurrences(context, groups)
 }

@@ -16,7 +16,7 @@
 //!    `kind`, with its `advice`. `triggers` adds who has set it off. The worst trouble decides
 //!    the `verdict`.
 //!
-//! `diagnosis` runs these steps. All of them read the evidence through a `scene`, compare it with
+//! `diagnosis` runs these steps. All of them read the evidence through a `context`, compare it with
 //! the `thresholds`, and ask the `past` what is normal. None reads a sentence. Beside them,
 //! `changes` lists what differs from before. `answer`, `document` and `prometheus` show the result.
 //! `etcd` has what differs if the cluster is etcd.
@@ -29,6 +29,7 @@ mod bursts;
 mod changes;
 mod client_links;
 mod containment;
+mod context;
 mod culprits;
 mod diagnosis;
 mod disks;
@@ -52,7 +53,6 @@ mod quota;
 mod refusals;
 mod restarts;
 mod rewinds;
-mod scene;
 mod settings;
 mod silence;
 mod space;

@@ -9,10 +9,10 @@ use laconic_raft::Micros;
 
 use crate::absence::{is_silent, was_running};
 use crate::client_links::blame_download;
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::phrases::{byte_rate, list, rejection, size, time, top_writer};
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Resource, Sighting, Suspect, runs, runs_within, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Suspect, runs, runs_within, span, warning_if};
 use crate::thresholds::{
     Delay, FAR, LINK_LOSS, LINK_SECONDS, LONG_SILENCE, MANY_CLOSES, STUCK_CONNECTIONS,
 };
@@ -43,7 +43,7 @@ struct Measured<'a> {
     to: u8,
     slice: &'a Slice,
     link: &'a Link,
-    sighting: Sighting,
+    occurrence: Occurrence,
 }
 
 /// One fault between two members.
@@ -57,38 +57,39 @@ struct Faulty {
     /// The figures of the worse direction, and their time.
     link: Link,
     seconds: f64,
-    sightings: Vec<Sighting>,
+    occurrences: Vec<Occurrence>,
 }
 
-fn measured<'a>(scene: &Scene, from: u8, to: u8, slice: &'a Slice) -> Option<Measured<'a>> {
+fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option<Measured<'a>> {
     let link = &slice.links[&to];
     let is_broken = link.down_us + link.closes > 0;
     let delay = [
         link.longest_probe_us,
         if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
         if is_broken { CLOSE_US } else { 0 },
-        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { scene.us(FAR) } else { 0 },
+        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { context.us(FAR) } else { 0 },
     ];
-    let delay = delay.into_iter().max().filter(|delay| *delay >= scene.us(FAR))?;
-    let mut sighting = Sighting::of_delay(slice.period, link.longest_probe_us);
-    let earlier = sighting.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
+    let delay = delay.into_iter().max().filter(|delay| *delay >= context.us(FAR))?;
+    let mut occurrence = Occurrence::of_delay(slice.period, link.longest_probe_us);
+    let earlier = occurrence.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
     // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
-    let explained = if is_broken { delay } else { link.longest_probe_us.max(scene.us(FAR)) };
+    let explained = if is_broken { delay } else { link.longest_probe_us.max(context.us(FAR)) };
     let is_excused = |rank| {
-        let turns = scene.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
-        scene.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
+        let turns = context.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
+        context.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
     };
     // A member that ends or starts closes and opens its connections itself.
     let before = if is_broken { SECOND + SECOND } else { SECOND };
-    let around = sighting.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
-    let is_away = |rank| !was_running(scene, rank, around);
+    let around =
+        occurrence.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
+    let is_away = |rank| !was_running(context, rank, around);
     // A peer without a history may still be far, but it is not known to have run.
-    let is_judged = scene.evidence.member(to).is_some() || is_broken || is_silent(scene, link);
+    let is_judged = context.evidence.member(to).is_some() || is_broken || is_silent(context, link);
     if is_excused(from) || is_excused(to) || (is_judged && (is_away(from) || is_away(to))) {
         return None;
     }
-    sighting.delay = if link.down_us > 0 { Sighting::ENDLESS } else { delay };
-    Some(Measured { from, to, slice, link, sighting })
+    occurrence.delay = if link.down_us > 0 { Occurrence::ENDLESS } else { delay };
+    Some(Measured { from, to, slice, link, occurrence })
 }
 
 fn seconds_with(run: &[Measured], shows: impl Fn(&Link) -> bool) -> f64 {
@@ -101,22 +102,22 @@ fn seconds_with(run: &[Measured], shows: impl Fn(&Link) -> bool) -> f64 {
 }
 
 /// The fault of a link that has kept delivering, if its figures fit one.
-fn degradation(scene: &Scene, run: &[Measured]) -> Option<Fault> {
+fn degradation(context: &Context, run: &[Measured]) -> Option<Fault> {
     let is_losing = |link: &Link| link.tcp_retransmissions > 0 && link.tcp_delivered_bytes > 0;
     let mut all = Link::default();
     let period = span(run.iter().map(|one| one.slice.period));
     for (from, to) in BTreeSet::from_iter(run.iter().map(|one| (one.from, one.to))) {
-        let slices = scene.during(from, period).iter();
+        let slices = context.during(from, period).iter();
         slices.filter_map(|slice| slice.links.get(&to)).for_each(|link| all.merge(link));
     }
     let is_lossy = seconds_with(run, is_losing) >= LINK_SECONDS
         && LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
     // A full link loses packets too, but only after its queue has made the round trip long.
-    let has_queue = all.tcp_round_trip_us >= scene.us(FAR) || !is_lossy;
-    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= scene.us(FAR));
+    let has_queue = all.tcp_round_trip_us >= context.us(FAR) || !is_lossy;
+    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= context.us(FAR));
     if seconds_with(run, Link::is_full) >= LINK_SECONDS
         && has_queue
-        && all.longest_probe_us >= scene.us(FAR)
+        && all.longest_probe_us >= context.us(FAR)
     {
         Some(Fault::Saturated)
     } else if is_lossy {
@@ -129,20 +130,20 @@ fn degradation(scene: &Scene, run: &[Measured]) -> Option<Fault> {
 }
 
 /// The fault of a link that has stopped delivering, if its figures fit one.
-fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
+fn outage(context: &Context, run: &[Measured]) -> Option<Fault> {
     // Otherwise the peer itself may have been the one that stopped.
-    run.iter().find(|one| was_running(scene, one.to, one.slice.period))?;
+    run.iter().find(|one| was_running(context, one.to, one.slice.period))?;
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
     // If the kernel saw no loss, a short silence is more likely a busy thread than the network.
     let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
-    // A machine without free CPU acknowledges late, and TCP then repeats a segment without any loss.
+    // A machine without free CPU acknowledges late, so TCP repeats a segment without any loss.
     let is_starved = |one: &Measured| {
-        [one.from, one.to].iter().any(|rank| scene.was_held_back(*rank, one.slice.period))
+        [one.from, one.to].iter().any(|rank| context.was_held_back(*rank, one.slice.period))
     };
     let is_doubtful = has_clean_tcp || (all.tcp_segments > 0 && run.iter().any(is_starved));
     let is_long =
-        all.longest_probe_us >= scene.us(if is_doubtful { LONG_SILENCE } else { SHORT_SILENCE });
+        all.longest_probe_us >= context.us(if is_doubtful { LONG_SILENCE } else { SHORT_SILENCE });
     // If calls are refused or taken, the packets get through.
     let is_rejected = all.refusals + all.unanswered + all.rejections > all.timeouts;
     // A call that is still in progress shows nothing, while bytes come the other way.
@@ -156,11 +157,12 @@ fn outage(scene: &Scene, run: &[Measured]) -> Option<Fault> {
     }
 }
 
-fn faulty(scene: &Scene, fault: Fault, run: &[Measured]) -> Faulty {
+fn faulty(context: &Context, fault: Fault, run: &[Measured]) -> Faulty {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
     // The first and the last second of a distance also have fast probes.
-    for one in
-        run.iter().filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= scene.us(FAR))
+    for one in run
+        .iter()
+        .filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= context.us(FAR))
     {
         let (link, seconds) = directions.entry((one.from, one.to)).or_default();
         link.merge(one.link);
@@ -175,17 +177,17 @@ fn faulty(scene: &Scene, fault: Fault, run: &[Measured]) -> Faulty {
         Fault::Rejected | Fault::Cut | Fault::Flapping => link.down_us + link.longest_probe_us,
     });
     let ((from, to), (link, seconds)) = worse.expect("a run is not empty");
-    let sightings = run.iter().map(|one| one.sighting).collect();
-    Faulty { fault, from, to, is_one_way, link, seconds, sightings }
+    let occurrences = run.iter().map(|one| one.occurrence).collect();
+    Faulty { fault, from, to, is_one_way, link, seconds, occurrences }
 }
 
 /// Whether new connections always open, and then get stuck for good. Mere loss stops a handshake as
 /// often as anything else, and a full link keeps delivering.
-fn drops_large_packets(scene: &Scene, run: &[Measured]) -> bool {
+fn drops_large_packets(context: &Context, run: &[Measured]) -> bool {
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
     let is_stuck = |link: &Link| {
-        link.longest_probe_us >= scene.us(LONG_SILENCE) && link.tcp_delivered_bytes == 0
+        link.longest_probe_us >= context.us(LONG_SILENCE) && link.tcp_delivered_bytes == 0
     };
     let opens_at_once = all.opens >= STUCK_CONNECTIONS && all.timeouts + all.unanswered == 0;
     let is_mostly_stuck = 3.0 * seconds_with(run, is_stuck) >= seconds_with(run, |_| true);
@@ -196,32 +198,32 @@ fn drops_large_packets(scene: &Scene, run: &[Measured]) -> bool {
 }
 
 /// The faults in one incident between two members.
-fn faults(scene: &Scene, run: Vec<Measured>) -> Vec<Faulty> {
-    if drops_large_packets(scene, &run) {
-        return vec![faulty(scene, Fault::DropsLargePackets, &run)];
+fn faults(context: &Context, run: Vec<Measured>) -> Vec<Faulty> {
+    if drops_large_packets(context, &run) {
+        return vec![faulty(context, Fault::DropsLargePackets, &run)];
     }
     let is_stopped = |one: &Measured| {
         one.link.down_us + one.link.closes > 0
-            || one.link.longest_probe_us >= scene.us(LONG_SILENCE)
+            || one.link.longest_probe_us >= context.us(LONG_SILENCE)
     };
     let (stopped, slow): (Vec<_>, Vec<_>) = run.into_iter().partition(is_stopped);
-    let Some(fault) = degradation(scene, &slow) else {
+    let Some(fault) = degradation(context, &slow) else {
         let all = Vec::from_iter(stopped.into_iter().chain(slow));
-        return Vec::from_iter(outage(scene, &all).map(|fault| faulty(scene, fault, &all)));
+        return Vec::from_iter(outage(context, &all).map(|fault| faulty(context, fault, &all)));
     };
     // A lossy or full link also has its long silences.
     let is_part_of_it = fault != Fault::Distant
         && seconds_with(&stopped, |link| link.down_us > 0) < seconds_with(&slow, |_| true);
     if is_part_of_it {
-        return vec![faulty(scene, fault, &Vec::from_iter(slow.into_iter().chain(stopped)))];
+        return vec![faulty(context, fault, &Vec::from_iter(slow.into_iter().chain(stopped)))];
     }
-    let cut = outage(scene, &stopped).map(|fault| faulty(scene, fault, &stopped));
-    cut.into_iter().chain([faulty(scene, fault, &slow)]).collect()
+    let cut = outage(context, &stopped).map(|fault| faulty(context, fault, &stopped));
+    cut.into_iter().chain([faulty(context, fault, &slow)]).collect()
 }
 
 /// What the figures of a cut link say about its cause.
-fn why_cut(scene: &Scene, link: &Link) -> String {
-    if scene.etcd().is_some() {
+fn why_cut(context: &Context, link: &Link) -> String {
+    if context.etcd().is_some() {
         "A firewall, a wrong peer URL, a rejected certificate and a frozen member all look like \
          that."
             .to_owned()
@@ -234,14 +236,19 @@ fn why_cut(scene: &Scene, link: &Link) -> String {
 
 /// The kind of trouble, its words and the advice. `links` says in words where it is. `odd` is the
 /// member that is at one end of several such links, and of all.
-fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind, String, String) {
+fn explain(
+    context: &Context,
+    worst: &Faulty,
+    links: &str,
+    odd: Option<u8>,
+) -> (Kind, String, String) {
     let Faulty { link, seconds, .. } = worst;
-    let (from, to) = (scene.name(worst.from), scene.name(worst.to));
+    let (from, to) = (context.name(worst.from), context.name(worst.to));
     let check =
         format!("Check the network {links}: firewall (peer port), routes, MTU and proxies.");
     match worst.fault {
         Fault::Rejected => {
-            let odd = odd.map(|rank| scene.name(rank));
+            let odd = odd.map(|rank| context.name(rank));
             let (why, advice) = rejection(&link.error, &to, odd.as_deref());
             let words = format!(
                 "No connection opens {links}, although they are running: {why}. A call from {from} \
@@ -262,7 +269,7 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
         }
         Fault::Cut => {
             let silent = time((link.down_us + link.longest_probe_us).min((seconds * 1e6) as u64));
-            let why = why_cut(scene, link);
+            let why = why_cut(context, link);
             (Kind::Partition, format!("The network was cut {links} for {silent}. {why}"), check)
         }
         Fault::Flapping => {
@@ -293,7 +300,7 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
         Fault::Distant => {
             let trip = time(link.fastest_probe_us);
             let words = format!("A round trip over the network {links} takes {trip}.");
-            let remedy = scene.by_product(
+            let remedy = context.by_product(
                 "start the members with --profile=regions",
                 "set --heartbeat-interval to the round trip, and --election-timeout to ten times \
                  that",
@@ -307,17 +314,17 @@ fn explain(scene: &Scene, worst: &Faulty, links: &str, odd: Option<u8>) -> (Kind
 }
 
 /// One suspect for the same fault on several links at the same time.
-fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
+fn suspect(context: &Context, mut all: Vec<Faulty>) -> Suspect {
     all.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     let pairs = BTreeSet::from_iter(all.iter().map(|it| (it.from.min(it.to), it.from.max(it.to))));
     let mut members = Vec::from_iter(BTreeSet::from_iter(pairs.iter().flat_map(|(a, b)| [*a, *b])));
-    let sightings = Vec::from_iter(all.iter().flat_map(|faulty| faulty.sightings.clone()));
+    let occurrences = Vec::from_iter(all.iter().flat_map(|faulty| faulty.occurrences.clone()));
     let worst = &all[0];
-    let leaders = scene.leaders(worst.sightings[0].period);
+    let leaders = context.leaders(worst.occurrences[0].period);
     let common = members.iter().filter(|it| pairs.iter().all(|(a, b)| a == *it || b == *it));
     // Of a single pair, the follower is the one that the cluster loses.
     let common = common.min_by_key(|rank| leaders.contains(rank)).copied();
-    let name = |rank: &u8| scene.name(*rank);
+    let name = |rank: &u8| context.name(*rank);
     let is_directed = pairs.len() == 1 && worst.is_one_way && worst.link.received_bytes > 0;
     let links = match common {
         Some(_) if is_directed && worst.fault != Fault::Distant => {
@@ -334,7 +341,7 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         None => list(pairs.iter().map(|(a, b)| format!("between {} and {}", name(a), name(b)))),
     };
     let odd = common.filter(|_| pairs.len() > 1);
-    let (kind, mut words, advice) = explain(scene, worst, &links, odd);
+    let (kind, mut words, advice) = explain(context, worst, &links, odd);
     if let Some(one) = common.filter(|_| worst.fault == Fault::Distant) {
         words = format!("{} is distant. {words}", name(&one));
     }
@@ -345,9 +352,9 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         common.map_or_else(|| members.iter().map(name).collect(), |it| vec![name(&it)]);
     let is_short = worst.fault == Fault::Cut
         && worst.link.down_us == 0
-        && worst.link.longest_probe_us < scene.us(LONG_SILENCE);
+        && worst.link.longest_probe_us < context.us(LONG_SILENCE);
     // Loopback drops nothing. A process that lacks the CPU acknowledges late, and TCP repeats.
-    let is_false_loss = worst.fault == Fault::Lossy && scene.is_on_one_machine();
+    let is_false_loss = worst.fault == Fault::Lossy && context.is_on_one_machine();
     let mut suspect = Suspect {
         members,
         resource: Resource::Links(pairs.into_iter().collect()),
@@ -359,12 +366,13 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         } else {
             &[]
         },
-        ..Suspect::new(kind, culprits, sightings)
+        ..Suspect::new(kind, culprits, occurrences)
     };
-    let leads_now = |rank: &u8| scene.leaders(scene.end()) == [*rank];
+    let leads_now = |rank: &u8| context.leaders(context.end()) == [*rank];
     if common.is_some_and(|it| leads_now(&it)) && worst.fault >= Fault::Flapping {
         suspect.add("It is the leader, so every request depends on that.");
-        let mut others = scene.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);
+        let mut others =
+            context.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);
         if let Some((_, Peer { id, name, .. })) = others.next() {
             suspect.advice.first(format!(
                 "Make {name} the leader: send `etcdctl move-leader {id:x}` to the leader."
@@ -372,31 +380,33 @@ fn suspect(scene: &Scene, mut all: Vec<Faulty>) -> Suspect {
         }
     }
     if matches!(worst.fault, Fault::Distant | Fault::Lossy) {
-        blame_download(scene, &mut suspect);
+        blame_download(context, &mut suspect);
     }
     if worst.fault == Fault::Saturated {
-        suspect.add(&top_writer(&scene.sum(suspect.span())).unwrap_or_default().1);
+        suspect.add(&top_writer(&context.sum(suspect.span())).unwrap_or_default().1);
     }
     suspect
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut pairs = BTreeMap::<(u8, u8), Vec<Measured>>::new();
-    for member in scene.members() {
+    for member in context.members() {
         let from = member.state.rank;
-        for slice in scene.around(member) {
-            let current = scene.peers().map(|(to, _)| to).filter(|to| slice.links.contains_key(to));
-            for one in current.filter_map(|to| measured(scene, from, to, slice)) {
+        for slice in context.around(member) {
+            let current =
+                context.peers().map(|(to, _)| to).filter(|to| slice.links.contains_key(to));
+            for one in current.filter_map(|to| measured(context, from, to, slice)) {
                 pairs.entry((from.min(one.to), from.max(one.to))).or_default().push(one);
             }
         }
     }
     let incidents = pairs.into_values().flat_map(|all| runs(all, |one| one.slice.period));
     let mut by_fault = BTreeMap::<Fault, Vec<Faulty>>::new();
-    for faulty in incidents.flat_map(|run| faults(scene, run)) {
+    for faulty in incidents.flat_map(|run| faults(context, run)) {
         by_fault.entry(faulty.fault).or_default().push(faulty);
     }
-    let period = |faulty: &Faulty| -> Period { span(faulty.sightings.iter().map(|it| it.period)) };
+    let period =
+        |faulty: &Faulty| -> Period { span(faulty.occurrences.iter().map(|it| it.period)) };
     let together = by_fault.into_values().flat_map(|all| runs_within(SECOND, all, period));
-    together.map(|all| suspect(scene, all)).collect()
+    together.map(|all| suspect(context, all)).collect()
 }

@@ -9,18 +9,18 @@ use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kuberne
 use laconic_history::{Period, Slice, Use};
 
 use crate::containment::{self, Target};
+use crate::context::Context;
 use crate::kind::Kind;
 use crate::past::is_new;
 use crate::phrases::{byte_rate, largest, list, rate, size, subject, time, under};
-use crate::scene::Scene;
-use crate::suspect::{Resource, Sighting, Suspect, runs, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::thresholds::*;
 
 /// A load can be the cause of a delay from this part of its threshold on.
 const SUSPICIOUS: f64 = 1.0 / 3.0;
 
 /// The requests that make up a load.
-struct Seen {
+struct LoadRequests {
     /// Their sum. Its names are those of the heaviest row.
     all: Use,
     /// Everyone who has sent them.
@@ -43,8 +43,8 @@ struct Habit {
     /// It is reported after this many seconds.
     patience: f64,
     /// Whether it is heavy enough to delay other clients.
-    delays: fn(&Seen) -> bool,
-    words: fn(&Seen) -> String,
+    delays: fn(&LoadRequests) -> bool,
+    words: fn(&LoadRequests) -> String,
     advice: &'static str,
 }
 
@@ -52,7 +52,7 @@ fn requests_of(row: &Use, operation: &str) -> f64 {
     if row.operation == operation { row.tally.requests as f64 } else { 0.0 }
 }
 
-fn share_of_bytes(seen: &Seen) -> String {
+fn share_of_bytes(seen: &LoadRequests) -> String {
     percent(part(seen.all.tally.bytes_written, seen.cluster.total.bytes_written).min(1.0))
 }
 
@@ -76,7 +76,7 @@ const HABITS: [Habit; 8] = [
         },
         patience: 3.0,
         delays: |_| true,
-        words: |Seen { all, senders, seconds, .. }| {
+        words: |LoadRequests { all, senders, seconds, .. }| {
             let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
             let each = |sum: u64| sum / requests.max(1);
             // Each source of etcd lacks one of these.
@@ -133,7 +133,7 @@ const HABITS: [Habit; 8] = [
                 >= SUSPICIOUS * WRITTEN_MEGABYTES * seen.seconds
         },
         words: |seen| {
-            let Seen { all, senders, seconds, .. } = seen;
+            let LoadRequests { all, senders, seconds, .. } = seen;
             format!(
                 "{senders} writes {} times a second{}, {}. That is {} of the bytes.",
                 rate(all.tally.commits, *seconds),
@@ -158,7 +158,7 @@ const HABITS: [Habit; 8] = [
         },
         patience: 4.0,
         delays: |_| false,
-        words: |Seen { all, senders, seconds, cluster }| {
+        words: |LoadRequests { all, senders, seconds, cluster }| {
             let key = largest(&cluster.keys, |tally| tally.conflicts);
             let key = key.filter(|key| 2 * key.tally.conflicts > all.tally.conflicts);
             format!(
@@ -184,7 +184,7 @@ const HABITS: [Habit; 8] = [
         },
         patience: 3.0,
         delays: |_| true,
-        words: |Seen { all, senders, seconds, cluster }| {
+        words: |LoadRequests { all, senders, seconds, cluster }| {
             let written = cluster.sources.iter().filter(|source| source.what == all.what);
             let writes = written.map(|source| source.tally.commits).sum::<u64>();
             let writes = if writes > 0 { writes } else { cluster.total.commits.max(1) };
@@ -206,7 +206,7 @@ const HABITS: [Habit; 8] = [
         weight: |row| (requests_of(row, "login") - row.tally.failed as f64).max(0.0) / LOGINS,
         patience: 4.0,
         delays: |_| true,
-        words: |Seen { all, senders, seconds, .. }| {
+        words: |LoadRequests { all, senders, seconds, .. }| {
             format!(
                 "{senders} logs in {} times a second. Each login checks a password, and takes {}.",
                 rate(all.tally.requests, *seconds),
@@ -224,7 +224,7 @@ const HABITS: [Habit; 8] = [
         // An API server opens hundreds while it starts.
         patience: 8.0,
         delays: |_| false,
-        words: |Seen { all, senders, seconds, .. }| {
+        words: |LoadRequests { all, senders, seconds, .. }| {
             format!("{senders} opens {} connections a second.", rate(all.tally.requests, *seconds))
         },
         advice: "Let that client keep one connection for all its requests.",
@@ -237,7 +237,7 @@ const HABITS: [Habit; 8] = [
         weight: |row| requests_of(row, "new watcher") / NEW_WATCHERS,
         patience: 6.0,
         delays: |_| false,
-        words: |Seen { all, senders, seconds, .. }| {
+        words: |LoadRequests { all, senders, seconds, .. }| {
             let each_second = rate(all.tally.requests, *seconds);
             format!("{senders} creates {each_second} watchers a second{}.", under(&all.what))
         },
@@ -247,9 +247,9 @@ const HABITS: [Habit; 8] = [
 
 impl Habit {
     /// The rows that weigh enough in their slice, by group.
-    fn rows<'a>(&self, scene: &Scene<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a Use)>> {
+    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a Use)>> {
         let mut groups = BTreeMap::<&str, Vec<_>>::new();
-        for slice in scene.members().flat_map(|member| scene.around(member)) {
+        for slice in context.members().flat_map(|member| context.around(member)) {
             let mut own = BTreeMap::<&str, Vec<&Use>>::new();
             for row in (self.rows)(slice).iter().filter(|row| (self.weight)(row) > 0.0) {
                 own.entry((self.group)(row)).or_default().push(row);
@@ -269,8 +269,8 @@ impl Habit {
     }
 
     /// Whether the load of `group` in `period` is new to the cluster.
-    fn is_new(&self, scene: &Scene, group: &str, period: Period) -> bool {
-        is_new(scene, period, |slice| {
+    fn is_new(&self, context: &Context, group: &str, period: Period) -> bool {
+        is_new(context, period, |slice| {
             let rows = (self.rows)(slice).iter().filter(|row| (self.group)(row) == group);
             // An old slice is long, and may have had the load for only a part of its time.
             let seconds = slice.period.seconds().min(period.seconds());
@@ -278,7 +278,7 @@ impl Habit {
         })
     }
 
-    fn suspect(&self, scene: &Scene, run: &[(Period, &Use)]) -> Option<Suspect> {
+    fn suspect(&self, context: &Context, run: &[(Period, &Use)]) -> Option<Suspect> {
         let periods = BTreeSet::from_iter(run.iter().map(|(period, _)| *period));
         let period = span(periods.iter().copied());
         let mut rows = Vec::new();
@@ -302,7 +302,7 @@ impl Habit {
         let culprit = Vec::from_iter(senders.iter().cloned());
         let is_encrypted = senders.contains(ENCRYPTED);
         let is_alarming =
-            is_notable && self.is_waste && self.is_new(scene, (self.group)(&rows[0]), period);
+            is_notable && self.is_waste && self.is_new(context, (self.group)(&rows[0]), period);
         let all = Use { tally, ..rows[0].clone() };
         let named = list(senders.into_iter().filter(|name| !name.is_empty()));
         let unknown = match self.kind {
@@ -310,7 +310,7 @@ impl Habit {
             _ => "A client",
         };
         let senders = if named.is_empty() { unknown.to_owned() } else { named };
-        let seen = Seen { all, senders, seconds, cluster: scene.sum(period) };
+        let seen = LoadRequests { all, senders, seconds, cluster: context.sum(period) };
         let mut suspect = Suspect {
             resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
             words: (self.words)(&seen),
@@ -318,7 +318,7 @@ impl Habit {
             advice: self.advice.into(),
             severity: warning_if(is_notable),
             is_normal: !is_alarming,
-            ..Suspect::new(self.kind, culprit, periods.into_iter().map(Sighting::of).collect())
+            ..Suspect::new(self.kind, culprit, periods.into_iter().map(Occurrence::of).collect())
         };
         let target = match self.kind {
             Kind::HotKey => Some(Target::Key(&seen.all.what)),
@@ -326,7 +326,7 @@ impl Habit {
             _ => None,
         };
         suspect.containment =
-            target.and_then(|it| containment::command(scene, &suspect, it, &seen.cluster));
+            target.and_then(|it| containment::command(context, &suspect, it, &seen.cluster));
         if is_encrypted {
             suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
         }
@@ -334,12 +334,12 @@ impl Habit {
     }
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for habit in &HABITS {
         let all =
-            habit.rows(scene).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
-        found.extend(all.filter_map(|run| habit.suspect(scene, &run)));
+            habit.rows(context).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
+        found.extend(all.filter_map(|run| habit.suspect(context, &run)));
     }
     found
 }

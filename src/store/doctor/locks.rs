@@ -6,10 +6,10 @@ use laconic_budget::words::counted;
 use laconic_history::{HeldLock, Period};
 
 use crate::advice::{Advice, argument};
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::phrases::time;
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Severity, Sighting, Suspect};
+use crate::suspect::{Occurrence, Severity, Suspect};
 use crate::thresholds::MANY_WAITERS;
 
 /// The step that shows which key holds the lock with this `prefix`.
@@ -19,7 +19,7 @@ pub fn holder_step(prefix: &str) -> String {
 }
 
 /// A lock that is held by a key of some other program.
-fn stray(sighting: Sighting, lock: &HeldLock) -> Suspect {
+fn stray(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
     let HeldLock { what, lease, stray_key, waiters, waited_us, .. } = lock;
     let fate = if *lease == 0 { "It has no lease, so it never expires." } else { "" };
     let mut suspect = Suspect {
@@ -35,7 +35,7 @@ fn stray(sighting: Sighting, lock: &HeldLock) -> Suspect {
             "Keep other keys out of the lock's prefix.".to_owned(),
         ]),
         severity: Some(Severity::Hurt),
-        ..Suspect::new(Kind::StuckLock, stray_key.clone(), vec![sighting])
+        ..Suspect::new(Kind::StuckLock, stray_key.clone(), vec![occurrence])
     };
     suspect.add(fate);
     suspect
@@ -47,9 +47,9 @@ pub fn waiting(waiters: u64, waited_us: u64) -> String {
     format!("{clients} for the lock, for up to {}.", time(waited_us))
 }
 
-fn suspect(sighting: Sighting, lock: &HeldLock, holder: Option<&str>) -> Suspect {
+fn suspect(occurrence: Occurrence, lock: &HeldLock, holder: Option<&str>) -> Suspect {
     if !lock.stray_key.is_empty() {
-        return stray(sighting, lock);
+        return stray(occurrence, lock);
     }
     let HeldLock { what, lease, waiters, waited_us, .. } = lock;
     let who = holder.unwrap_or("An unknown client");
@@ -67,13 +67,13 @@ fn suspect(sighting: Sighting, lock: &HeldLock, holder: Option<&str>) -> Suspect
         )
         .into(),
         severity: Some(if *waiters >= MANY_WAITERS { Severity::Warning } else { Severity::Note }),
-        ..Suspect::new(Kind::StuckLock, holder.unwrap_or_default().to_owned(), vec![sighting])
+        ..Suspect::new(Kind::StuckLock, holder.unwrap_or_default().to_owned(), vec![occurrence])
     }
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut seen: BTreeMap<_, Vec<(Period, &HeldLock)>> = BTreeMap::new();
-    for slice in scene.members().flat_map(|member| member.during(scene.period)) {
+    for slice in context.members().flat_map(|member| member.during(context.period)) {
         for lock in &slice.locks {
             seen.entry((&lock.what, lock.lease)).or_default().push((slice.period, lock));
         }
@@ -84,7 +84,7 @@ pub fn suspects(scene: &Scene) -> Vec<Suspect> {
         let end = rows.iter().map(|(period, _)| period.until).max()?;
         let latest = rows.iter().filter(|(period, _)| period.until + SECOND > end);
         let (period, lock) = latest.max_by_key(|(_, lock)| lock.waited_us)?;
-        Some(suspect(Sighting::of_delay(*period, lock.waited_us), lock, holder))
+        Some(suspect(Occurrence::of_delay(*period, lock.waited_us), lock, holder))
     };
     seen.into_values().filter_map(of_lock).collect()
 }

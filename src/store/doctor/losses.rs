@@ -8,14 +8,14 @@ use laconic_history::{Event, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::advice::argument;
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::past::{HABIT_AGE, SHORTEST_PAST};
 use crate::phrases::under;
-use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Suspect};
 use crate::thresholds::{LARGE_DELETION, MIN_VOTERS};
 
-fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
+fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     let Event::Deleted { who, what, keys, left, revision } = event else { return None };
     let mut suspect =
         Suspect::warning(Kind::MassDeletion, who.clone(), Period::new(at, at + Micros(1)));
@@ -26,7 +26,7 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
         count(*left),
     );
     let history = |slice: &Slice| slice.levels.get(&Stock::History).map(|level| level.value);
-    let slices = scene.evidence.authority().map_or(&[][..], |member| &member.slices);
+    let slices = context.evidence.authority().map_or(&[][..], |member| &member.slices);
     let (before, since) =
         slices.split_at(slices.partition_point(|it| it.period.until < at).saturating_sub(1));
     let read = format!("`etcdctl get --prefix --rev={} {}`", revision - 1, argument(what));
@@ -43,7 +43,7 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
     suspect.advice = step.into();
     suspect.subject.clone_from(what);
     // A job that cleans up does so again and again.
-    suspect.is_normal = scene.past().flat_map(|slice| &slice.events).any(|(then, other)| {
+    suspect.is_normal = context.past().flat_map(|slice| &slice.events).any(|(then, other)| {
         let Event::Deleted { what: same, keys: as_many, .. } = other else { return false };
         same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= HABIT_AGE.0
     });
@@ -60,19 +60,19 @@ fn deletion(scene: &Scene, at: Micros, event: &Event) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
+fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
     let period = Period::new(at, at + Micros(1));
     let mut suspect = Suspect::warning(Kind::MemberRemoved, name.to_owned(), period);
-    let before = scene.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
+    let before = context.sum(Period::new(at.since(SECOND + SECOND), at.since(SECOND) + Micros(1)));
     let was_running = before.links.get(&rank).is_none_or(|link| link.down_us == 0);
     suspect.words = format!("{name} was removed from the cluster");
     suspect.words +=
         if was_running { " while it was running, so its clients lose it." } else { "." };
     // A new member can have the name of the one that it replaces.
     let voters =
-        scene.peers().filter(|(it, peer)| !peer.is_learner && (*it != rank || scene.is_now()));
+        context.peers().filter(|(it, peer)| !peer.is_learner && (*it != rank || context.is_now()));
     let voters = voters.count();
-    if scene.peers().any(|(it, peer)| peer.name == name && (it != rank || scene.is_now())) {
+    if context.peers().any(|(it, peer)| peer.name == name && (it != rank || context.is_now())) {
         suspect.words = format!("{name} was replaced.");
     } else {
         suspect.advice =
@@ -90,10 +90,10 @@ fn removal(scene: &Scene, at: Micros, rank: u8, name: &str) -> Suspect {
 }
 
 /// The given endpoints at which no member is.
-fn dead_endpoints(scene: &Scene) -> Option<Suspect> {
+fn dead_endpoints(context: &Context) -> Option<Suspect> {
     let failures =
-        Some(&scene.evidence.dead_endpoints).filter(|all| !all.is_empty() && scene.is_now())?;
-    let mut suspect = Suspect::warning(Kind::DeadEndpoint, String::new(), scene.end());
+        Some(&context.evidence.dead_endpoints).filter(|all| !all.is_empty() && context.is_now())?;
+    let mut suspect = Suspect::warning(Kind::DeadEndpoint, String::new(), context.end());
     suspect.words = format!(
         "All members answer, but not all the given endpoints ({}). Clients that use those fail.",
         failures.join("; ")
@@ -103,14 +103,14 @@ fn dead_endpoints(scene: &Scene) -> Option<Suspect> {
     Some(suspect)
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let slices = scene.members().flat_map(|member| member.during(scene.period));
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let slices = context.members().flat_map(|member| member.during(context.period));
     let events = slices.flat_map(|slice| &slice.events);
-    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(scene, *at, event)));
+    let mut found = Vec::from_iter(events.filter_map(|(at, event)| deletion(context, *at, event)));
     // Each member sees a removal.
-    let removals = scene.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
+    let removals = context.evidence.removals().map(|(at, rank, name)| (name, (at, rank)));
     let removals = BTreeMap::from_iter(removals);
-    found.extend(removals.into_iter().map(|(name, (at, rank))| removal(scene, at, rank, name)));
-    found.extend(dead_endpoints(scene));
+    found.extend(removals.into_iter().map(|(name, (at, rank))| removal(context, at, rank, name)));
+    found.extend(dead_endpoints(context));
     found
 }

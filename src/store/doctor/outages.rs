@@ -6,43 +6,43 @@ use laconic_budget::words::counted;
 use laconic_history::Period;
 
 use crate::advice::Advice;
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::phrases::{list, time};
 use crate::restarts::{failed_start, stalemate};
-use crate::scene::{SECOND, Scene};
-use crate::suspect::{Resource, Severity, Sighting, Suspect};
+use crate::suspect::{Occurrence, Resource, Severity, Suspect};
 
 /// That the running cluster has no leader, unless a suspect explains that, and then says so.
-fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let voters = scene.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
-    let is_absent = |rank: &u8| scene.evidence.absent.iter().any(|absent| absent.rank == *rank);
+fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let voters = context.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
+    let is_absent = |rank: &u8| context.evidence.absent.iter().any(|absent| absent.rank == *rank);
     let (missing, present): (Vec<u8>, Vec<u8>) = voters.partition(is_absent);
-    let is_led = scene.members().any(|member| !member.state.is_leaderless);
-    if !scene.is_now() || is_led {
+    let is_led = context.members().any(|member| !member.state.is_leaderless);
+    if !context.is_now() || is_led {
         return None;
     }
-    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| scene.name(*it)));
-    let is_current = |it: &&Suspect| it.resource != Resource::None && it.was_seen_in(scene.end());
+    let names = |ranks: &[u8]| Vec::from_iter(ranks.iter().map(|it| context.name(*it)));
+    let is_current = |it: &&Suspect| it.resource != Resource::None && it.was_seen_in(context.end());
     let causes = Vec::from_iter(suspects.iter().filter(is_current).map(Suspect::span));
     let mut suspect = if present.len() <= missing.len() {
-        let since = causes.iter().map(|cause| cause.from).max().unwrap_or(scene.end().from);
-        let period = Period::new(since, scene.period.until);
+        let since = causes.iter().map(|cause| cause.from).max().unwrap_or(context.end().from);
+        let period = Period::new(since, context.period.until);
         let mut suspect = Suspect::warning(Kind::LostMajority, names(&missing), period);
         suspect.words = format!(
             "The majority is lost: {} of {} are missing, so nothing can be committed.",
             missing.len(),
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
         );
-        let all = list(missing.iter().map(|rank| scene.name(*rank)));
+        let all = list(missing.iter().map(|rank| context.name(*rank)));
         let mut failures =
-            missing.iter().filter_map(|rank| failed_start(scene, *rank, scene.period));
+            missing.iter().filter_map(|rank| failed_start(context, *rank, context.period));
         suspect.advice = match failures.find_map(stalemate) {
             Some((_, advice)) => advice.into(),
             None => Advice::from([
                 format!("Start {all} with the same data folder."),
                 format!(
                     "If that folder is lost for good, {}, and delete no folder.",
-                    scene.by_product(
+                    context.by_product(
                         "follow docs/recover.md",
                         "restore the cluster from the data folder of a survivor or from a snapshot",
                     )
@@ -52,7 +52,7 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
         suspect.members = missing;
         suspect
     } else if causes.is_empty() {
-        let mut suspect = Suspect::warning(Kind::NoLeader, names(&present), scene.end());
+        let mut suspect = Suspect::warning(Kind::NoLeader, names(&present), context.end());
         suspect.words = "No member leads, although a majority is running.".into();
         suspect.advice = "If this lasts, check the network between their peer URLs.".into();
         suspect
@@ -67,12 +67,12 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
 }
 
 /// The times in which so many members were down at once that the others had no majority.
-fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
-    let is_voter = |rank: u8| scene.peers().any(|(it, peer)| it == rank && !peer.is_learner);
+fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
+    let is_voter = |rank: u8| context.peers().any(|(it, peer)| it == rank && !peer.is_learner);
     let mut absences = Vec::new();
     for suspect in suspects {
         let Resource::Process(rank) = suspect.resource else { continue };
-        let own = suspect.sightings.iter().filter(|it| it.delay == Sighting::ENDLESS);
+        let own = suspect.occurrences.iter().filter(|it| it.delay == Occurrence::ENDLESS);
         absences.extend(own.filter(|_| is_voter(rank)).map(|it| (rank, it.period)));
     }
     // Each outage begins when a member goes down, and ends when one of those that are down is back.
@@ -81,16 +81,16 @@ fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
         down.retain(|(_, period)| (period.from..period.until).contains(from));
         let ranks = BTreeSet::from_iter(down.iter().map(|(rank, _)| *rank));
         let period = Period::new(*from, down.iter().map(|(_, period)| period.until).min()?);
-        let is_over = period.until + SECOND < scene.period.until;
+        let is_over = period.until + SECOND < context.period.until;
         // Logs can end in the middle of an outage, and then no running member shows it.
-        let is_logged = scene.etcd().is_some() && !scene.is_now();
-        let counts = (is_over || is_logged) && period.overlaps(scene.period);
-        (ranks.len() > scene.spare_voters().max(1) && counts).then_some((period, ranks))
+        let is_logged = context.etcd().is_some() && !context.is_now();
+        let counts = (is_over || is_logged) && period.overlaps(context.period);
+        (ranks.len() > context.spare_voters().max(1) && counts).then_some((period, ranks))
     });
     let (period, _) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
     let down = absences.iter().filter(|(_, absence)| absence.overlaps(period));
     let ranks = BTreeSet::from_iter(down.map(|(rank, _)| *rank));
-    let names = Vec::from_iter(ranks.iter().map(|rank| scene.name(*rank)));
+    let names = Vec::from_iter(ranks.iter().map(|rank| context.name(*rank)));
     let mut suspect = Suspect::warning(Kind::LostMajority, names.clone(), period);
     suspect.has_unknown_start =
         suspects.iter().any(|it| it.has_unknown_start && it.was_seen_in(period));
@@ -107,13 +107,13 @@ fn past(scene: &Scene, suspects: &[Suspect]) -> Option<Suspect> {
                       not share a machine or its power."
         .into();
     suspect.members = ranks.into_iter().collect();
-    if scene.sum(period).shows_suffering() {
+    if context.sum(period).shows_suffering() {
         suspect.severity = Some(Severity::Hurt);
     }
     (period.length() >= SECOND).then_some(suspect)
 }
 
-pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
-    let found = current(scene, suspects).or_else(|| past(scene, suspects));
+pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
+    let found = current(context, suspects).or_else(|| past(context, suspects));
     suspects.extend(found);
 }

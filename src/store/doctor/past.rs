@@ -3,7 +3,7 @@
 use laconic_history::{Period, Slice};
 use laconic_raft::Micros;
 
-use crate::scene::{HOUR, LONGEST_BACKOFF, MINUTE, SECOND, Scene};
+use crate::context::{Context, HOUR, LONGEST_BACKOFF, MINUTE, SECOND};
 use crate::suspect::{runs, runs_within, span};
 use crate::thresholds::LOOP_MINUTES;
 
@@ -28,15 +28,15 @@ pub fn work(slice: &Slice) -> u64 {
 
 /// Whether what was `seen` still goes on, and clients have worked without it until lately. `shows`
 /// says whether a slice has it.
-pub fn is_new(scene: &Scene, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {
-    let times = scene.past().filter(|slice| shows(slice)).map(|slice| slice.period);
+pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {
+    let times = context.past().filter(|slice| shows(slice)).map(|slice| slice.period);
     let times = runs(times, |period| *period).into_iter().map(span);
     // A moment of it, as when a client starts, is no earlier time.
     let like = times.filter(|time| 2 * time.length().0 >= seen.length().min(MINUTE).0);
     let began = like.map(|time| time.from).fold(seen.from, Micros::min);
     let is_calm = |slice: &Slice| work(slice) > 0 && slice.period.from + SHORTEST_PAST <= began;
-    let end = scene.period.until;
-    seen.until + RECENT >= end && began + HABIT_AGE > end && scene.past().any(is_calm)
+    let end = context.period.until;
+    seen.until + RECENT >= end && began + HABIT_AGE > end && context.past().any(is_calm)
 }
 
 /// Whether `count` of these `times` follow each other as quickly as in a loop.
@@ -47,12 +47,12 @@ pub fn is_loop(times: impl IntoIterator<Item = Micros>, count: usize) -> bool {
 }
 
 /// Whether any of these `times` reaches to the end of the period.
-pub fn is_present(scene: &Scene, times: &[Period]) -> bool {
-    times.iter().any(|time| time.until + RECENT >= scene.period.until)
+pub fn is_present(context: &Context, times: &[Period]) -> bool {
+    times.iter().any(|time| time.until + RECENT >= context.period.until)
 }
 
 /// Whether what was seen at these `times` is present, or only in one of its usual gaps.
-pub fn goes_on(scene: &Scene, times: &[Period]) -> bool {
+pub fn goes_on(context: &Context, times: &[Period]) -> bool {
     let times = runs_within(SECOND, times.iter().copied(), |time| *time);
     let times = Vec::from_iter(times.into_iter().map(span));
     let gaps = times.windows(2).rev().map(|pair| pair[1].from.since(pair[0].until));
@@ -63,5 +63,5 @@ pub fn goes_on(scene: &Scene, times: &[Period]) -> bool {
     // A single long gap is no rhythm. It lies between two incidents.
     let is_usual = longest <= LONGEST_BACKOFF || longest.0 <= PAUSE_FACTOR * second.0;
     let pause = Micros(PAUSE_FACTOR * if is_usual { longest.0 } else { second.0 });
-    times.last().is_some_and(|last| last.until + RECENT + pause >= scene.period.until)
+    times.last().is_some_and(|last| last.until + RECENT + pause >= context.period.until)
 }

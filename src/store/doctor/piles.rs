@@ -6,11 +6,11 @@ use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Period, Slice, Stock};
 use laconic_raft::Micros;
 
+use crate::context::{Context, GAP, MINUTE, SECOND};
 use crate::kind::Kind;
 use crate::locks::holder_step;
 use crate::past::{HABIT_AGE, is_new};
 use crate::phrases::{about, size, under};
-use crate::scene::{GAP, MINUTE, SECOND, Scene};
 use crate::suspect::{Suspect, span};
 use crate::thresholds::*;
 use crate::trend::{Growth, growth, time_above};
@@ -38,7 +38,7 @@ struct Pile {
     errors: &'static [ErrorKind],
     advice: &'static str,
     /// The trouble and the advice if no client has much of it.
-    crowd: (Kind, &'static str),
+    spread: (Kind, &'static str),
 }
 
 const PILES: [Pile; 4] = [
@@ -52,7 +52,7 @@ const PILES: [Pile; 4] = [
         errors: &[ErrorKind::TooManyWatchers],
         advice: "Let that client cancel the watchers that it no longer reads. Its restart frees \
                  them for now.",
-        crowd: (Kind::ManyWatchers, "Spread the clients over more members."),
+        spread: (Kind::ManyWatchers, "Spread the clients over more members."),
     },
     Pile {
         stock: Stock::Leases,
@@ -64,7 +64,7 @@ const PILES: [Pile; 4] = [
         errors: &[],
         advice: "Let that client reuse or revoke its leases, or give them a shorter time. \
                  `etcdctl lease list` shows them.",
-        crowd: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
+        spread: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
     },
     Pile {
         stock: Stock::Waiters,
@@ -75,7 +75,7 @@ const PILES: [Pile; 4] = [
         action: None,
         errors: &[],
         advice: LOCK_ADVICE,
-        crowd: (Kind::LockQueue, LOCK_ADVICE),
+        spread: (Kind::LockQueue, LOCK_ADVICE),
     },
     Pile {
         stock: Stock::Connections,
@@ -87,7 +87,7 @@ const PILES: [Pile; 4] = [
         errors: &[ErrorKind::TooManyConnections],
         advice: "Let that client close its connections, or share one. A restart of it frees them \
                  for now.",
-        crowd: (
+        spread: (
             Kind::ManyConnections,
             "Spread the clients over more members. If their number has not grown, each \
              may leak connections.",
@@ -96,8 +96,8 @@ const PILES: [Pile; 4] = [
 ];
 
 /// Who was granted the most leases in `period`. No member knows who holds one.
-pub fn lease_holder(scene: &Scene, period: Period) -> Option<Holder> {
-    let sources = scene.sum(period).sources;
+pub fn lease_holder(context: &Context, period: Period) -> Option<Holder> {
+    let sources = context.sum(period).sources;
     let grants = sources.into_iter().filter(|source| source.operation == "lease grant");
     let top = grants
         .filter(|source| !source.who.is_empty())
@@ -106,8 +106,8 @@ pub fn lease_holder(scene: &Scene, period: Period) -> Option<Holder> {
 }
 
 /// Whether clients keep renewing the `leases` that the cluster had at the end of `period`.
-fn are_renewed(scene: &Scene, leases: u64, period: Period) -> bool {
-    let sum = scene.sum(Period::new(period.until.since(MINUTE), period.until));
+fn are_renewed(context: &Context, leases: u64, period: Period) -> bool {
+    let sum = context.sum(Period::new(period.until.since(MINUTE), period.until));
     let renewals = sum.operations.iter().filter(|row| row.operation == "keep-alive");
     let renewals: u64 = renewals.map(|row| row.tally.requests).sum();
     renewals as f64 / sum.period.seconds() >= leases as f64 / LONGEST_RENEWAL_GAP
@@ -122,16 +122,16 @@ struct Peak<'a> {
     growth: Option<Growth>,
     holder: Option<Holder>,
     /// Whether many clients hold it, and none a large part.
-    is_crowd: bool,
+    is_spread: bool,
     is_nearly_full: bool,
     /// How many new ones its holder takes in a second, if only their ends keep it from growing.
     inflow: Option<f64>,
 }
 
 /// The median time to live of the leases at the end of `period`, if the evidence has it.
-pub fn lease_ttl(scene: &Scene, period: Period) -> Option<Micros> {
+pub fn lease_ttl(context: &Context, period: Period) -> Option<Micros> {
     let ttl_us =
-        scene.sum(Period::new(period.until.since(GAP), period.until)).standing.lease_ttl_us;
+        context.sum(Period::new(period.until.since(GAP), period.until)).standing.lease_ttl_us;
     (ttl_us > 0).then_some(Micros(ttl_us))
 }
 
@@ -147,27 +147,27 @@ fn pile_age(member: &MemberHistory, peak: &Peak) -> Micros {
 impl Pile {
     /// How many new ones the largest holder of `level` takes in a second, if it has lately taken as
     /// many as it holds. The member closes idle connections, so their leak levels off.
-    fn inflow(&self, scene: &Scene, member: &MemberHistory, level: &Level) -> Option<f64> {
+    fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
         let action = self.action?;
         let holder = level.holders.first().filter(|it| it.amount >= self.height.growing)?;
         let taken = |slice: &Slice| -> u64 {
             let own = slice.sources.iter().filter(|row| row.who == holder.who);
             own.filter(|row| row.operation == action).map(|row| row.tally.requests).sum()
         };
-        let last_minute = member.during(scene.end().widened(MINUTE, Micros(0)));
+        let last_minute = member.during(context.end().widened(MINUTE, Micros(0)));
         let period = span(last_minute.iter().filter(|it| taken(it) > 0).map(|it| it.period));
         let count: u64 = last_minute.iter().map(taken).sum();
         let is_high = |slice: &Slice| {
             slice.levels.get(&self.stock).is_some_and(|it| it.peak >= self.height.growing)
         };
         let is_fed = count >= holder.amount && last_minute.last().is_some_and(is_high);
-        (is_fed && is_new(scene, period, is_high)).then(|| count as f64 / period.seconds())
+        (is_fed && is_new(context, period, is_high)).then(|| count as f64 / period.seconds())
     }
 
-    fn peak<'a>(&self, scene: &Scene, member: &'a MemberHistory) -> Option<Peak<'a>> {
+    fn peak<'a>(&self, context: &Context, member: &'a MemberHistory) -> Option<Peak<'a>> {
         let level_of = |place: usize| member.slices[place].levels.get(&self.stock);
         let places = 0..member.slices.len();
-        let places = places.filter(|place| member.slices[*place].period.overlaps(scene.period));
+        let places = places.filter(|place| member.slices[*place].period.overlaps(context.period));
         let peak_of = |place: &usize| level_of(*place).map_or(0, |level| level.peak);
         // The first of several equal peaks is where the growth has ended.
         let top = places.clone().rev().max_by_key(peak_of)?;
@@ -175,7 +175,7 @@ impl Pile {
         let growth = growth(&member.slices[..=top], self.stock);
         let is_growing = growth.is_some() && level.peak >= self.height.growing;
         let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
-        let inflow = self.inflow(scene, member, level);
+        let inflow = self.inflow(context, member, level);
         if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.height.many {
             return None;
         }
@@ -184,25 +184,25 @@ impl Pile {
         let high = span(high.map(|place| member.slices[place].period));
         let period = growth.map_or(high, |growth| growth.period.joined(high));
         let holder = match self.stock {
-            Stock::Leases if are_renewed(scene, level.peak, member.slices[top].period) => {
+            Stock::Leases if are_renewed(context, level.peak, member.slices[top].period) => {
                 return None;
             }
-            Stock::Leases => lease_holder(scene, scene.lately(period.until)),
+            Stock::Leases => lease_holder(context, context.lately(period.until)),
             _ => level.holders.first().cloned(),
         };
-        let is_crowd =
+        let is_spread =
             holder.as_ref().is_some_and(|it| !LARGE_SHARE.is_reached(it.amount, level.peak));
         let growth = growth.filter(|it| it.period.until + SECOND + SECOND >= period.until);
-        let holder = holder.filter(|_| !is_crowd);
-        Some(Peak { level, period, growth, holder, is_crowd, is_nearly_full, inflow })
+        let holder = holder.filter(|_| !is_spread);
+        Some(Peak { level, period, growth, holder, is_spread, is_nearly_full, inflow })
     }
 
     /// Whether `peak` needs nobody: it has room, and does not grow beyond what the member knows.
-    fn is_normal(&self, scene: &Scene, member: &MemberHistory, peak: &Peak) -> bool {
+    fn is_normal(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> bool {
         if peak.is_nearly_full || peak.inflow.is_some() {
             return false;
         }
-        let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(scene.end())) else {
+        let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(context.end())) else {
             return true;
         };
         let gained = (growth.per_second * growth.period.seconds()) as u64;
@@ -212,7 +212,7 @@ impl Pile {
         if self.stock == Stock::Leases && peak.level.peak < self.height.many {
             // Nothing has leaked before the first of these leases could have expired.
             let is_young = |ttl: Micros| pile_age(member, peak) <= ttl + GAP;
-            if lease_ttl(scene, peak.period).is_some_and(is_young) {
+            if lease_ttl(context, peak.period).is_some_and(is_young) {
                 return true;
             }
         }
@@ -225,7 +225,7 @@ impl Pile {
         let left = growth.seconds_until(peak.level.limit);
         let is_far_off = growth.period.length() >= HABIT_AGE
             && left.is_none_or(|it| it > FORECAST_HOURS * 3_600.0);
-        has_fallen || is_far_off || peak.is_crowd
+        has_fallen || is_far_off || peak.is_spread
     }
 
     fn words(&self, name: &str, peak: &Peak, lasts: bool) -> String {
@@ -241,7 +241,7 @@ impl Pile {
         if let Some(Holder { who, what, amount }) = &peak.holder {
             let own = count(height.min(*amount));
             words += &format!(" {own} of them {are} from {who}{}.", under(what));
-        } else if peak.is_crowd {
+        } else if peak.is_spread {
             words += &format!(" They {are} from many clients, and none has a large part.");
         }
         if let Some(rate) = peak.inflow.filter(|_| peak.growth.is_none()) {
@@ -257,25 +257,25 @@ impl Pile {
         words
     }
 
-    fn suspect(&self, scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-        let peak = self.peak(scene, member)?;
-        let (kind, advice) = if peak.is_crowd { self.crowd } else { (self.kind, self.advice) };
+    fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
+        let peak = self.peak(context, member)?;
+        let (kind, advice) = if peak.is_spread { self.spread } else { (self.kind, self.advice) };
         let name = member.state.name();
         let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
         let mut suspect = Suspect {
-            words: self.words(&name, &peak, peak.period.overlaps(scene.end())),
+            words: self.words(&name, &peak, peak.period.overlaps(context.end())),
             advice: advice.into(),
             errors: self.errors,
-            is_normal: self.is_normal(scene, member, &peak),
+            is_normal: self.is_normal(context, member, &peak),
             ..Suspect::warning(kind, culprit, peak.period)
         };
-        if let Some(ttl) = lease_ttl(scene, peak.period).filter(|_| self.stock == Stock::Leases) {
+        if let Some(ttl) = lease_ttl(context, peak.period).filter(|_| self.stock == Stock::Leases) {
             suspect.add(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
         }
         if let Some(holder) = peak.level.holders.first().filter(|_| self.stock == Stock::Waiters) {
             suspect.advice.then(holder_step(&holder.what));
         }
-        let has_limit = scene.etcd().is_none() || member.open_files.is_some();
+        let has_limit = context.etcd().is_none() || member.open_files.is_some();
         let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {
             return Some(suspect);
         };
@@ -293,15 +293,15 @@ impl Pile {
     }
 }
 
-fn last_level<'a>(scene: &Scene, member: &'a MemberHistory, stock: Stock) -> Option<&'a Level> {
-    member.during(scene.period).last()?.levels.get(&stock)
+fn last_level<'a>(context: &Context, member: &'a MemberHistory, stock: Stock) -> Option<&'a Level> {
+    member.during(context.period).last()?.levels.get(&stock)
 }
 
-fn full_memory(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let level = last_level(scene, member, Stock::Memory)?;
+fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let level = last_level(context, member, Stock::Memory)?;
     let share =
         NEARLY_FULL.is_reached(level.peak, level.limit).then(|| part(level.peak, level.limit))?;
-    let period = time_above(scene.so_far(member), Stock::Memory, NEARLY_FULL)?;
+    let period = time_above(context.so_far(member), Stock::Memory, NEARLY_FULL)?;
     let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
@@ -318,8 +318,8 @@ fn full_memory(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
 }
 
 /// A connection that has all the streams that it may have. Further calls wait in the client.
-fn full_connection(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let full = Vec::from_iter(member.during(scene.period).iter().filter_map(|slice| {
+fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let full = Vec::from_iter(member.during(context.period).iter().filter_map(|slice| {
         let level = slice.levels.get(&Stock::Streams).filter(|it| it.peak >= it.limit)?;
         Some((slice.period, level))
     }));
@@ -342,8 +342,8 @@ fn full_connection(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let level = last_level(scene, member, Stock::Certificate)?;
+fn ending_certificate(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let level = last_level(context, member, Stock::Certificate)?;
     let Holder { who, what, .. } = level.holders.first()?;
     let left = level.limit.saturating_sub(level.value);
     if left > RENEWAL_SHARE.of(level.limit).min(RENEWAL_DAYS * 86_400) {
@@ -354,12 +354,12 @@ fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> 
         "" => (name.clone(), format!("The certificate {what} of {name}")),
         client => (client.to_owned(), format!("The certificate of the client {client}")),
     };
-    let mut suspect = Suspect::warning(Kind::CertificateExpiring, owner, scene.end());
+    let mut suspect = Suspect::warning(Kind::CertificateExpiring, owner, context.end());
     suspect.words = format!("{which} expires in {}.", about(left as f64));
     if left == 0 {
         let ago = level.value - level.limit;
-        let since = scene.period.until.since(Micros::from_seconds(ago + 1));
-        let period = Period::new(since.max(scene.period.from), scene.period.until);
+        let since = context.period.until.since(Micros::from_seconds(ago + 1));
+        let period = Period::new(since.max(context.period.from), context.period.until);
         suspect = Suspect::warning(Kind::CertificateExpired, suspect.culprit, period);
         suspect.words = format!("{which} expired {} ago.", about(ago as f64));
         suspect.errors = &[ErrorKind::Tls];
@@ -373,17 +373,19 @@ fn ending_certificate(scene: &Scene, member: &MemberHistory) -> Option<Suspect> 
     Some(suspect)
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for pile in &PILES {
         // All members have the same leases.
         let count = if pile.stock == Stock::Leases { 1 } else { usize::MAX };
-        found.extend(scene.members().filter_map(|member| pile.suspect(scene, member)).take(count));
+        found.extend(
+            context.members().filter_map(|member| pile.suspect(context, member)).take(count),
+        );
     }
-    for member in scene.members() {
-        found.extend(full_memory(scene, member));
-        found.extend(full_connection(scene, member));
-        found.extend(ending_certificate(scene, member));
+    for member in context.members() {
+        found.extend(full_memory(context, member));
+        found.extend(full_connection(context, member));
+        found.extend(ending_certificate(context, member));
     }
     found
 }

@@ -4,10 +4,10 @@ use laconic_budget::words::{count, number, percent};
 use laconic_history::{Processor, Slice};
 use laconic_raft::Micros;
 
+use crate::context::Context;
 use crate::kind::Kind;
 use crate::phrases::{size, time};
-use crate::scene::Scene;
-use crate::suspect::{Resource, Sighting, Suspect, runs_by_size, span, warning_if};
+use crate::suspect::{Occurrence, Resource, Suspect, runs_by_size, span, warning_if};
 use crate::thresholds::{Delay, HELD_BACK, LONG_PAUSE};
 
 /// A shorter delay makes no request slow.
@@ -19,7 +19,7 @@ const BUSY_SHARE: f64 = 0.15;
 /// Reading this many pages of memory from the disk in a second is swapping.
 const SWAP_FAULTS: f64 = 30.0;
 
-fn sighting(scene: &Scene, slice: &Slice) -> Option<Sighting> {
+fn occurrence(context: &Context, slice: &Slice) -> Option<Occurrence> {
     let processor = &slice.processor;
     let per_second = |time: u64| (time as f64 / slice.period.seconds().max(1.0)) as u64;
     let held_back = per_second(processor.throttled_us).max(per_second(processor.run_queue_us) / 2);
@@ -27,8 +27,8 @@ fn sighting(scene: &Scene, slice: &Slice) -> Option<Sighting> {
     // A slice ends only when the process runs again, so it contains the whole pause.
     // But etcd logs a late heartbeat only afterwards.
     let period =
-        slice.period.widened(Micros(scene.by_product(0, processor.longest_turn_us)), Micros(0));
-    (delay >= scene.us(SHORTEST_DELAY)).then_some(Sighting { period, delay })
+        slice.period.widened(Micros(context.by_product(0, processor.longest_turn_us)), Micros(0));
+    (delay >= context.us(SHORTEST_DELAY)).then_some(Occurrence { period, delay })
 }
 
 /// The kind of trouble, its words after the member's name, and the advice.
@@ -105,7 +105,7 @@ fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static st
     (Kind::PausedProcess, words, advice)
 }
 
-fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
+fn suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Suspect {
     let mut figures = Processor::default();
     let mut seconds = 0.0;
     for (slice, _) in run {
@@ -113,35 +113,35 @@ fn suspect(scene: &Scene, rank: u8, run: &[(&Slice, Sighting)]) -> Suspect {
         seconds += slice.period.seconds();
     }
     let (kind, words, advice) =
-        scene.by_product::<fn(&Processor, f64) -> _>(explain, explain_etcd)(&figures, seconds);
+        context.by_product::<fn(&Processor, f64) -> _>(explain, explain_etcd)(&figures, seconds);
     let whole = span(run.iter().map(|(slice, _)| slice.period));
     let held_back = figures.paused_us.max(figures.throttled_us);
     let is_lasting =
         whole.seconds() >= LASTING_SECONDS && HELD_BACK.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
     // Nothing tells whether etcd waits for a CPU, or is paused.
-    let may_be_starved = scene.by_product(kind == Kind::StarvedProcess, true);
-    let longest = scene.by_product(0, figures.longest_turn_us).max(figures.longest_pause_us);
-    let name = scene.name(rank);
+    let may_be_starved = context.by_product(kind == Kind::StarvedProcess, true);
+    let longest = context.by_product(0, figures.longest_turn_us).max(figures.longest_pause_us);
+    let name = context.name(rank);
     Suspect {
         members: vec![rank],
         resource: Resource::Processor(rank),
         words: format!("{name} {words}"),
         advice: advice.into(),
-        severity: warning_if(is_lasting || longest >= scene.us(LONG_PAUSE)),
+        severity: warning_if(is_lasting || longest >= context.us(LONG_PAUSE)),
         may_be_load: kind == Kind::BusyMember || (may_be_starved && is_busy),
-        ..Suspect::new(kind, name, run.iter().map(|(_, sighting)| *sighting).collect())
+        ..Suspect::new(kind, name, run.iter().map(|(_, occurrence)| *occurrence).collect())
     }
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let rank = member.state.rank;
-        let slices = scene.around(member).iter();
-        let seen = slices.filter_map(|slice| Some((slice, sighting(scene, slice)?)));
-        let runs = runs_by_size(seen.collect(), |(_, sighting)| *sighting);
-        found.extend(runs.iter().map(|run| suspect(scene, rank, run)));
+        let slices = context.around(member).iter();
+        let seen = slices.filter_map(|slice| Some((slice, occurrence(context, slice)?)));
+        let runs = runs_by_size(seen.collect(), |(_, occurrence)| *occurrence);
+        found.extend(runs.iter().map(|run| suspect(context, rank, run)));
     }
     found
 }

@@ -6,11 +6,11 @@ use laconic_history::{MemberHistory, Period, Slice, Stock};
 
 use crate::advice::{Advice, DISARM, REVISION};
 use crate::containment::{self, Target};
+use crate::context::{Context, SECOND};
 use crate::etcd;
 use crate::kind::Kind;
 use crate::past::{SHORTEST_PAST, work};
 use crate::phrases::{about, top_writer};
-use crate::scene::{SECOND, Scene};
 use crate::suspect::Suspect;
 use crate::trend::stopped_compaction;
 
@@ -60,8 +60,12 @@ impl Filling {
 }
 
 /// The slices of `member` up to the last alarm, which has stopped the growth, or else to the end.
-fn while_growing<'a>(scene: &Scene<'a>, member: &'a MemberHistory, is_full: bool) -> &'a [Slice] {
-    let slices = scene.so_far(member);
+fn while_growing<'a>(
+    context: &Context<'a>,
+    member: &'a MemberHistory,
+    is_full: bool,
+) -> &'a [Slice] {
+    let slices = context.so_far(member);
     let has_alarm = |slice: &Slice| slice.standing.no_space_us > 0;
     let raised = slices.windows(2).rposition(|pair| !has_alarm(&pair[0]) && has_alarm(&pair[1]));
     raised.filter(|_| is_full).map_or(slices, |place| &slices[..place + 2])
@@ -123,14 +127,14 @@ fn advice(
 
 /// The writes during `filling` that their clients did not make at the same rate before. `None` if
 /// the members remember too little to compare with.
-fn new_writes(scene: &Scene, filling: &Filling, written: &Slice) -> Option<Slice> {
-    let began = scene.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+fn new_writes(context: &Context, filling: &Filling, written: &Slice) -> Option<Slice> {
+    let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
     let past = Period::new(began, filling.period.from);
     if past.length() < SHORTEST_PAST {
         return None;
     }
     // The writer may have been at it for most of the past, so its start counts by itself too.
-    let sums = [Period::new(began, began + SHORTEST_PAST), past].map(|period| scene.sum(period));
+    let sums = [Period::new(began, began + SHORTEST_PAST), past].map(|period| context.sum(period));
     let rate = |sum: &Slice, who: &str| {
         let own = sum.sources.iter().filter(|row| row.who == who);
         own.map(|row| row.tally.bytes_written).sum::<u64>() as f64 / sum.period.seconds()
@@ -142,19 +146,19 @@ fn new_writes(scene: &Scene, filling: &Filling, written: &Slice) -> Option<Slice
 }
 
 /// Adds what fills the quota of `member`, who has written it, and the advice that fits.
-pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
-    if let Some(sources) = scene.etcd() {
-        return etcd::quota::add_holders(scene, sources, member, suspect);
+pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
+    if let Some(sources) = context.etcd() {
+        return etcd::quota::add_holders(context, sources, member, suspect);
     }
     let is_full = suspect.kind == Kind::QuotaFull;
-    let growing = while_growing(scene, member, is_full);
+    let growing = while_growing(context, member, is_full);
     let Some(filling) = Filling::of(growing) else { return };
-    let storage = scene.members().find_map(|member| member.state.storage.as_ref());
+    let storage = context.members().find_map(|member| member.state.storage.as_ref());
     // What fills it now says nothing about an earlier time.
-    let is_present = scene.is_now() && suspect.was_seen_in(scene.end());
+    let is_present = context.is_now() && suspect.was_seen_in(context.end());
     let storage = storage.filter(|it| it.live + it.old > 0 && is_present);
     // A full quota stops the compactions of Kubernetes, and that is an effect.
-    let stopped = stopped_compaction(growing).and(stopped_compaction(scene.so_far(member)));
+    let stopped = stopped_compaction(growing).and(stopped_compaction(context.so_far(member)));
     if let Some((interval, pause)) = stopped {
         suspect.add(&format!(
             "Compaction has stopped: it ran every {}, and last {} ago.",
@@ -168,8 +172,8 @@ pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &m
     // History that a retention can hold needs no limit, and is no fault of its steady writers.
     let needs_limit =
         storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none());
-    let written = scene.sum(filling.period.widened(SECOND, SECOND));
-    let writer = match new_writes(scene, &filling, &written) {
+    let written = context.sum(filling.period.widened(SECOND, SECOND));
+    let writer = match new_writes(context, &filling, &written) {
         Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| needs_limit)),
         None => top_writer(&written).filter(|_| needs_limit || stopped.is_none()),
     };
@@ -179,13 +183,13 @@ pub fn add_holders<'a>(scene: &Scene<'a>, member: &'a MemberHistory, suspect: &m
     } else {
         suspect.add("No single client has begun to write much more.");
     }
-    if !suspect.was_seen_in(scene.end()) {
+    if !suspect.was_seen_in(context.end()) {
         suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();
         return;
     }
     if let Some((source, _)) = writer.as_ref().filter(|_| needs_limit) {
         suspect.containment =
-            containment::command(scene, suspect, Target::Prefix(&source.what), &written);
+            containment::command(context, suspect, Target::Prefix(&source.what), &written);
     }
     let name = writer.as_ref().map(|(source, _)| source.who.as_str());
     suspect.advice = advice(&filling, storage, name, is_full);

@@ -7,12 +7,12 @@ use laconic_history::{ErrorKind, Failures, Sign, error_without_times, is_same_er
 use laconic_raft::Micros;
 
 use crate::advice::argument;
+use crate::context::{Context, GAP, LONGEST_BACKOFF};
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
 use crate::phrases::{few, list, under};
 use crate::rewinds;
-use crate::scene::{GAP, LONGEST_BACKOFF, Scene};
-use crate::suspect::{Severity, Sighting, Suspect, runs_within, span};
+use crate::suspect::{Occurrence, Severity, Suspect, runs_within, span};
 use crate::symptoms::{self, Symptom};
 use crate::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
 
@@ -223,16 +223,16 @@ impl Class {
 }
 
 /// What the `errors` were, with this `main` one among their `rows`.
-fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures]) -> String {
+fn evidence(context: &Context, errors: &[Symptom], main: &Failures, rows: &[Failures]) -> String {
     let Failures { text, who, operation, what, count, .. } = main;
-    let keys = scene.sum(span(errors.iter().map(|symptom| symptom.period))).keys;
+    let keys = context.sum(span(errors.iter().map(|symptom| symptom.period))).keys;
     let key = keys.iter().find(|key| key.who == *who && 2 * key.tally.failed > *count);
     let mut words = format!(
         "{} ({operation}{}) from {} at {} ended with \"{}\".",
         counted(*count, "attempt", "attempts"),
         key.map_or_else(|| under(what), |key| format!(" of the key {}", key.what)),
-        if who.is_empty() { scene.by_product("many clients", "unknown clients") } else { who },
-        list(BTreeSet::from_iter(errors.iter().map(|symptom| scene.name(symptom.member)))),
+        if who.is_empty() { context.by_product("many clients", "unknown clients") } else { who },
+        list(BTreeSet::from_iter(errors.iter().map(|symptom| context.name(symptom.member)))),
         error_without_times(text),
     );
     let (same, different): (Vec<_>, _) = rows.iter().partition(|it| is_same_error(&it.text, text));
@@ -249,7 +249,7 @@ fn evidence(scene: &Scene, errors: &[Symptom], main: &Failures, rows: &[Failures
     words
 }
 
-fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect> {
+fn suspect(context: &Context, class: Class, errors: Vec<Symptom>) -> Option<Suspect> {
     let errors = class.incidents(errors);
     let mut rows = Vec::new();
     for failures in errors.iter().rev().flat_map(|symptom| symptom.failures.clone()) {
@@ -258,20 +258,20 @@ fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect>
     let main = rows.iter().max_by_key(|row| row.count)?;
     let Meaning { cause, advice, .. } = meaning(class.error);
     let (cause, advice) = class.sign.and_then(closer_meaning).unwrap_or((cause, advice));
-    let sightings = errors.iter().map(|symptom| Sighting::of(symptom.period)).collect();
-    let mut suspect = Suspect::new(class.kind(), main.who.clone(), sightings);
-    suspect.words = format!("{cause}: {}", evidence(scene, &errors, main, &rows));
+    let occurrences = errors.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
+    let mut suspect = Suspect::new(class.kind(), main.who.clone(), occurrences);
+    suspect.words = format!("{cause}: {}", evidence(context, &errors, main, &rows));
     suspect.subject = cause.to_owned();
     suspect.advice = advice.into();
-    if scene.etcd().is_some() && class.error == ErrorKind::Mistake {
+    if context.etcd().is_some() && class.error == ErrorKind::Mistake {
         suspect.add(
             "etcd has this code for a request that is too large, lacks a user, or is invalid.",
         );
     }
     if class.error == ErrorKind::FutureRevision {
-        rewinds::explain(scene, &mut suspect);
+        rewinds::explain(context, &mut suspect);
     }
-    let learner = scene.peers().find(|(rank, peer)| *rank == errors[0].member && peer.is_learner);
+    let learner = context.peers().find(|(rank, peer)| *rank == errors[0].member && peer.is_learner);
     if let Some((_, peer)) = learner.filter(|_| class.error == ErrorKind::Learner) {
         let promote = format!("etcdctl member promote {:x}", peer.id);
         suspect.advice.then(format!("If the learner should vote, run `{promote}` at a voter."));
@@ -282,14 +282,14 @@ fn suspect(scene: &Scene, class: Class, errors: Vec<Symptom>) -> Option<Suspect>
     }
     // The operator has asked for these errors, so they must not page.
     if class.error == ErrorKind::Limited {
-        let harm = symptoms::words(scene, &errors);
+        let harm = symptoms::words(context, &errors);
         return Some(Suspect { harm, severity: Some(Severity::Warning), ..suspect });
     }
     Some(Suspect { symptoms: errors, is_involved: true, ..suspect })
 }
 
 /// One suspect for each class of `errors`. An `expected` client must not hide the others.
-pub fn suspects(scene: &Scene, errors: Vec<Symptom>, expected: &[Expected]) -> Vec<Suspect> {
+pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) -> Vec<Suspect> {
     let mut classes = BTreeMap::<_, Vec<Symptom>>::new();
     for symptom in errors {
         let failures = symptom.failures.as_ref().expect("it is no delay");
@@ -297,7 +297,7 @@ pub fn suspects(scene: &Scene, errors: Vec<Symptom>, expected: &[Expected]) -> V
         let is_expected = covers(expected, class.kind(), &failures.who.clone().into());
         classes.entry((class, is_expected)).or_default().push(symptom);
     }
-    let found = classes.into_iter().filter_map(|((class, _), all)| suspect(scene, class, all));
+    let found = classes.into_iter().filter_map(|((class, _), all)| suspect(context, class, all));
     let mut found = Vec::from_iter(found);
     fold_old_tokens(&mut found);
     found

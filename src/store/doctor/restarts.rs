@@ -6,10 +6,10 @@ use laconic_history::counts::part;
 use laconic_history::{Ending, Event, MemoryKills, Period, Sign, Stock};
 use laconic_raft::Micros;
 
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::past::is_loop;
 use crate::phrases::{size, time};
-use crate::scene::{SECOND, Scene};
 use crate::suspect::{Severity, Suspect};
 use crate::thresholds::MANY_RESTARTS;
 
@@ -42,16 +42,16 @@ pub struct Restart {
 }
 
 /// The starts, stops and readiness of the member with this `rank`, in order.
-fn life<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
-    let mut found = life_with_attempts(scene, rank);
+fn life<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = life_with_attempts(context, rank);
     found.retain(|(_, event)| !matches!(event, Event::FailedToStart { .. }));
     found
 }
 
 /// The starts, failed starts, stops and readiness of the member with this `rank`, in order.
-fn life_with_attempts<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+fn life_with_attempts<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         for (at, event) in member.slices.iter().flat_map(|slice| &slice.events) {
             match event {
                 Event::Heard { from, event } if *from == rank => found.push((*at, &**event)),
@@ -74,16 +74,16 @@ fn life_with_attempts<'a>(scene: &Scene<'a>, rank: u8) -> Vec<(Micros, &'a Event
 }
 
 /// How the last process of `rank` has ended, if it has said so.
-pub fn last_words(scene: &Scene, rank: u8) -> Option<(Micros, Ending)> {
-    match life(scene, rank).last()? {
+pub fn last_words(context: &Context, rank: u8) -> Option<(Micros, Ending)> {
+    match life(context, rank).last()? {
         (at, Event::Stopped { failure }) => Some((*at, Ending::of_stop(failure))),
         _ => None,
     }
 }
 
 /// Why the last start of `rank` in `period` has failed, if it has.
-pub fn failed_start<'a>(scene: &Scene<'a>, rank: u8, period: Period) -> Option<&'a str> {
-    let life = life_with_attempts(scene, rank);
+pub fn failed_start<'a>(context: &Context<'a>, rank: u8, period: Period) -> Option<&'a str> {
+    let life = life_with_attempts(context, rank);
     match life.into_iter().rfind(|(at, _)| *at < period.until)? {
         (at, Event::FailedToStart { failure }) if at >= period.from => Some(failure),
         _ => None,
@@ -92,8 +92,8 @@ pub fn failed_start<'a>(scene: &Scene<'a>, rank: u8, period: Period) -> Option<&
 
 /// When the process of `rank` has ended without a word. It ran `until` then at least, and was
 /// `missed` then at the latest.
-fn abrupt_end(scene: &Scene, rank: u8, until: Option<Micros>, missed: Micros) -> (Micros, End) {
-    let connected = scene.members().filter_map(|witness| {
+fn abrupt_end(context: &Context, rank: u8, until: Option<Micros>, missed: Micros) -> (Micros, End) {
+    let connected = context.members().filter_map(|witness| {
         let mut slices = witness.during(Period::new(Micros(0), missed)).iter();
         let last = slices.rfind(|slice| {
             let is_open = slice.links.get(&rank).is_some_and(|link| link.down_us + link.opens == 0);
@@ -111,28 +111,28 @@ fn abrupt_end(scene: &Scene, rank: u8, until: Option<Micros>, missed: Micros) ->
 /// The restarts of `rank`. `silent_since` finds when the others first missed it, if they did
 /// during a period.
 pub fn restarts(
-    scene: &Scene,
+    context: &Context,
     rank: u8,
     mut silent_since: impl FnMut(Period) -> Option<Micros>,
 ) -> Vec<Restart> {
-    let life = life(scene, rank);
+    let life = life(context, rank);
     let mut found = Vec::new();
     for (place, (at, event)) in life.iter().enumerate() {
         let Event::Started { after, memory_kills, .. } = event else { continue };
         let before = life[..place].last();
-        let running_until = scene.evidence.member(rank).map_or(*at, |member| member.now);
+        let running_until = context.evidence.member(rank).map_or(*at, |member| member.now);
         let until = life.get(place + 1).map_or(running_until, |(at, _)| *at).max(*at + Micros(1));
         let noticed_at = silent_since(Period::new(*at, *at).widened(SECOND + SECOND, SECOND));
         if *after == Ending::Never {
             continue;
         }
-        let earlier = scene.during(rank, Period::new(Micros(0), *at));
+        let earlier = context.during(rank, Period::new(Micros(0), *at));
         let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
         let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
         let ((ended_at, end), ending) = match before {
             Some((at, Event::Stopped { failure })) => ((*at, End::Seen), Ending::of_stop(failure)),
             _ => (
-                abrupt_end(scene, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
+                abrupt_end(context, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
                 after.clone(),
             ),
         };
@@ -146,7 +146,7 @@ pub fn restarts(
             memory: memory.map(|level| (level.peak, level.limit)),
         });
     }
-    found.retain(|restart| restart.period.overlaps(scene.period));
+    found.retain(|restart| restart.period.overlaps(context.period));
     found
 }
 
@@ -208,9 +208,9 @@ fn add_memory(suspect: &mut Suspect, last: &Restart) {
     }
 }
 
-fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
+fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
     let last = restarts.last()?;
-    let name = scene.name(rank);
+    let name = context.name(rank);
     let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
     let away = time(away.unwrap_or(0));
     let end = restarts.iter().map(|restart| restart.end).max()?;
@@ -225,7 +225,7 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
         times => format!(" {times} times, and was away for {away}"),
     };
     let periods = restarts.iter().map(|restart| restart.period);
-    let mut suspect = Suspect::of_process(Kind::Crash, scene, rank, periods);
+    let mut suspect = Suspect::of_process(Kind::Crash, context, rank, periods);
     suspect.has_unknown_start = end != End::Seen;
     match &last.ending {
         Ending::Stop => {
@@ -242,7 +242,8 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
             suspect.kind = Kind::Restart;
             suspect.words = format!(
                 "{name} restarted{how_often}. {}",
-                scene.by_product("It has no history from before.", "How it had ended is unknown.")
+                context
+                    .by_product("It has no history from before.", "How it had ended is unknown.")
             );
             suspect.severity = Some(Severity::Note);
         }
@@ -261,7 +262,8 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
             add_memory(&mut suspect, last);
         }
     }
-    if let Some(failure) = failed_start(scene, rank, Period::new(last.period.from, last.started_at))
+    if let Some(failure) =
+        failed_start(context, rank, Period::new(last.period.from, last.started_at))
     {
         suspect.add(&format!("In between, its start failed with: {failure}."));
     }
@@ -273,7 +275,7 @@ fn suspect(scene: &Scene, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
 }
 
 /// One suspect for the orderly `restarts` of `rank`, and one for the others.
-pub fn suspects(scene: &Scene, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
+pub fn suspects(context: &Context, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
     let (orderly, others): (Vec<_>, _) = restarts.iter().partition(|it| it.ending == Ending::Stop);
-    [orderly, others].iter().filter_map(|same| suspect(scene, rank, same)).collect()
+    [orderly, others].iter().filter_map(|same| suspect(context, rank, same)).collect()
 }

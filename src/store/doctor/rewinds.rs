@@ -4,25 +4,25 @@ use laconic_history::{Ending, Event, MemberHistory, Stock};
 use laconic_raft::Micros;
 
 use crate::advice::Advice;
+use crate::context::Context;
 use crate::phrases::time_of_day;
-use crate::scene::Scene;
 use crate::suspect::Suspect;
 
 /// When `member` first started, if it remembers that, and had no keys but those that it was sent.
-fn empty_start(scene: &Scene, member: &MemberHistory) -> Option<Micros> {
+fn empty_start(context: &Context, member: &MemberHistory) -> Option<Micros> {
     let first = member.slices.first()?;
     let is_first = |event: &Event| matches!(event, Event::Started { after: Ending::Never, .. });
     let (at, _) = first.events.iter().find(|(_, event)| is_first(event))?;
     let ready =
         member.slices.iter().find(|it| it.events.iter().any(|(_, it)| *it == Event::Ready))?;
-    let written = scene.sum(first.period.joined(ready.period)).total.commits;
+    let written = context.sum(first.period.joined(ready.period)).total.commits;
     (ready.levels.get(&Stock::Keys)?.value <= written).then_some(*at)
 }
 
 /// Adds the cause and the advice to `suspect`. The clients' caches may be the last copy of what the
 /// store has lost, so their restart comes last.
-pub fn explain(scene: &Scene, suspect: &mut Suspect) {
-    let starts: Option<Vec<_>> = scene.members().map(|it| empty_start(scene, it)).collect();
+pub fn explain(context: &Context, suspect: &mut Suspect) {
+    let starts: Option<Vec<_>> = context.members().map(|it| empty_start(context, it)).collect();
     if let Some(founded) = starts.into_iter().flatten().min() {
         suspect.add(&format!(
             "This store was founded empty at {}, so the client has known another one.",

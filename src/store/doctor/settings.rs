@@ -4,15 +4,15 @@ use laconic_history::names::is_local_url;
 use laconic_history::{Event, MemberHistory};
 use laconic_raft::Micros;
 
+use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::past::is_loop;
 use crate::phrases::{list, time};
-use crate::scene::{SECOND, Scene};
 use crate::suspect::{Resource, Suspect, span};
 use crate::thresholds::{CLOCK_SKEW_SECONDS, MANY_SNAPSHOTS};
 
-fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let leader = &scene.evidence.authority()?.state;
+fn impossible_goal(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let leader = &context.evidence.authority()?.state;
     let (delays, plan) = leader.plan?;
     let goal = leader.goals.failover.filter(|goal| plan.failover > *goal)?;
     let (goal, needed) = (time(goal.0), time(plan.failover.0));
@@ -29,7 +29,7 @@ fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
         Micros(0) => String::new(),
         pause => format!("pauses of {}, ", time(pause.0)),
     };
-    let mut suspect = Suspect::warning(Kind::ImpossibleGoal, leader.name(), scene.end());
+    let mut suspect = Suspect::warning(Kind::ImpossibleGoal, leader.name(), context.end());
     suspect.words = format!(
         "The failover goal of {goal} cannot be met: with {pauses}round trips of {} and syncs of \
          {}, a failover needs {needed}.",
@@ -43,8 +43,8 @@ fn impossible_goal(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn skewed_clock(scene: &Scene) -> Option<Suspect> {
-    let mut members = Vec::from_iter(scene.members());
+fn skewed_clock(context: &Context) -> Option<Suspect> {
+    let mut members = Vec::from_iter(context.members());
     members.sort_by_key(|member| member.clock_ahead_us);
     let median = members.get(members.len() / 2)?.clock_ahead_us;
     let skew = |member: &&MemberHistory| member.clock_ahead_us.abs_diff(median);
@@ -53,7 +53,7 @@ fn skewed_clock(scene: &Scene) -> Option<Suspect> {
         .max_by_key(skew)
         .filter(|odd| skew(odd) >= CLOCK_SKEW_SECONDS * SECOND.0)?;
     let side = if odd.clock_ahead_us > median { "ahead of" } else { "behind" };
-    let mut suspect = Suspect::warning(Kind::ClockSkew, odd.state.name(), scene.end());
+    let mut suspect = Suspect::warning(Kind::ClockSkew, odd.state.name(), context.end());
     suspect.members = vec![odd.state.rank];
     suspect.words = format!(
         "The clock of {} is {} {side} the others. Leases and elections do not depend on it, but \
@@ -65,8 +65,8 @@ fn skewed_clock(scene: &Scene) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn only_local(scene: &Scene, member: &MemberHistory) -> Suspect {
-    let mut suspect = Suspect::warning(Kind::OnlyLocal, member.state.name(), scene.period);
+fn only_local(context: &Context, member: &MemberHistory) -> Suspect {
+    let mut suspect = Suspect::warning(Kind::OnlyLocal, member.state.name(), context.period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
         "{} listens for clients only on loopback, but advertises another address. Clients on other \
@@ -78,17 +78,17 @@ fn only_local(scene: &Scene, member: &MemberHistory) -> Suspect {
 }
 
 /// Members that advertise the same client URL, as if each were alone on its machine.
-fn shared_url(scene: &Scene, suspects: &mut Vec<Suspect>) -> Option<Suspect> {
+fn shared_url(context: &Context, suspects: &mut Vec<Suspect>) -> Option<Suspect> {
     let users = |url: &String| {
-        let users = scene.peers().filter(|(_, peer)| peer.client_urls.contains(url));
+        let users = context.peers().filter(|(_, peer)| peer.client_urls.contains(url));
         Vec::from_iter(users.map(|(rank, _)| rank))
     };
-    let mut urls = scene.peers().flat_map(|(_, peer)| &peer.client_urls);
+    let mut urls = context.peers().flat_map(|(_, peer)| &peer.client_urls);
     let url = urls.find(|url| is_local_url(url) && users(url).len() > 1)?;
     let members = users(url);
     suspects.retain(|it| (it.kind, &it.resource) != (Kind::MissingMember, &Resource::None));
-    let names = Vec::from_iter(members.iter().map(|rank| scene.name(*rank)));
-    let mut suspect = Suspect::warning(Kind::OnlyLocal, names.clone(), scene.period);
+    let names = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
+    let mut suspect = Suspect::warning(Kind::OnlyLocal, names.clone(), context.period);
     suspect.words = format!(
         "{} all advertise {url} to their clients. A client on another machine fails once it takes \
          its endpoints from the list of members.",
@@ -100,8 +100,8 @@ fn shared_url(scene: &Scene, suspects: &mut Vec<Suspect>) -> Option<Suspect> {
 }
 
 /// A follower that gets one snapshot after the other, although nothing else is wrong with it.
-fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let slices = scene.members().flat_map(|member| member.during(scene.period));
+fn endless_snapshots(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let slices = context.members().flat_map(|member| member.during(context.period));
     let sent = Vec::from_iter(slices.flat_map(|slice| {
         slice.events.iter().filter_map(move |(_, event)| match event {
             Event::SnapshotSent { to, failure } if *to == rank => Some((slice.period, failure)),
@@ -112,7 +112,7 @@ fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Optio
         .last()
         .filter(|_| is_loop(sent.iter().map(|(period, _)| period.from), MANY_SNAPSHOTS))?;
     let period = span(sent.iter().map(|(period, _)| *period));
-    let name = scene.name(rank);
+    let name = context.name(rank);
     let mut words = format!("{name} does not catch up: it needed {} snapshots.", sent.len());
     if !failure.is_empty() {
         words += &format!(" The last one failed with: {failure}.");
@@ -131,16 +131,17 @@ fn endless_snapshots(scene: &Scene, rank: u8, suspects: &mut [Suspect]) -> Optio
     Some(suspect)
 }
 
-pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
+pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     let mut found = Vec::new();
-    if scene.period.until >= scene.evidence.period().until.since(SECOND) {
-        found.extend(impossible_goal(scene, suspects));
+    if context.period.until >= context.evidence.period().until.since(SECOND) {
+        found.extend(impossible_goal(context, suspects));
     }
-    if scene.is_now() {
-        found.extend(skewed_clock(scene));
+    if context.is_now() {
+        found.extend(skewed_clock(context));
     }
-    found.extend(scene.members().filter(|it| it.is_only_local).map(|it| only_local(scene, it)));
-    found.extend(shared_url(scene, suspects));
-    found.extend(scene.peers().filter_map(|(rank, _)| endless_snapshots(scene, rank, suspects)));
+    found.extend(context.members().filter(|it| it.is_only_local).map(|it| only_local(context, it)));
+    found.extend(shared_url(context, suspects));
+    found
+        .extend(context.peers().filter_map(|(rank, _)| endless_snapshots(context, rank, suspects)));
     suspects.extend(found);
 }

@@ -8,12 +8,12 @@ use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, Slic
 
 use crate::advice::DISARM;
 use crate::containment;
+use crate::context::Context;
 use crate::etcd;
 use crate::kind::Kind;
 use crate::past::goes_on;
 use crate::phrases::{about, byte_rate, size};
 use crate::quota::add_holders;
-use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
 use crate::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};
 use crate::trend::{Growth, USUAL_COMPACTION, lasting_growth, time_above};
@@ -28,8 +28,8 @@ const RESERVED_BYTES: u64 = 128 << 20;
 const PLENTY_BYTES: u64 = 4 << 30;
 
 /// When any member has shown this in the period.
-fn times(scene: &Scene, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
-    let slices = scene.members().flat_map(|member| member.during(scene.period));
+fn times(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
+    let slices = context.members().flat_map(|member| member.during(context.period));
     slices.filter(|slice| shows(slice)).map(|slice| slice.period).reduce(Period::joined)
 }
 
@@ -38,8 +38,8 @@ fn has_error(slice: &Slice, kind: ErrorKind) -> bool {
 }
 
 /// The member with the least free part of its disk in `period`, if that raises the alarm.
-fn full_disk<'a>(scene: &Scene<'a>, period: Period) -> Option<(&'a MemberHistory, &'a Level)> {
-    let levels = scene.members().flat_map(|member| {
+fn full_disk<'a>(context: &Context<'a>, period: Period) -> Option<(&'a MemberHistory, &'a Level)> {
+    let levels = context.members().flat_map(|member| {
         let slices = member.during(period).iter();
         slices.filter_map(move |slice| Some((member, slice.levels.get(&Stock::Disk)?)))
     });
@@ -49,8 +49,8 @@ fn full_disk<'a>(scene: &Scene<'a>, period: Period) -> Option<(&'a MemberHistory
 }
 
 /// How much of the disk at `level` is used, and how much of that by the store of `member`.
-fn disk_words(scene: &Scene, member: &MemberHistory, level: &Level) -> String {
-    let quota = scene.so_far(member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
+fn disk_words(context: &Context, member: &MemberHistory, level: &Level) -> String {
+    let quota = context.so_far(member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
     let store = quota.map_or(0, |level| level.value);
     let others = if 4 * store < level.peak { " Other files fill it." } else { "" };
     format!(
@@ -62,28 +62,29 @@ fn disk_words(scene: &Scene, member: &MemberHistory, level: &Level) -> String {
 }
 
 /// Sorts first the `quota` that is reached first. Each member of etcd has a file of its own size.
-fn fullness(scene: &Scene, quota: &Level) -> (bool, i128) {
-    let used = scene.by_product(0, quota.value);
+fn fullness(context: &Context, quota: &Level) -> (bool, i128) {
+    let used = context.by_product(0, quota.value);
     (quota.limit == 0, i128::from(quota.limit) - i128::from(used))
 }
 
 /// Why the alarm NOSPACE is active.
-fn no_space(scene: &Scene) -> Option<Suspect> {
+fn no_space(context: &Context) -> Option<Suspect> {
     let shows = |it: &Slice| it.standing.no_space_us > 0 || has_error(it, ErrorKind::NoSpace);
-    let period = times(scene, shows)?;
-    let quotas = scene.members().filter_map(|member| {
+    let period = times(context, shows)?;
+    let quotas = context.members().filter_map(|member| {
         let levels = Slice::sum(member.during(period)).levels;
         Some((member, levels.get(&Stock::Quota)?.clone()))
     });
     let quotas = Vec::from_iter(quotas);
-    let (member, quota) = quotas.iter().min_by_key(|(_, level)| fullness(scene, level))?;
+    let (member, quota) = quotas.iter().min_by_key(|(_, level)| fullness(context, level))?;
     let mut suspect = Suspect::warning(Kind::QuotaFull, member.state.name(), period);
     suspect.severity = Some(Severity::Hurt);
     suspect.errors = &[ErrorKind::NoSpace];
     let alarm = "so the alarm NOSPACE refuses all puts";
-    let lasts = period.overlaps(scene.end());
-    let was_full = full_disk(scene, period);
-    if let Some((member, _)) = was_full.filter(|_| lasts && full_disk(scene, scene.end()).is_none())
+    let lasts = period.overlaps(context.end());
+    let was_full = full_disk(context, period);
+    if let Some((member, _)) =
+        was_full.filter(|_| lasts && full_disk(context, context.end()).is_none())
     {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.culprit = member.state.name().into();
@@ -97,7 +98,7 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
         suspect.kind = Kind::DiskFull;
         suspect.culprit = member.state.name().into();
         suspect.members = vec![member.state.rank];
-        let words = disk_words(scene, member, level);
+        let words = disk_words(context, member, level);
         suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
         suspect.advice =
             format!("Free space on that disk, outside the data folder. Then run {DISARM}.").into();
@@ -121,21 +122,21 @@ fn no_space(scene: &Scene) -> Option<Suspect> {
             suspect
                 .add(&format!("That is the quota of {name}; others have {}.", size(other.limit)));
         }
-        add_holders(scene, member, &mut suspect);
+        add_holders(context, member, &mut suspect);
     }
     Some(suspect)
 }
 
 /// The last level of `stock`, and its growth and the seconds left if it is full soon.
 fn outlook<'a>(
-    scene: &Scene,
+    context: &Context,
     slices: &'a [Slice],
     stock: Stock,
 ) -> Option<(&'a Level, Option<(Growth, f64)>)> {
     let level = slices.last()?.levels.get(&stock).filter(|level| level.limit > 0)?;
     let growth = lasting_growth(slices, stock, level.limit);
     let seconds_left = |growth: &Growth| match stock {
-        Stock::Quota => containment::seconds_until_full(scene, growth, level.limit),
+        Stock::Quota => containment::seconds_until_full(context, growth, level.limit),
         _ => growth.seconds_until(level.limit),
     };
     let forecast = growth.and_then(|growth| Some((growth, seconds_left(&growth)?)));
@@ -143,19 +144,20 @@ fn outlook<'a>(
 }
 
 /// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
-fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
+fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     let limit =
-        |it: &&MemberHistory| Some(fullness(scene, it.slices.last()?.levels.get(&Stock::Quota)?));
-    let member = scene.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
-    let (level, forecast) = outlook(scene, scene.so_far(member), Stock::Quota)?;
+        |it: &&MemberHistory| Some(fullness(context, it.slices.last()?.levels.get(&Stock::Quota)?));
+    let member = context.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
+    let (level, forecast) = outlook(context, context.so_far(member), Stock::Quota)?;
     let share = part(level.value, level.limit);
     let is_nearly_full = FULL_QUOTA.is_reached(level.value, level.limit);
     if !is_nearly_full && forecast.is_none() {
         return None;
     }
-    let high = time_above(scene.so_far(member), Stock::Quota, FULL_QUOTA).unwrap_or(scene.end());
-    let period =
-        forecast.map_or(high.joined(scene.end()), |(growth, _)| growth.period.joined(scene.end()));
+    let high =
+        time_above(context.so_far(member), Stock::Quota, FULL_QUOTA).unwrap_or(context.end());
+    let period = forecast
+        .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::QuotaFilling, member.state.name(), period);
     suspect.words =
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
@@ -163,10 +165,10 @@ fn filling_quota(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
         let rate = byte_rate(growth.per_second as u64, 1.0);
         suspect.add(&format!("It grows by {rate}, and is full in about {}.", about(seconds)));
     }
-    add_holders(scene, member, &mut suspect);
+    add_holders(context, member, &mut suspect);
     // A compaction may be on its way, and nothing shows yet how much that frees.
     let is_compacted =
-        scene.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(scene, it));
+        context.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(context, it));
     let compacts_within = member.compacts_within.or(is_compacted.then_some(USUAL_COMPACTION));
     let next_compaction = compacts_within.unwrap_or(USUAL_COMPACTION).as_seconds();
     let is_premature = forecast.is_some_and(|(growth, seconds)| {
@@ -191,9 +193,9 @@ fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
     [Kind::HotKey, Kind::HeavyWriter].contains(&other.kind) && other.culprit.overlap(&quota.culprit)
 }
 
-fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let slices = scene.so_far(member);
-    let (level, forecast) = outlook(scene, slices, Stock::Disk)?;
+fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let slices = context.so_far(member);
+    let (level, forecast) = outlook(context, slices, Stock::Disk)?;
     let free = level.limit.saturating_sub(level.value);
     let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < PLENTY_BYTES;
     let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
@@ -201,12 +203,12 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     if !is_nearly_full && !lacks_room && forecast.is_none() {
         return None;
     }
-    let high = time_above(scene.so_far(member), Stock::Disk, FULL_DISK).unwrap_or(scene.end());
-    let period =
-        forecast.map_or(high.joined(scene.end()), |(growth, _)| growth.period.joined(scene.end()));
+    let high = time_above(context.so_far(member), Stock::Disk, FULL_DISK).unwrap_or(context.end());
+    let period = forecast
+        .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);
     suspect.members = vec![member.state.rank];
-    let words = disk_words(scene, member, level);
+    let words = disk_words(context, member, level);
     suspect.words = format!("The disk of {} runs out of space: {words}", suspect.culprit);
     if let Some((_, seconds)) = forecast {
         suspect.add(&format!("It is full in about {}.", about(seconds)));
@@ -221,10 +223,10 @@ fn filling_disk(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
 }
 
 /// The alarm CORRUPT, which a move raises too.
-fn corruption(scene: &Scene) -> Option<Suspect> {
-    let corrupt = times(scene, |it| it.standing.corrupt_us > 0);
-    let closed = times(scene, |it| it.standing.closed_us > 0);
-    let refusing = times(scene, |it| has_error(it, ErrorKind::Corrupt));
+fn corruption(context: &Context) -> Option<Suspect> {
+    let corrupt = times(context, |it| it.standing.corrupt_us > 0);
+    let closed = times(context, |it| it.standing.closed_us > 0);
+    let refusing = times(context, |it| has_error(it, ErrorKind::Corrupt));
     let period = [corrupt, closed, refusing].into_iter().flatten().reduce(Period::joined)?;
     let mut suspect = Suspect::warning(Kind::CorruptCluster, String::new(), period);
     suspect.severity = Some(Severity::Hurt);
@@ -233,19 +235,19 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
         suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
                          members' states differ, or someone has raised it by hand."
             .into();
-        suspect.advice = scene.by_product(
+        suspect.advice = context.by_product(
             "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into(),
-            etcd::members::divergence_advice(scene, None),
+            etcd::members::divergence_advice(context, None),
         );
         return Some(suspect);
     }
-    Some(closed_for_move(scene, suspect))
+    Some(closed_for_move(context, suspect))
 }
 
 /// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
-fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
+fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
     suspect.kind = Kind::ClosedForMove;
-    let last_slices = scene.members().filter_map(|member| scene.so_far(member).last());
+    let last_slices = context.members().filter_map(|member| context.so_far(member).last());
     let newest = last_slices.max_by_key(|slice| slice.period.until);
     if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
         suspect.words = "A move has closed the store, so requests for keys are refused.".into();
@@ -258,8 +260,8 @@ fn closed_for_move(scene: &Scene, mut suspect: Suspect) -> Suspect {
 }
 
 /// A member that still runs on the open files of a deleted folder.
-fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
-    let slices = member.during(scene.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
+fn lost_folder(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let slices = member.during(context.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
     let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
     let mut suspect = Suspect::warning(Kind::LostFolder, member.state.name(), period);
     suspect.members = vec![member.state.rank];
@@ -276,11 +278,11 @@ fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     Some(suspect)
 }
 
-fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
+fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let mut periods = Vec::new();
     let mut lines = BTreeSet::new();
     let mut lost = 0;
-    for slice in member.during(scene.period) {
+    for slice in member.during(context.period) {
         lost = slice.levels.get(&Stock::LostValues).map_or(0, |level| level.value);
         let found = Vec::from_iter(slice.events.iter().filter_map(|(_, event)| match event {
             Event::Damage { words } => Some(words),
@@ -317,13 +319,13 @@ fn damage(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
 }
 
 /// Adds these suspects, and drops the writers that they name themselves.
-pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
-    let mut full = no_space(scene);
-    let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(scene.end()));
+pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
+    let mut full = no_space(context);
+    let is_full_now = full.as_ref().is_some_and(|full| full.was_seen_in(context.end()));
     if let Some(full) = full.as_mut().filter(|full| full.kind == Kind::QuotaFull) {
         // A writer that goes on after the quota has room again is a trouble of its own.
         let is_told = |other: &mut Suspect| {
-            is_writer(other, full) && (is_full_now || !goes_on(scene, &[other.span()]))
+            is_writer(other, full) && (is_full_now || !goes_on(context, &[other.span()]))
         };
         let writers = Vec::from_iter(suspects.extract_if(.., is_told));
         if full.containment.is_none() && is_full_now {
@@ -331,14 +333,14 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
         }
     }
     if !is_full_now {
-        let filling = filling_quota(scene, suspects);
+        let filling = filling_quota(context, suspects);
         suspects.extend(filling);
     }
     if !is_full_now || full.as_ref().is_some_and(|full| full.kind != Kind::DiskFull) {
-        suspects.extend(scene.members().filter_map(|member| filling_disk(scene, member)));
+        suspects.extend(context.members().filter_map(|member| filling_disk(context, member)));
     }
     suspects.extend(full);
-    suspects.extend(corruption(scene));
-    let harm = |member| lost_folder(scene, member).or_else(|| damage(scene, member));
-    suspects.extend(scene.members().filter_map(harm));
+    suspects.extend(corruption(context));
+    let harm = |member| lost_folder(context, member).or_else(|| damage(context, member));
+    suspects.extend(context.members().filter_map(harm));
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use laconic_history::{Period, Sign};
 
+use crate::context::Context;
 use crate::kind::Kind;
 use crate::phrases::list;
-use crate::scene::Scene;
 use crate::suspect::{Severity, Suspect, span};
 
 const ADVICE: [&str; 3] = [
@@ -27,11 +27,11 @@ struct Refusal<'a> {
     error: &'a str,
 }
 
-fn signs<'a>(scene: &Scene<'a>) -> Vec<Refusal<'a>> {
+fn signs<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let seen_by = member.state.rank;
-        for slice in member.during(scene.period) {
+        for slice in member.during(context.period) {
             let calls = slice.links.iter().map(|(to, link)| (Some(*to), &link.error));
             let called = slice.errors.iter().map(|failures| (None, &failures.text));
             let refusals =
@@ -48,12 +48,12 @@ fn signs<'a>(scene: &Scene<'a>) -> Vec<Refusal<'a>> {
     found
 }
 
-fn from_signs(scene: &Scene, signs: &[Refusal]) -> Option<Suspect> {
+fn from_signs(context: &Context, signs: &[Refusal]) -> Option<Suspect> {
     let error = signs.last()?.error;
     let strays = BTreeSet::from_iter(signs.iter().filter_map(|sign| sign.called));
     let witnesses = BTreeSet::from_iter(signs.iter().map(|sign| sign.seen_by));
     let members = if strays.is_empty() { &witnesses } else { &strays };
-    let names = Vec::from_iter(members.iter().map(|rank| scene.name(*rank)));
+    let names = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
     let period = span(signs.iter().map(|sign| sign.period));
     let mut suspect = Suspect::warning(Kind::SplitCluster, names.clone(), period);
     suspect.members = members.iter().copied().collect();
@@ -72,12 +72,13 @@ fn from_signs(scene: &Scene, signs: &[Refusal]) -> Option<Suspect> {
 }
 
 /// Adds a split. It replaces the suspects that only see a member that does not answer.
-pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
-    let mut split = from_signs(scene, &signs(scene));
-    if scene.is_now() && !scene.evidence.foreign.is_empty() {
-        let urls = scene.evidence.foreign.join(", ");
-        let new =
-            || Suspect::warning(Kind::SplitCluster, scene.evidence.foreign.clone(), scene.end());
+pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
+    let mut split = from_signs(context, &signs(context));
+    if context.is_now() && !context.evidence.foreign.is_empty() {
+        let urls = context.evidence.foreign.join(", ");
+        let new = || {
+            Suspect::warning(Kind::SplitCluster, context.evidence.foreign.clone(), context.end())
+        };
         split.get_or_insert_with(new).add(&format!(
             "The endpoints are not of one cluster: {urls} and the first one have different data."
         ));
@@ -91,12 +92,12 @@ pub fn add_suspects(scene: &Scene, suspects: &mut Vec<Suspect>) {
     };
     for effect in Vec::from_iter(suspects.extract_if(.., is_effect)) {
         split.resource = effect.resource;
-        split.sightings.extend(effect.sightings);
+        split.occurrences.extend(effect.occurrences);
     }
-    split.sightings.sort_by_key(|sighting| sighting.period);
+    split.occurrences.sort_by_key(|occurrence| occurrence.period);
     split.advice = ADVICE.into();
     // The clients that use these endpoints get different data.
-    if scene.is_now() && !scene.evidence.foreign.is_empty() {
+    if context.is_now() && !context.evidence.foreign.is_empty() {
         split.severity = Some(Severity::Hurt);
     }
     suspects.push(split);

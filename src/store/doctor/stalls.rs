@@ -8,11 +8,11 @@ use laconic_history::{Event, Period, Slice, Stock, Use};
 use laconic_raft::Micros;
 
 use crate::advice::{Advice, argument};
+use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;
 use crate::locks::{holder_step, waiting};
 use crate::phrases::{about, few, under};
 use crate::piles::{lease_holder, lease_ttl};
-use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Severity, Suspect, span};
 use crate::thresholds::{MANY_WAITERS, OVERDUE_LEASES, RHYTHM_STEPS, SILENCE_FACTOR};
 
@@ -28,14 +28,14 @@ struct Stall {
 
 impl Stall {
     /// The stall after the slices that `advance`, if it is far longer than any gap between them.
-    fn after(scene: &Scene, advances: impl Fn(&Slice) -> bool) -> Option<Stall> {
-        let steps = scene.past().filter(|slice| advances(slice)).map(|slice| slice.period.until);
+    fn after(context: &Context, advances: impl Fn(&Slice) -> bool) -> Option<Stall> {
+        let steps = context.past().filter(|slice| advances(slice)).map(|slice| slice.period.until);
         // The members end their slices a moment apart.
         let seconds = Vec::from_iter(BTreeSet::from_iter(steps.map(|at| at.0.div_ceil(SECOND.0))));
         let seconds = &seconds[seconds.len().saturating_sub(LAST_STEPS)..];
         let longest = seconds.windows(2).map(|pair| pair[1] - pair[0]).max()?;
         let (first, last) = (seconds[0], seconds[seconds.len() - 1]);
-        let period = Period::new(Micros::from_seconds(last), scene.period.until);
+        let period = Period::new(Micros::from_seconds(last), context.period.until);
         let least = Micros::from_seconds(SILENCE_FACTOR * longest).max(GAP);
         let usual_gap = Micros((last - first) * SECOND.0 / (seconds.len() as u64 - 1));
         (seconds.len() >= RHYTHM_STEPS && period.length() >= least)
@@ -52,9 +52,9 @@ impl Stall {
 }
 
 /// The waiters of each lock in `period`, as the members counted them last.
-fn waiters<'a>(scene: &Scene<'a>, period: Period) -> BTreeMap<&'a str, u64> {
+fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> {
     let mut by_prefix = BTreeMap::new();
-    let slices = scene.members().filter_map(|member| member.during(period).last());
+    let slices = context.members().filter_map(|member| member.during(period).last());
     for holder in slices.flat_map(|it| it.levels.get(&Stock::Waiters)).flat_map(|it| &it.holders) {
         *by_prefix.entry(holder.what.as_str()).or_default() += holder.amount;
     }
@@ -62,16 +62,16 @@ fn waiters<'a>(scene: &Scene<'a>, period: Period) -> BTreeMap<&'a str, u64> {
 }
 
 /// A lock that used to change hands, and whose queue now stands still.
-fn stalled_queue(scene: &Scene, prefix: &str, count: u64) -> Option<Suspect> {
+fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect> {
     // A holder deletes its key. If its lease expires instead, the next waiter gets an event.
     let is_release =
         |row: &Use| row.what == prefix && (row.operation == "delete" || row.tally.events > 0);
-    let stall = Stall::after(scene, |slice| slice.sources.iter().any(is_release))?;
+    let stall = Stall::after(context, |slice| slice.sources.iter().any(is_release))?;
     let has_waiters = |slice: &&Slice| {
         let level = slice.levels.get(&Stock::Waiters);
         level.is_some_and(|level| level.holders.iter().any(|holder| holder.what == prefix))
     };
-    let slices = scene.members().flat_map(|member| member.during(stall.period));
+    let slices = context.members().flat_map(|member| member.during(stall.period));
     let waited = span(slices.filter(has_waiters).map(|slice| slice.period));
     if 2 * waited.length().0 < stall.period.length().0 {
         return None;
@@ -95,10 +95,10 @@ fn stalled_queue(scene: &Scene, prefix: &str, count: u64) -> Option<Suspect> {
 }
 
 /// Writers whose comparisons under `prefix` used to succeed, and now all fail.
-fn failing_retries(scene: &Scene, prefix: &str) -> Option<Suspect> {
+fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
     let succeeds = |row: &Use| row.what == prefix && row.tally.commits > row.tally.conflicts;
-    let stall = Stall::after(scene, |slice| slice.sources.iter().any(succeeds))?;
-    let mut rows = scene.sum(stall.period).sources;
+    let stall = Stall::after(context, |slice| slice.sources.iter().any(succeeds))?;
+    let mut rows = context.sum(stall.period).sources;
     rows.retain(|row| row.what == prefix && row.tally.conflicts > 0);
     let failed: u64 = rows.iter().map(|row| row.tally.conflicts).sum();
     // A spare process tries now and then, and is meant to fail. These try as often as they worked.
@@ -126,18 +126,18 @@ fn failing_retries(scene: &Scene, prefix: &str) -> Option<Suspect> {
 }
 
 /// The time in which no lease has expired although some should have, and how many those are.
-fn without_expiry(scene: &Scene) -> Option<(Period, u64)> {
-    let slices = scene.so_far(scene.evidence.authority()?);
+fn without_expiry(context: &Context) -> Option<(Period, u64)> {
+    let slices = context.so_far(context.evidence.authority()?);
     let expires = |slice: &Slice| slice.standing.expired_leases > 0;
     let leases = |slice: &Slice| slice.levels.get(&Stock::Leases).map_or(0, |level| level.value);
     let last = slices.last()?;
     if last.standing.lease_ttl_us == 0 {
         // A member of 0.3.0 does not measure ages, so only the earlier rhythm can tell.
-        let period = Stall::after(scene, expires)?.period;
+        let period = Stall::after(context, expires)?.period;
         let first = slices.iter().find(|slice| slice.period.until > period.from)?;
         return (leases(last) >= 3 * leases(first)).then(|| (period, leases(first)));
     }
-    let since = scene.past().filter(|slice| expires(slice)).map(|slice| slice.period.until).max();
+    let since = context.past().filter(|slice| expires(slice)).map(|slice| slice.period.until).max();
     let quiet = slices.iter().filter(|slice| Some(slice.period.until) > since);
     let fewest = quiet.clone().map(|slice| slice.standing.aged_leases).min()?;
     let aged = quiet.filter(|slice| slice.standing.aged_leases > fewest);
@@ -147,10 +147,10 @@ fn without_expiry(scene: &Scene) -> Option<(Period, u64)> {
 }
 
 /// Leases that are neither renewed nor revoked, and still do not expire.
-fn overdue_leases(scene: &Scene) -> Option<Suspect> {
-    let (period, overdue) = without_expiry(scene).filter(|(_, it)| *it >= OVERDUE_LEASES)?;
-    let sum = scene.sum(period);
-    let holder = lease_holder(scene, scene.lately(period.until))?.who;
+fn overdue_leases(context: &Context) -> Option<Suspect> {
+    let (period, overdue) = without_expiry(context).filter(|(_, it)| *it >= OVERDUE_LEASES)?;
+    let sum = context.sum(period);
+    let holder = lease_holder(context, context.lately(period.until))?.who;
     let elections = BTreeSet::from_iter(sum.events.iter().filter_map(|(_, event)| match event {
         Event::LeaderChanged { change } => Some(change.term),
         _ => None,
@@ -173,7 +173,7 @@ fn overdue_leases(scene: &Scene) -> Option<Suspect> {
          granted to {holder}.",
         count(overdue),
     );
-    if let Some(ttl) = lease_ttl(scene, period) {
+    if let Some(ttl) = lease_ttl(context, period) {
         suspect.add(&format!("A typical lease should live for {}.", about(ttl.as_seconds())));
     }
     if elections.is_empty() {
@@ -188,18 +188,19 @@ fn overdue_leases(scene: &Scene) -> Option<Suspect> {
     Some(suspect)
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
-    let lately = scene.end().widened(GAP, Micros(0));
-    let sum = scene.sum(lately);
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let lately = context.end().widened(GAP, Micros(0));
+    let sum = context.sum(lately);
     // The holder's member says more about these.
     let is_known = |prefix: &str| sum.locks.iter().any(|lock| lock.what.starts_with(prefix));
-    let queues = waiters(scene, scene.end()).into_iter().filter(|(prefix, _)| !is_known(prefix));
+    let queues =
+        waiters(context, context.end()).into_iter().filter(|(prefix, _)| !is_known(prefix));
     let mut found =
-        Vec::from_iter(queues.filter_map(|(it, count)| stalled_queue(scene, it, count)));
+        Vec::from_iter(queues.filter_map(|(it, count)| stalled_queue(context, it, count)));
     let contended = sum.sources.iter().filter(|row| row.tally.conflicts > 0);
     let prefixes = BTreeSet::from_iter(contended.map(|row| row.what.as_str()));
-    found.extend(prefixes.into_iter().filter_map(|prefix| failing_retries(scene, prefix)));
+    found.extend(prefixes.into_iter().filter_map(|prefix| failing_retries(context, prefix)));
     // etcd counts an expiry only at the leader, and shows no lease's age.
-    found.extend(overdue_leases(scene).filter(|_| scene.etcd().is_none()));
+    found.extend(overdue_leases(context).filter(|_| context.etcd().is_none()));
     found
 }

@@ -8,8 +8,8 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::containment;
+use crate::context::Context;
 use crate::piles::lease_holder;
-use crate::scene::Scene;
 use crate::trend::{growth, lasting_growth};
 use crate::verdict::served;
 
@@ -35,10 +35,10 @@ pub struct SymptomRow {
 }
 
 impl SymptomRow {
-    pub(super) fn all(scene: &Scene) -> Vec<SymptomRow> {
+    pub(super) fn all(context: &Context) -> Vec<SymptomRow> {
         let mut rows = Vec::new();
-        for member in scene.members() {
-            let sum = Slice::sum(served(scene, member));
+        for member in context.members() {
+            let sum = Slice::sum(served(context, member));
             let row = |operation: &str| SymptomRow {
                 member: member.state.name(),
                 operation: operation.to_owned(),
@@ -69,8 +69,8 @@ impl SymptomRow {
                     ..row(name)
                 });
             }
-            let last = member.during(scene.period).last().map(|slice| &slice.standing);
-            if let Some(last) = last.filter(|last| last.longest_wait_us >= scene.goal) {
+            let last = member.during(context.period).last().map(|slice| &slice.standing);
+            if let Some(last) = last.filter(|last| last.longest_wait_us >= context.goal) {
                 rows.push(SymptomRow { waiting: last.waiting, ..row("(waiting)") });
             }
         }
@@ -123,13 +123,13 @@ pub struct MemberRow {
 }
 
 impl MemberRow {
-    pub(super) fn all(scene: &Scene) -> Vec<MemberRow> {
+    pub(super) fn all(context: &Context) -> Vec<MemberRow> {
         let row = |(rank, peer): (u8, &Peer)| {
-            let slices = scene.during(rank, scene.period);
-            let name = scene.name(rank);
-            let lacks_metrics = scene.etcd().is_some_and(|etcd| !etcd.measured.contains(&rank));
+            let slices = context.during(rank, context.period);
+            let name = context.name(rank);
+            let lacks_metrics = context.etcd().is_some_and(|etcd| !etcd.measured.contains(&rank));
             let Some(last) = slices.last().filter(|_| !lacks_metrics) else {
-                let is_absent = scene.evidence.absent.iter().any(|absent| absent.rank == rank);
+                let is_absent = context.evidence.absent.iter().any(|absent| absent.rank == rank);
                 let role = if is_absent { "missing" } else { "unknown" };
                 return MemberRow { name, role, lacks_metrics, ..MemberRow::default() };
             };
@@ -137,11 +137,15 @@ impl MemberRow {
             let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
             let link = |(to, _)| {
                 let is_open = last.links.get(&to)?.down_us == 0;
-                Some(LinkRow { to: scene.name(to), is_open, figures: sum.links.get(&to)?.clone() })
+                Some(LinkRow {
+                    to: context.name(to),
+                    is_open,
+                    figures: sum.links.get(&to)?.clone(),
+                })
             };
             let backup_age = |member: &MemberHistory| Some(member.now.since(member.last_backup?));
             MemberRow {
-                backup_age_us: scene.evidence.member(rank).and_then(backup_age),
+                backup_age_us: context.evidence.member(rank).and_then(backup_age),
                 name,
                 lacks_metrics,
                 role: match last.standing.leader {
@@ -150,7 +154,7 @@ impl MemberRow {
                     Some(_) => "follower",
                     None => "no leader",
                 },
-                version: scene
+                version: context
                     .evidence
                     .member(rank)
                     .map(|it| it.version.clone())
@@ -162,10 +166,10 @@ impl MemberRow {
                 bytes_written_per_day: (sum.spent.bytes_written as f64 / seconds * 86_400.0) as u64,
                 cpu: sum.processor.used_us as f64 / 1e6 / seconds,
                 longest_pause_us: sum.processor.longest_pause_us,
-                links: scene.peers().filter_map(link).collect(),
+                links: context.peers().filter_map(link).collect(),
             }
         };
-        scene.peers().filter(|(rank, _)| *rank != Etcd::SNAPSHOT_RANK).map(row).collect()
+        context.peers().filter(|(rank, _)| *rank != Etcd::SNAPSHOT_RANK).map(row).collect()
     }
 }
 
@@ -189,8 +193,8 @@ pub struct LevelRow {
 }
 
 impl LevelRow {
-    fn of(scene: &Scene, member: &MemberHistory, stock: Stock) -> Option<LevelRow> {
-        let slices = scene.so_far(member);
+    fn of(context: &Context, member: &MemberHistory, stock: Stock) -> Option<LevelRow> {
+        let slices = context.so_far(member);
         let level = slices.last()?.levels.get(&stock)?;
         let growth = match stock {
             Stock::Quota | Stock::Disk => lasting_growth(slices, stock, level.limit),
@@ -201,13 +205,13 @@ impl LevelRow {
         let growth = growth.filter(|_| !is_stopped);
         let forecast = growth.and_then(|growth| match stock {
             Stock::Disk => growth.seconds_until_disk_is_full(level.limit),
-            Stock::Quota => containment::seconds_until_full(scene, &growth, level.limit),
+            Stock::Quota => containment::seconds_until_full(context, &growth, level.limit),
             _ => growth.seconds_until(level.limit),
         });
         let mut holders = level.holders.clone();
         if stock == Stock::Quota {
-            let storage = scene.members().find_map(|member| member.state.storage.as_ref());
-            let prefixes = storage.iter().filter(|_| scene.is_now()).flat_map(|it| &it.prefixes);
+            let storage = context.members().find_map(|member| member.state.storage.as_ref());
+            let prefixes = storage.iter().filter(|_| context.is_now()).flat_map(|it| &it.prefixes);
             holders.extend(prefixes.take(3).map(|(prefix, live, old)| Holder {
                 who: String::new(),
                 what: prefix.clone(),
@@ -225,17 +229,17 @@ impl LevelRow {
         })
     }
 
-    pub(super) fn all(scene: &Scene) -> Vec<LevelRow> {
-        let last = scene.members().filter_map(|member| member.during(scene.period).last());
+    pub(super) fn all(context: &Context) -> Vec<LevelRow> {
+        let last = context.members().filter_map(|member| member.during(context.period).last());
         let stocks = BTreeSet::from_iter(last.flat_map(|it| it.levels.keys()));
         let fullest = stocks.into_iter().filter_map(|stock| {
-            let rows = scene.members().filter_map(|member| LevelRow::of(scene, member, *stock));
+            let rows = context.members().filter_map(|member| LevelRow::of(context, member, *stock));
             rows.max_by_key(|row| ((part(row.value, row.limit) * 1e9) as u64, row.value))
         });
         let mut rows = Vec::from_iter(fullest);
         if let Some(leases) = rows.iter_mut().find(|row| row.name == Stock::Leases && row.value > 0)
         {
-            let granted = lease_holder(scene, scene.lately(scene.period.until));
+            let granted = lease_holder(context, context.lately(context.period.until));
             let held = |it: Holder| Holder { amount: it.amount.min(leases.value), ..it };
             leases.holders = Vec::from_iter(granted.map(held));
         }

@@ -5,9 +5,9 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::advice::Advice;
+use crate::context::{Context, GAP};
 use crate::culprits::Culprits;
 use crate::kind::Kind;
-use crate::scene::{GAP, Scene};
 use crate::symptoms::Symptom;
 
 /// How much a trouble matters.
@@ -46,29 +46,29 @@ pub enum Resource {
 
 /// One time at which a suspect was seen.
 #[derive(Clone, Copy, Debug)]
-pub struct Sighting {
+pub struct Occurrence {
     pub period: Period,
     /// The longest delay that it can have caused then, in microseconds.
     pub delay: u64,
 }
 
-impl Sighting {
+impl Occurrence {
     /// The delay of what does not answer at all.
     pub const ENDLESS: u64 = 3_600_000_000;
 
     /// A `delay` that was measured in `period`. It can have begun that long before.
-    pub const fn of_delay(period: Period, delay: u64) -> Sighting {
-        Sighting { period: period.widened(Micros(delay), Micros(0)), delay }
+    pub const fn of_delay(period: Period, delay: u64) -> Occurrence {
+        Occurrence { period: period.widened(Micros(delay), Micros(0)), delay }
     }
 
     /// A time in which nothing got through.
-    pub const fn of_outage(period: Period) -> Sighting {
-        Sighting { period, delay: Sighting::ENDLESS }
+    pub const fn of_outage(period: Period) -> Occurrence {
+        Occurrence { period, delay: Occurrence::ENDLESS }
     }
 
     /// A time of something that is no delay itself.
-    pub const fn of(period: Period) -> Sighting {
-        Sighting { period, delay: 0 }
+    pub const fn of(period: Period) -> Occurrence {
+        Occurrence { period, delay: 0 }
     }
 }
 
@@ -84,7 +84,7 @@ pub struct Suspect {
     pub members: Vec<u8>,
     pub resource: Resource,
     /// In order, and never empty.
-    pub sightings: Vec<Sighting>,
+    pub occurrences: Vec<Occurrence>,
     /// What was seen. No decision reads this.
     pub words: String,
     /// What clients have suffered, if no symptom shows that.
@@ -99,7 +99,7 @@ pub struct Suspect {
     pub is_normal: bool,
     /// Whether it is one trouble with others of its kind that are seen at the same time.
     pub is_shared: bool,
-    /// Whether it may have begun at any time after the start of its sightings.
+    /// Whether it may have begun at any time after the start of its occurrences.
     pub has_unknown_start: bool,
     /// The kinds that have been folded into it, and that its words tell of.
     pub effects: Vec<Kind>,
@@ -115,16 +115,20 @@ pub struct Suspect {
 
 impl Suspect {
     /// A suspect without words, which delays nothing and is not worth a word by itself.
-    pub fn new(kind: Kind, culprit: impl Into<Culprits>, mut sightings: Vec<Sighting>) -> Suspect {
-        assert!(!sightings.is_empty(), "{kind} was never seen");
-        sightings.sort_by_key(|sighting| sighting.period);
+    pub fn new(
+        kind: Kind,
+        culprit: impl Into<Culprits>,
+        mut occurrences: Vec<Occurrence>,
+    ) -> Suspect {
+        assert!(!occurrences.is_empty(), "{kind} was never seen");
+        occurrences.sort_by_key(|occurrence| occurrence.period);
         Suspect {
             kind,
             culprit: culprit.into(),
             subject: String::new(),
             members: Vec::new(),
             resource: Resource::None,
-            sightings,
+            occurrences,
             words: String::new(),
             harm: String::new(),
             advice: Advice::default(),
@@ -143,23 +147,23 @@ impl Suspect {
 
     /// A suspect that is worth a warning by itself.
     pub fn warning(kind: Kind, culprit: impl Into<Culprits>, period: Period) -> Suspect {
-        let suspect = Suspect::new(kind, culprit, vec![Sighting::of(period)]);
+        let suspect = Suspect::new(kind, culprit, vec![Occurrence::of(period)]);
         Suspect { severity: Some(Severity::Warning), ..suspect }
     }
 
     /// The member with this `rank`, which was down in these `periods`.
     pub fn of_process(
         kind: Kind,
-        scene: &Scene,
+        context: &Context,
         rank: u8,
         periods: impl IntoIterator<Item = Period>,
     ) -> Suspect {
-        let sightings = periods.into_iter().map(Sighting::of_outage).collect();
+        let occurrences = periods.into_iter().map(Occurrence::of_outage).collect();
         Suspect {
             members: vec![rank],
             resource: Resource::Process(rank),
             severity: Some(Severity::Warning),
-            ..Suspect::new(kind, scene.name(rank), sightings)
+            ..Suspect::new(kind, context.name(rank), occurrences)
         }
     }
 
@@ -168,17 +172,17 @@ impl Suspect {
         self.severity.map(|severity| if self.is_normal { Severity::Note } else { severity })
     }
 
-    /// From its first sighting to its last.
+    /// From its first occurrence to its last.
     pub fn span(&self) -> Period {
-        span(self.sightings.iter().map(|sighting| sighting.period))
+        span(self.occurrences.iter().map(|occurrence| occurrence.period))
     }
 
     pub fn was_seen_in(&self, period: Period) -> bool {
-        self.sightings.iter().any(|sighting| sighting.period.overlaps(period))
+        self.occurrences.iter().any(|occurrence| occurrence.period.overlaps(period))
     }
 
     pub fn longest_delay(&self) -> u64 {
-        self.sightings.iter().map(|sighting| sighting.delay).max().unwrap_or(0)
+        self.occurrences.iter().map(|occurrence| occurrence.delay).max().unwrap_or(0)
     }
 
     /// Adds a sentence to its words.
@@ -222,14 +226,14 @@ pub fn runs_within<T>(
 
 /// Sorts `items` into incidents, and keeps those apart whose delays are much shorter. A busy
 /// machine has these all the time, and they must not make a fault look longer than it was.
-pub fn runs_by_size<T>(items: Vec<T>, sighting: impl Fn(&T) -> Sighting + Copy) -> Vec<Vec<T>> {
+pub fn runs_by_size<T>(items: Vec<T>, occurrence: impl Fn(&T) -> Occurrence + Copy) -> Vec<Vec<T>> {
     let mut found = Vec::new();
-    for run in runs(items, |item| sighting(item).period) {
-        let worst = run.iter().map(|item| sighting(item).delay).max().unwrap_or(0);
+    for run in runs(items, |item| occurrence(item).period) {
+        let worst = run.iter().map(|item| occurrence(item).delay).max().unwrap_or(0);
         let (large, small): (Vec<T>, _) =
-            run.into_iter().partition(|it| 4 * sighting(it).delay >= worst);
-        found.extend(runs(large, |item| sighting(item).period));
-        found.extend(runs_by_size(small, sighting));
+            run.into_iter().partition(|it| 4 * occurrence(it).delay >= worst);
+        found.extend(runs(large, |item| occurrence(item).period));
+        found.extend(runs_by_size(small, occurrence));
     }
     found
 }

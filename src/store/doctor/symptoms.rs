@@ -6,8 +6,8 @@ use laconic_budget::words::counted;
 use laconic_history::{ErrorKind, Failures, Period, Sign, Slice, Wait};
 use laconic_raft::Micros;
 
+use crate::context::Context;
 use crate::phrases::{list, time};
-use crate::scene::Scene;
 
 /// One request that takes this many times the goal is an incident.
 const VERY_SLOW: u64 = 5;
@@ -55,11 +55,11 @@ impl Symptom {
 }
 
 /// Whether `failures` are the calls of a new member to a former one, whose URL now has a successor.
-fn calls_former_member(scene: &Scene, slice: &Slice, failures: &Failures) -> bool {
-    Sign::of(&failures.text) == Some(Sign::WrongMember) && scene.is_near_a_join(slice.period.from)
+fn calls_former_member(context: &Context, slice: &Slice, failures: &Failures) -> bool {
+    Sign::of(&failures.text) == Some(Sign::WrongMember) && context.is_near_a_join(slice.period.from)
 }
 
-fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
+fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
     let slowest = slice.slow.iter().max_by_key(|row| row.longest_us);
     let longest = slowest.map_or(0, |row| row.longest_us).max(slice.standing.longest_wait_us);
     let plain = Symptom {
@@ -70,8 +70,8 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
         slow: 0,
         waiting: 0,
         failures: None,
-        leaders: scene.leaders(slice.period.widened(Micros(longest), Micros(0))),
-        spare_voters: scene.spare_voters(),
+        leaders: context.leaders(slice.period.widened(Micros(longest), Micros(0))),
+        spare_voters: context.spare_voters(),
     };
     let mut found = Vec::new();
     for row in slice.slow.iter().filter(|row| row.count > 0) {
@@ -79,16 +79,16 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
         found.push(Symptom { wait, delay, slow, ..plain.clone() });
     }
     // A request that was not slow yet may belong to the member itself, such as its announcement.
-    if slice.standing.longest_wait_us >= 2 * scene.goal {
+    if slice.standing.longest_wait_us >= 2 * context.goal {
         let delay = slice.standing.longest_wait_us;
         found.push(Symptom { delay, waiting: slice.standing.waiting, ..plain.clone() });
     }
     // Requests that arrive during a pause wait in the kernel, where no member sees them.
-    if slice.processor.longest_pause_us >= VERY_SLOW * scene.goal && slice.total.requests > 0 {
+    if slice.processor.longest_pause_us >= VERY_SLOW * context.goal && slice.total.requests > 0 {
         let delay = slice.processor.longest_pause_us;
         found.push(Symptom { wait: Wait::Other, delay, ..plain.clone() });
     }
-    let was_joining = scene.is_joining(member, slice.period.from);
+    let was_joining = context.is_joining(member, slice.period.from);
     // The members of another cluster are no clients.
     for failures in slice.errors.iter().filter(|it| Sign::of(&it.text) != Some(Sign::Split)) {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
@@ -96,7 +96,7 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
             // Another client has just done that compaction.
             (ErrorKind::Compacted, _) if failures.operation == "compact" => continue,
             (ErrorKind::Unavailable, _) if was_joining => continue,
-            (ErrorKind::Stranger, _) if calls_former_member(scene, slice, failures) => continue,
+            (ErrorKind::Stranger, _) if calls_former_member(context, slice, failures) => continue,
             (ErrorKind::TimedOut, Some(row)) => {
                 symptom.wait = row.wait;
                 symptom.delay = row.longest_us;
@@ -109,22 +109,22 @@ fn of_slice(scene: &Scene, member: u8, slice: &Slice) -> Vec<Symptom> {
 }
 
 /// All symptoms of the period.
-pub fn all(scene: &Scene) -> Vec<Symptom> {
+pub fn all(context: &Context) -> Vec<Symptom> {
     let mut found = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let rank = member.state.rank;
-        let slices = member.during(scene.period).iter().filter(|slice| slice.is_notable());
-        for slice in slices.filter(|slice| !scene.is_joining(rank, slice.period.until)) {
-            found.extend(of_slice(scene, rank, slice));
+        let slices = member.during(context.period).iter().filter(|slice| slice.is_notable());
+        for slice in slices.filter(|slice| !context.is_joining(rank, slice.period.until)) {
+            found.extend(of_slice(context, rank, slice));
         }
     }
     found
 }
 
 /// Whether `symptoms` are more than the odd slow request that any machine has.
-pub fn are_an_incident(scene: &Scene, symptoms: &[Symptom]) -> bool {
+pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
     let is_bad =
-        |symptom: &Symptom| symptom.failed() > 0 || symptom.delay >= VERY_SLOW * scene.goal;
+        |symptom: &Symptom| symptom.failed() > 0 || symptom.delay >= VERY_SLOW * context.goal;
     if symptoms.iter().any(is_bad) {
         return true;
     }
@@ -136,7 +136,7 @@ pub fn are_an_incident(scene: &Scene, symptoms: &[Symptom]) -> bool {
         // A long slice may have had its few slow requests in one second.
         let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(slow as f64);
         let span = periods.into_iter().reduce(Period::joined).unwrap_or_default();
-        let all: u64 = scene.during(member, span).iter().map(|slice| slice.total.requests).sum();
+        let all: u64 = context.during(member, span).iter().map(|slice| slice.total.requests).sum();
         seconds >= SLOW_SECONDS && slow as f64 >= SLOW_SHARE * all as f64
     })
 }
@@ -147,11 +147,11 @@ pub fn refused_connections<'a>(errors: impl Iterator<Item = &'a Failures>) -> u6
 }
 
 /// What `symptoms` mean for the clients, in a sentence.
-pub fn words(scene: &Scene, symptoms: &[Symptom]) -> String {
+pub fn words(context: &Context, symptoms: &[Symptom]) -> String {
     let refused = refused_connections(symptoms.iter().flat_map(|symptom| &symptom.failures));
     let failed = symptoms.iter().map(Symptom::failed).sum::<u64>() - refused;
     let slow: u64 = symptoms.iter().map(|symptom| symptom.slow).sum();
-    let current = symptoms.iter().filter(|it| it.waiting > 0 && it.period.overlaps(scene.end()));
+    let current = symptoms.iter().filter(|it| it.waiting > 0 && it.period.overlaps(context.end()));
     let latest = BTreeMap::from_iter(current.map(|symptom| (symptom.member, symptom.waiting)));
     let waiting = latest.values().sum();
     let mut parts = Vec::new();
@@ -172,7 +172,7 @@ pub fn words(scene: &Scene, symptoms: &[Symptom]) -> String {
     }
     let told = symptoms.iter().filter(|it| it.failed() + it.slow > 0 || failed + slow == 0);
     let members = BTreeSet::from_iter(told.map(|it| it.member).chain(latest.into_keys()));
-    let members = list(members.into_iter().map(|rank| scene.name(rank)));
+    let members = list(members.into_iter().map(|rank| context.name(rank)));
     match symptoms.iter().map(|symptom| symptom.delay).max().unwrap_or(0) {
         0 => format!("At {members}, {}.", list(parts)),
         longest => {

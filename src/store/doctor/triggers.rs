@@ -6,10 +6,10 @@ use laconic_budget::words::counted;
 use laconic_history::{Act, Event, Period};
 use laconic_raft::Micros;
 
+use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;
 use crate::past::{goes_on, is_loop};
 use crate::phrases::{about, list, subject};
-use crate::scene::{GAP, SECOND, Scene};
 use crate::suspect::{Severity, span};
 use crate::thresholds::MANY_MOVES;
 use crate::trouble::Trouble;
@@ -34,8 +34,8 @@ fn trigger_of(kind: Kind) -> Option<(Act, &'static str)> {
 }
 
 /// When each client has done `wanted` in `period`.
-fn acts<'a>(scene: &Scene<'a>, wanted: Act, period: Period) -> Vec<(Micros, &'a String)> {
-    let slices = scene.members().flat_map(|member| member.during(period));
+fn acts<'a>(context: &Context<'a>, wanted: Act, period: Period) -> Vec<(Micros, &'a String)> {
+    let slices = context.members().flat_map(|member| member.during(period));
     let found = slices.flat_map(|slice| &slice.events).filter_map(|(at, event)| match event {
         Event::Acted { who, act } if *act == wanted => Some((*at, who)),
         _ => None,
@@ -44,7 +44,7 @@ fn acts<'a>(scene: &Scene<'a>, wanted: Act, period: Period) -> Vec<(Micros, &'a 
 }
 
 /// Adds to `trouble` who has set it off, if someone has.
-pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
+pub fn add_to(context: &Context, trouble: &mut Trouble) {
     let Some((act, deed)) = trigger_of(trouble.kind) else { return };
     let period = span(trouble.periods.iter().copied());
     let lead = match act {
@@ -52,7 +52,7 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
         Act::Backup => GAP,
         _ => LONGEST_LEAD,
     };
-    let acts = acts(scene, act, period.widened(lead, Micros(0)));
+    let acts = acts(context, act, period.widened(lead, Micros(0)));
     let clients = list(BTreeSet::from_iter(acts.iter().map(|(_, who)| subject(who).to_owned())));
     let times = span(acts.iter().map(|(at, _)| Period::new(*at, *at)));
     trouble.words += &match acts.len() {
@@ -72,7 +72,7 @@ pub fn add_to(scene: &Scene, trouble: &mut Trouble) {
     if trouble.kind == Kind::Transfer && is_repeated && !trouble.is_expected {
         trouble.severity = trouble.severity.max(Severity::Warning);
         trouble.is_ongoing =
-            goes_on(scene, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
+            goes_on(context, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
         trouble.advise(&"Stop that client: requests wait during each move.".into());
     }
 }

@@ -8,12 +8,12 @@ use serde::Serialize;
 
 use crate::advice::Advice;
 use crate::containment;
+use crate::context::Context;
 use crate::culprits::Culprits;
 use crate::groups::Group;
 use crate::kind::Kind;
 use crate::past::{goes_on, is_present};
 use crate::phrases::few;
-use crate::scene::Scene;
 use crate::suspect::{Resource, Severity, Suspect, runs, span};
 use crate::symptoms::{self, Symptom};
 
@@ -108,16 +108,17 @@ fn advice(group: &Group, is_over: bool) -> Advice {
 }
 
 impl Trouble {
-    pub(crate) fn of(scene: &Scene, group: &Group) -> Trouble {
+    pub(crate) fn of(context: &Context, group: &Group) -> Trouble {
         let Group { suspects, symptoms, .. } = group;
-        let seen = suspects.iter().flat_map(|suspect| &suspect.sightings).map(|it| it.period);
-        let (within, outside): (Vec<_>, _) = seen.partition(|period| period.overlaps(scene.period));
+        let seen = suspects.iter().flat_map(|suspect| &suspect.occurrences).map(|it| it.period);
+        let (within, outside): (Vec<_>, _) =
+            seen.partition(|period| period.overlaps(context.period));
         let seen = if within.is_empty() { outside } else { within };
         let lasts = if group.is_maintenance() { is_present } else { goes_on };
-        let is_ongoing = lasts(scene, &seen);
+        let is_ongoing = lasts(context, &seen);
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
-        let is_suffered = is_present(scene, &suffered)
-            || (is_ongoing && (suffered.is_empty() || lasts(scene, &suffered)));
+        let is_suffered = is_present(context, &suffered)
+            || (is_ongoing && (suffered.is_empty() || lasts(context, &suffered)));
         let severity = group.severity();
 
         let mut by_rank = Vec::from_iter(suspects);
@@ -125,12 +126,12 @@ impl Trouble {
         let culprit =
             Culprits::from_iter(by_rank.iter().flat_map(|it| it.culprit.names()).cloned());
         let members = BTreeSet::from_iter(suspects.iter().flat_map(|suspect| &suspect.members));
-        let effect = (!symptoms.is_empty()).then(|| symptoms::words(scene, symptoms));
+        let effect = (!symptoms.is_empty()).then(|| symptoms::words(context, symptoms));
         let kind = suspects[0].kind;
         let title = match kind.family() {
             Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
             Kind::CorruptCluster if !members.is_empty() => "The members' data differ",
-            Kind::BusyMember if scene.etcd().is_some() => "The leader's heartbeats are late",
+            Kind::BusyMember if context.etcd().is_some() => "The leader's heartbeats are late",
             _ => kind.headline(),
         };
         let is_over = !is_ongoing && !is_suffered;
@@ -149,7 +150,7 @@ impl Trouble {
             advice: advice.to_string(),
             steps: advice.steps().to_vec(),
             containment: containment.filter(|_| !is_over),
-            members: members.into_iter().map(|rank| scene.name(*rank)).collect(),
+            members: members.into_iter().map(|rank| context.name(*rank)).collect(),
             periods: runs(seen, |period| *period).into_iter().map(span).collect(),
             has_unknown_start: suspects.iter().any(|suspect| suspect.has_unknown_start),
             is_expected: group.is_expected,

@@ -5,11 +5,11 @@ use laconic_history::{MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::context::Context;
 use crate::etcd;
 use crate::kind::Kind;
 use crate::past::is_present;
 use crate::phrases::{about, time, time_of_day};
-use crate::scene::Scene;
 use crate::suspect::Severity;
 use crate::symptoms::refused_connections;
 use crate::trouble::Trouble;
@@ -60,33 +60,33 @@ pub struct Verdict {
 }
 
 /// The slices of the period, without those from before `member` had joined.
-pub fn served<'a>(scene: &Scene, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
-    let slices = member.during(scene.period).iter();
-    slices.filter(|slice| !scene.is_joining(member.state.rank, slice.period.until))
+pub fn served<'a>(context: &Context, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
+    let slices = member.during(context.period).iter();
+    slices.filter(|slice| !context.is_joining(member.state.rank, slice.period.until))
 }
 
 /// The first sentence.
-fn lead(scene: &Scene, status: Status, troubles: &[Trouble], failed: u64) -> &'static str {
+fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) -> &'static str {
     let is_hurting = troubles.iter().any(|trouble| trouble.is_hurting);
-    let is_present = troubles.iter().any(|it| it.is_hurting && is_present(scene, &it.periods));
+    let is_present = troubles.iter().any(|it| it.is_hurting && is_present(context, &it.periods));
     let has_cause = troubles.iter().any(|it| it.severity == Severity::Hurt && it.is_ongoing);
     let is_wrong_now = troubles.iter().any(Trouble::is_current);
     let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
     match status {
         Status::Unknown => "No member remembers this period.",
-        Status::Hurt if is_hurting && scene.is_now() && !is_present => {
+        Status::Hurt if is_hurting && context.is_now() && !is_present => {
             "Clients are hurt again and again."
         }
-        Status::Hurt if is_hurting && scene.is_now() => "Clients are hurt.",
-        Status::Hurt if has_cause && scene.is_now() => {
+        Status::Hurt if is_hurting && context.is_now() => "Clients are hurt.",
+        Status::Hurt if has_cause && context.is_now() => {
             "Clients were hurt, and the cause is still there."
         }
         Status::Hurt if is_wrong_now => "Clients were hurt.",
         Status::Hurt => "Clients were hurt, and that is over.",
-        Status::Warning if scene.etcd().is_some() && is_wrong_now => {
+        Status::Warning if context.etcd().is_some() && is_wrong_now => {
             "The doctor saw no client hurt, but there is trouble."
         }
-        Status::Warning if scene.etcd().is_some() => {
+        Status::Warning if context.etcd().is_some() => {
             "The doctor saw no client hurt, but there was trouble."
         }
         Status::Warning if is_wrong_now => "The members saw no client hurt, but there is trouble.",
@@ -94,35 +94,35 @@ fn lead(scene: &Scene, status: Status, troubles: &[Trouble], failed: u64) -> &'s
         Status::Healthy if is_silent => "The members are well, but their clients are silent.",
         Status::Healthy if troubles.iter().any(|it| it.is_expected) => "All trouble is expected.",
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
-        Status::Healthy => scene.etcd().map_or("The cluster is healthy.", etcd::calm_lead),
+        Status::Healthy => context.etcd().map_or("The cluster is healthy.", etcd::calm_lead),
     }
 }
 
 /// What the requests in `sum` have suffered.
-fn figures(scene: &Scene, sum: &Slice) -> String {
-    if let Some(sources) = scene.etcd() {
-        return etcd::figures(scene, sources);
+fn figures(context: &Context, sum: &Slice) -> String {
+    if let Some(sources) = context.etcd() {
+        return etcd::figures(context, sources);
     }
     // A member that only tells whom it reaches has no history, and may have had any requests.
-    let has_history = scene.members().any(|member| !member.version.is_empty());
+    let has_history = context.members().any(|member| !member.version.is_empty());
     if !has_history && sum.total.requests == 0 {
         return String::new();
     }
     let refused = refused_connections(sum.errors.iter());
     let failed = sum.errors.iter().map(|failures| failures.count).sum::<u64>() - refused;
     // Logins and large requests may take longer before they count as slow.
-    let longer = sum.requests_longer_than(Micros(scene.goal)).max(sum.total.slow);
+    let longer = sum.requests_longer_than(Micros(context.goal)).max(sum.total.slow);
     let mut words = format!(
         " In {}, the members got {}: {} failed, and {} took longer than {}.",
-        about(scene.period.seconds()),
+        about(context.period.seconds()),
         counted(sum.total.requests.max(failed), "request", "requests"),
         count(failed.max(sum.total.failed)),
         count(longer),
-        time(scene.goal),
+        time(context.goal),
     );
     let patient = sum.operations.iter().filter(|row| {
         row.tally.slow + row.tally.failed == 0
-            && row.tally.busy_us > row.tally.requests * scene.goal
+            && row.tally.busy_us > row.tally.requests * context.goal
     });
     let main = patient.max_by_key(|row| row.tally.requests);
     if let Some(row) = main.filter(|row| longer > 0 && 2 * row.tally.requests >= longer) {
@@ -136,46 +136,46 @@ fn figures(scene: &Scene, sum: &Slice) -> String {
 }
 
 impl Verdict {
-    pub(super) fn of(scene: &Scene, troubles: &[Trouble]) -> Verdict {
-        let sum = Slice::sum(scene.members().flat_map(|member| served(scene, member)));
+    pub(super) fn of(context: &Context, troubles: &[Trouble]) -> Verdict {
+        let sum = Slice::sum(context.members().flat_map(|member| served(context, member)));
         let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
         let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
         let status = match troubles.iter().map(|trouble| trouble.severity).max() {
-            _ if scene.period.length() == Micros(0) => Status::Unknown,
+            _ if context.period.length() == Micros(0) => Status::Unknown,
             Some(Severity::Hurt) => Status::Hurt,
             Some(Severity::Warning) => Status::Warning,
             Some(Severity::Note) | None => Status::Healthy,
         };
-        let mut words = lead(scene, status, troubles, failed).to_owned();
+        let mut words = lead(context, status, troubles, failed).to_owned();
         if status != Status::Unknown {
-            words += &figures(scene, &sum);
+            words += &figures(context, &sum);
         }
-        if !scene.evidence.is_live && scene.etcd().is_none() && status == Status::Healthy {
-            words += &format!(" Nothing is known after {}.", time_of_day(scene.period.until));
+        if !context.evidence.is_live && context.etcd().is_none() && status == Status::Healthy {
+            words += &format!(" Nothing is known after {}.", time_of_day(context.period.until));
         }
-        let earlier = scene.members().filter_map(|member| {
-            let before = member.during(Period::new(Micros(0), scene.period.from)).iter();
-            let before = before.filter(|it| !scene.is_joining(member.state.rank, it.period.from));
+        let earlier = context.members().filter_map(|member| {
+            let before = member.during(Period::new(Micros(0), context.period.from)).iter();
+            let before = before.filter(|it| !context.is_joining(member.state.rank, it.period.from));
             let last = before.rev().find(|slice| slice.shows_suffering());
             last.map(|slice| slice.period.until).or(member.suffered_before)
         });
         if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {
-            let ago = about(scene.period.until.since(last).as_seconds());
+            let ago = about(context.period.until.since(last).as_seconds());
             words += &format!(" The last slow or failed request was {ago} earlier; see --since.");
         }
         Verdict {
             status,
             words,
-            period: scene.period,
+            period: context.period,
             is_ongoing,
-            latency_goal_us: scene.goal,
+            latency_goal_us: context.goal,
             requests: sum.total.requests,
             failed,
             slow: sum.total.slow,
             expired_leases: sum.standing.expired_leases,
             median_us: sum.latency(0.5),
             p99_us: sum.latency(0.99),
-            sampled_from: scene
+            sampled_from: context
                 .etcd()
                 .filter(|it| it.logged.is_empty())
                 .and_then(|it| Some(it.sampled?.from)),

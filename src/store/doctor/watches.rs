@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use laconic_budget::words::{count, counted};
 use laconic_history::{ErrorKind, LateStream};
 
+use crate::context::Context;
 use crate::kind::Kind;
 use crate::phrases::{time, under};
 use crate::rewinds;
-use crate::scene::Scene;
-use crate::suspect::{Severity, Sighting, Suspect, runs};
+use crate::suspect::{Occurrence, Severity, Suspect, runs};
 
-fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect {
+fn suspect(context: &Context, rank: u8, run: &[(Occurrence, &LateStream)]) -> Suspect {
     let worst = run.iter().map(|(_, late)| *late).max_by_key(|late| late.late_us);
     let worst = worst.expect("a run is not empty");
     let LateStream { who, what, watchers, revisions, late_us, is_blocked, is_ahead } = worst;
-    let sightings = run.iter().map(|(sighting, _)| *sighting).collect();
-    let name = scene.name(rank);
+    let occurrences = run.iter().map(|(occurrence, _)| *occurrence).collect();
+    let name = context.name(rank);
     if *is_ahead {
         let mut suspect = Suspect {
             words: format!(
@@ -28,9 +28,9 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             ),
             severity: Some(Severity::Hurt),
             errors: &[ErrorKind::FutureRevision],
-            ..Suspect::new(Kind::FutureRevision, who.clone(), sightings)
+            ..Suspect::new(Kind::FutureRevision, who.clone(), occurrences)
         };
-        rewinds::explain(scene, &mut suspect);
+        rewinds::explain(context, &mut suspect);
         return suspect;
     }
     let behind = format!(
@@ -41,7 +41,7 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
         if *watchers == 1 { "was" } else { "were" },
         time(*late_us),
     );
-    let behind = scene.by_product(
+    let behind = context.by_product(
         behind,
         format!(
             "At {name}, {} behind for {}",
@@ -55,7 +55,7 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             advice: "Let that client take events off its stream at once, and work on them \
                      elsewhere. Check the network to it."
                 .into(),
-            ..Suspect::new(Kind::SlowWatcher, who.clone(), sightings)
+            ..Suspect::new(Kind::SlowWatcher, who.clone(), occurrences)
         }
     } else {
         Suspect {
@@ -63,10 +63,10 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
             advice: "Let that client use fewer watchers, and start them at a recent revision."
                 .into(),
             may_be_load: true,
-            ..Suspect::new(Kind::LateWatchEvents, who.clone(), sightings)
+            ..Suspect::new(Kind::LateWatchEvents, who.clone(), occurrences)
         }
     };
-    if scene.etcd().is_some() {
+    if context.etcd().is_some() {
         suspect.add("While etcd serves watchers that are behind, its writes wait.");
     }
     suspect.severity = Some(Severity::Hurt);
@@ -75,30 +75,30 @@ fn suspect(scene: &Scene, rank: u8, run: &[(Sighting, &LateStream)]) -> Suspect 
     suspect
 }
 
-pub fn suspects(scene: &Scene) -> Vec<Suspect> {
+pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut streams = BTreeMap::<_, Vec<_>>::new();
-    for member in scene.members() {
+    for member in context.members() {
         let rank = member.state.rank;
-        for slice in scene.around(member) {
+        for slice in context.around(member) {
             for late in &slice.late {
-                let sighting = Sighting::of_delay(slice.period, late.late_us);
+                let occurrence = Occurrence::of_delay(slice.period, late.late_us);
                 // The client may come from a member that is further than this one.
                 let is_excused = if late.is_ahead {
-                    scene.is_behind(rank, slice)
+                    context.is_behind(rank, slice)
                 } else {
-                    scene.lacked_cpu(rank, sighting.period, late.late_us)
+                    context.lacked_cpu(rank, occurrence.period, late.late_us)
                 };
                 if !is_excused {
                     let stream = (rank, &late.who, &late.what, late.is_ahead);
-                    streams.entry(stream).or_default().push((sighting, late));
+                    streams.entry(stream).or_default().push((occurrence, late));
                 }
             }
         }
     }
     let mut found = Vec::new();
     for ((rank, ..), all) in streams {
-        let runs = runs(all, |(sighting, _)| sighting.period);
-        found.extend(runs.iter().map(|run| suspect(scene, rank, run)));
+        let runs = runs(all, |(occurrence, _)| occurrence.period);
+        found.extend(runs.iter().map(|run| suspect(context, rank, run)));
     }
     found
 }

@@ -39,7 +39,7 @@ pub struct Usage {
     /// The part of the next slice that is counted request by request.
     recent: Recent,
     /// The tables and `recent.sources` lack these requests.
-    streak: Option<Streak>,
+    pending: Option<PendingRow>,
     /// This and `latencies` lack what is in `recent`.
     total: Tally,
     clients: Table,
@@ -65,7 +65,7 @@ struct Recent {
 
 /// The latest requests, which all count in the same rows. Under load there are many such in a row,
 /// and their rows are looked up once.
-struct Streak {
+struct PendingRow {
     client: Arc<str>,
     controller: Option<Arc<str>>,
     operation: &'static str,
@@ -73,9 +73,9 @@ struct Streak {
     tally: Tally,
 }
 
-impl Streak {
-    fn new(served: &ServedRequest, tally: Tally) -> Streak {
-        Streak {
+impl PendingRow {
+    fn new(served: &ServedRequest, tally: Tally) -> PendingRow {
+        PendingRow {
             client: served.client.clone(),
             controller: served.controller.clone(),
             operation: served.operation,
@@ -131,11 +131,11 @@ impl Usage {
             keep(&mut self.arrivals, MAX_ARRIVALS, (served.began, size));
         }
         self.recent.slice.total.add_measured(&tally);
-        match &mut self.streak {
-            Some(streak) if streak.is_continued_by(served) => streak.tally.add_measured(&tally),
+        match &mut self.pending {
+            Some(pending) if pending.is_continued_by(served) => pending.tally.add_measured(&tally),
             _ => {
                 self.end_streak();
-                self.streak = Some(Streak::new(served, tally));
+                self.pending = Some(PendingRow::new(served, tally));
             }
         }
         if !served.key.is_empty() && served.keys <= 1 {
@@ -145,9 +145,9 @@ impl Usage {
     }
 
     fn end_streak(&mut self) {
-        let Some(streak) = self.streak.take() else { return };
-        let sender = Sender::behind(&streak.client, streak.controller.as_ref());
-        self.count(&streak.client, sender, streak.operation, &streak.prefix, &streak.tally);
+        let Some(pending) = self.pending.take() else { return };
+        let sender = Sender::behind(&pending.client, pending.controller.as_ref());
+        self.count(&pending.client, sender, pending.operation, &pending.prefix, &pending.tally);
     }
 
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {

@@ -243,7 +243,7 @@ impl Applied {
 
     fn apply(&mut self, write: Write, command: &Command, source: Source) -> Result<(), Blocked> {
         assert_eq!(source.index, self.state.index, "an entry is applied at the wrong index");
-        // Members of `3281029` skipped such an entry, so its replay must skip it too.
+        // Members of 0.1.3 skipped such an entry, so its replay must skip it too.
         if !command.is_deep && write.is_deep() {
             return Ok(());
         }

@@ -42,7 +42,7 @@ pub struct Command {
     /// The change to make.
     #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20, 21")]
     pub write: Option<Write>,
-    /// Set if [`Write::is_deep`]. Without it, such a write is from `3281029`, which skipped it.
+    /// Set if [`Write::is_deep`]. Without it, such a write is from 0.1.3, which skipped it.
     #[prost(bool, tag = "17")]
     pub is_deep: bool,
     /// Who asked for it; `None` while authentication is off at the origin.
@@ -229,7 +229,7 @@ impl Write {
         }
     }
 
-    /// Whether it is a transaction that members of `3281029` cannot decode.
+    /// Whether it is a transaction that members of 0.1.3 cannot decode.
     pub fn is_deep(&self) -> bool {
         matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
     }

@@ -45,7 +45,7 @@ pub fn origin(state: &State) -> u64 {
         numbers.push(lease.id as u64);
         numbers.push(lease.ttl as u64);
     }
-    // Without users, the number must be the one that members of `3281029` compute.
+    // Without users, the number must be the one that members of 0.1.3 compute.
     if state.auth.is_used() {
         numbers.push(xxh3_64(&state.auth.encode_to_vec()));
     }

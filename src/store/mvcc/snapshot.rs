@@ -1,4 +1,4 @@
-//! The whole state as a stream of bytes, for followers, and in the backups of `3281029`.
+//! The whole state as a stream of bytes, for followers, and in the backups of 0.1.3.
 //!
 //! Its chunks are protobuf messages: a head, and then the versions with their values. Since version
 //! 3 of the peer protocol, a value that the sender cannot read is left out. The receiver repairs
@@ -167,7 +167,7 @@ impl Snapshot {
             alarms: self.state.list_alarms(),
             compacted: keys.compacted(),
             digest: keys.digest(),
-            // Members of `3281029` must be able to read the snapshot of a cluster without users.
+            // Members of 0.1.3 must be able to read the snapshot of a cluster without users.
             auth: auth.is_used().then(|| Auth::clone(auth)),
             limits: limits.is_used().then(|| limits.stored()),
         };

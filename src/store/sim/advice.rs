@@ -2,7 +2,7 @@
 //! advice, the operator follows it (rules R67, R80 and R82).
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::{Disk, Recollection, Recovered, Remains, Restart, Step, Unusable};
+use laconic_mvcc::disk::{Disk, IntactPrefix, Recovered, Restart, Step, TermBound, Unusable};
 use laconic_mvcc::recovery;
 use laconic_raft::Micros;
 use laconic_wal::names::{DAMAGED, TERM};
@@ -42,12 +42,12 @@ impl Cluster {
             && cause.next_step(restart) == Step::AskOthers
         {
             assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
-            let Some(all) = self.recollection_of(host) else {
+            let Some(all) = self.term_bound_of(host) else {
                 self.at(self.now + ASK_AGAIN_AFTER, move |cluster| cluster.start(host));
                 return None;
             };
             opened = Disk::open_with_term(handle, &values, restart, cause, all, id);
-            self.count("terms recollected");
+            self.count("lost terms replaced");
         }
         match opened {
             Ok((disk, recovered)) => {
@@ -77,12 +77,12 @@ impl Cluster {
     }
 
     /// What all other members know about `host`; `None` unless they all run.
-    fn recollection_of(&self, host: usize) -> Option<Recollection> {
-        let mut all = Recollection::default();
+    fn term_bound_of(&self, host: usize) -> Option<TermBound> {
+        let mut all = TermBound::default();
         for (other, machine) in self.hosts.iter().enumerate() {
             if other != host && !machine.is_retired {
                 let raft = machine.process.as_ref()?.node.raft();
-                all = all.joined_with(Recollection::of(raft, self.hosts[host].rank));
+                all = all.joined_with(TermBound::of(raft, self.hosts[host].rank));
             }
         }
         Some(all)
@@ -125,7 +125,7 @@ impl Cluster {
                 // Only the very last write can pass for a torn one, and that is never silent.
                 return recovered.torn.is_none().then(|| recovered.stored.log.last_index());
             }
-            Err(Unusable::NoCopy { remains, .. }) => remains,
+            Err(Unusable::NoCopy { intact, .. }) => intact,
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
         };
         let folder = match open(true) {
@@ -144,7 +144,12 @@ impl Cluster {
 }
 
 /// Carries out `--force-new-cluster`. Returns the folder with the old files.
-fn force(mut disk: Disk<SharedFiles>, mut recovered: Recovered, id: u64, said: Remains) -> String {
+fn force(
+    mut disk: Disk<SharedFiles>,
+    mut recovered: Recovered,
+    id: u64,
+    said: IntactPrefix,
+) -> String {
     assert!(said.index > 0, "an empty store replaces a damaged one");
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
     let keys = &whole.state.keys;

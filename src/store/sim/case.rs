@@ -9,7 +9,7 @@ use laconic_raft::tuning::Reads;
 use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{accidents, budgets, checks, damage, floods, notices, rot, space, starvation};
+use crate::{accidents, bit_rot, budgets, checks, damage, floods, notices, space, starvation};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -209,11 +209,11 @@ impl Case {
             if let Some(condition) = self.condition {
                 condition.check(cluster);
             }
-            cluster.check_crowd();
+            cluster.check_scaling();
             checks::calm_down(cluster);
             notices::check(cluster);
             space::check(cluster);
-            rot::check(cluster);
+            bit_rot::check(cluster);
             damage::check(cluster);
             starvation::check(cluster);
             cluster.balance().check();

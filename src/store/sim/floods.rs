@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::admission::{Ended, Flow, Gate, Place, Window, cost_of};
+use laconic_mvcc::admission::{Ended, Flow, Gate, QueuePosition, Window, cost_of};
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::{RequestId, Write};
 use laconic_mvcc::control::Goals;
@@ -48,7 +48,7 @@ struct Front {
 
 impl Front {
     /// Returns the put's place, if it must wait.
-    fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<Place> {
+    fn send(&mut self, cluster: &mut Cluster, flow: Flow, bytes: u64) -> Option<QueuePosition> {
         let put = Put { flow, bytes, sent_at: cluster.now };
         if !self.gate.try_admit(cost_of(bytes)) {
             return Some(self.gate.enqueue(flow, cost_of(bytes), bytes, put));

@@ -8,11 +8,11 @@
 //! - `judge` and `watching` compare the answers with `model` and `model_users`. A violation is a
 //!   panic.
 //! - `notices` checks when followers hear of commits, and `balance` that no run beats its minimum.
-//! - `crowd` counts what many watchers and many permissions cost.
+//! - `scaling` counts what many watchers and many permissions cost.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
-//!   store, `rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
+//!   store, `bit_rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
 //! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
 //!   `conversion` upgrades a folder that has other people's files, and is interrupted.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
@@ -24,6 +24,7 @@
 mod accidents;
 mod advice;
 mod balance;
+mod bit_rot;
 mod budgets;
 mod case;
 #[cfg(test)]
@@ -32,7 +33,6 @@ mod checks;
 mod cluster;
 mod conditions;
 mod conversion;
-mod crowd;
 mod damage;
 mod diagnosis;
 mod disk_threads;
@@ -50,7 +50,7 @@ mod process;
 mod quota;
 mod replay;
 mod rescue;
-mod rot;
+mod scaling;
 mod space;
 mod starvation;
 mod users;

@@ -10,8 +10,8 @@ use laconic_history::{Ending, Event, MemberHistory, Period};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::context::{Context, MINUTE};
 use crate::phrases::{about, few, time_of_day, under};
-use crate::scene::{MINUTE, Scene};
 pub use figures::{Figure, Unit};
 use figures::{Group, Subject};
 use series::{AllSeries, Axis};
@@ -98,16 +98,16 @@ impl Candidate<'_> {
     }
 
     /// Whether a load may only seem to change, because the evidence lacks a part of it.
-    fn is_doubtful(&self, scene: &Scene, axis: &Axis, all: &AllSeries) -> bool {
+    fn is_doubtful(&self, context: &Context, axis: &Axis, all: &AllSeries) -> bool {
         let Shift { past, steps, before, after, .. } = &self.shift;
         let is_summed = self.group() == Group::Load
             || matches!(self.figure, Figure::Watchers | Figure::Connections);
         // The clients of a member that does not answer have come to the others.
-        if is_summed && self.shift.is_rise() && !scene.evidence.absent.is_empty() {
+        if is_summed && self.shift.is_rise() && !context.evidence.absent.is_empty() {
             return true;
         }
         let lower = axis.period(if self.shift.is_rise() { past } else { steps });
-        if is_summed && scene.members().any(|member| has_lost_history(member, lower)) {
+        if is_summed && context.members().any(|member| has_lost_history(member, lower)) {
             return true;
         }
         if self.group() != Group::Load {
@@ -117,7 +117,7 @@ impl Candidate<'_> {
         let whole = Subject { operation: self.subject.operation, ..Subject::default() };
         let sum = all.get(&(self.figure, whole));
         let moved = sum.and_then(|sum| Some(sum.mean(steps)? - sum.mean(past)?)).unwrap_or(0.0);
-        let mut slices = scene.members().flat_map(|member| member.during(lower));
+        let mut slices = context.members().flat_map(|member| member.during(lower));
         moved / (after - before) < 0.5 && slices.any(|slice| slice.sources.len() >= FULL_TABLE)
     }
 
@@ -141,10 +141,10 @@ impl Candidate<'_> {
         words
     }
 
-    fn into_change(self, scene: &Scene, axis: &Axis) -> Change {
+    fn into_change(self, context: &Context, axis: &Axis) -> Change {
         let Shift { before, after, .. } = self.shift;
         let unit = self.figure.nature().unit;
-        let members = Vec::from_iter(self.members.iter().map(|rank| scene.name(*rank)));
+        let members = Vec::from_iter(self.members.iter().map(|rank| context.name(*rank)));
         let period = axis.period(&self.shift.steps);
         let is_ongoing = self.shift.steps.end == axis.steps();
         let mut words = format!(
@@ -180,21 +180,21 @@ impl Candidate<'_> {
 }
 
 /// The shift of each series that has one, the largest first.
-fn candidates<'a>(scene: &Scene<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
-    let all = series::all(scene, axis);
+fn candidates<'a>(context: &Context<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
+    let all = series::all(context, axis);
     // Whoever asks about an incident may miss its first moments.
-    let steps = axis.during(scene.period.widened(MINUTE, MINUTE));
+    let steps = axis.during(context.period.widened(MINUTE, MINUTE));
     let mut found = Vec::new();
     for (&(figure, subject), series) in &all {
         let search = Search { axis, series, nature: figure.nature() };
         let Some(shift) = search.largest(steps.clone()) else { continue };
-        if axis.period(&shift.steps).overlaps(scene.period) {
+        if axis.period(&shift.steps).overlaps(context.period) {
             let is_daily = search.is_daily(&shift);
             let members = Vec::from_iter(subject.member);
             found.push(Candidate { figure, subject, shift, is_daily, members });
         }
     }
-    found.retain(|candidate| !candidate.is_doubtful(scene, axis, &all));
+    found.retain(|candidate| !candidate.is_doubtful(context, axis, &all));
     found.sort_by_key(|candidate| (candidate.figure, candidate.subject));
     found.sort_by(|one, other| {
         one.is_daily.cmp(&other.is_daily).then(other.score().total_cmp(&one.score()))
@@ -203,14 +203,14 @@ fn candidates<'a>(scene: &Scene<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
 }
 
 /// The largest changes in the period; `None` if the members remember too little.
-pub fn largest(scene: &Scene) -> Option<Vec<Change>> {
-    let axis = Axis::new(scene);
+pub fn largest(context: &Context) -> Option<Vec<Change>> {
+    let axis = Axis::new(context);
     if axis.steps() < MIN_STEPS_BEFORE + MIN_STEPS {
         return None;
     }
     // Each has its place within its group.
     let mut chosen = Vec::<(usize, Candidate)>::new();
-    for candidate in candidates(scene, &axis) {
+    for candidate in candidates(context, &axis) {
         let place = chosen.iter().filter(|(_, it)| it.group() == candidate.group()).count();
         match chosen.iter_mut().find(|(_, larger)| candidate.repeats(larger)) {
             Some((_, larger)) => larger.members.extend(candidate.members),
@@ -220,5 +220,5 @@ pub fn largest(scene: &Scene) -> Option<Vec<Change>> {
     }
     chosen.sort_by_key(|(place, it)| (it.is_daily, *place, it.group()));
     chosen.truncate(MAX_CHANGES);
-    Some(chosen.into_iter().map(|(_, it)| it.into_change(scene, &axis)).collect())
+    Some(chosen.into_iter().map(|(_, it)| it.into_change(context, &axis)).collect())
 }

@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
 use super::figures::{self, Figure, Sample, Subject};
-use crate::scene::{DAY, HOUR, Scene};
+use crate::context::{Context, DAY, HOUR};
 
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
 /// A step is this many times shorter than its age, much as a slice of the history is.
@@ -28,10 +28,10 @@ pub struct Axis {
 
 impl Axis {
     /// It reaches a day and some hours before the period.
-    pub fn new(scene: &Scene) -> Axis {
-        let end = scene.period.until;
-        let known = scene.evidence.period().from + WARM_UP;
-        let start = scene.period.from.since(DAY + HOUR + HOUR).max(known);
+    pub fn new(context: &Context) -> Axis {
+        let end = context.period.until;
+        let known = context.evidence.period().from + WARM_UP;
+        let start = context.period.from.since(DAY + HOUR + HOUR).max(known);
         let mut edges = vec![end];
         let mut edge = end;
         while edge >= start + SHORTEST_STEP && edges.len() <= MAX_STEPS {
@@ -92,9 +92,9 @@ fn running_sums(values: &[f64]) -> Vec<f64> {
 }
 
 /// For how many seconds of each step some member has a history. A gap is no time without requests.
-fn uptime(scene: &Scene, axis: &Axis) -> Vec<f64> {
+fn uptime(context: &Context, axis: &Axis) -> Vec<f64> {
     let mut longest = vec![0.0_f64; axis.steps()];
-    for member in scene.members() {
+    for member in context.members() {
         let mut own = vec![0.0; axis.steps()];
         for slice in &member.slices {
             for (step, part) in axis.parts(slice.period) {
@@ -120,10 +120,11 @@ fn class_of<'a>(error: &'a str, known: &mut Vec<&'a str>) -> &'a str {
 
 pub type AllSeries<'a> = FxHashMap<(Figure, Subject<'a>), Series>;
 
-pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
+pub fn all<'a>(context: &Context<'a>, axis: &Axis) -> AllSeries<'a> {
     let whole = axis.period(&(0..axis.steps()));
-    let slices =
-        scene.members().flat_map(|it| it.during(whole).iter().map(|slice| (it.state.rank, slice)));
+    let slices = context
+        .members()
+        .flat_map(|it| it.during(whole).iter().map(|slice| (it.state.rank, slice)));
     let mut slices = Vec::from_iter(slices);
     // If there are too many names, the latest count.
     slices.sort_by_key(|(_, slice)| std::cmp::Reverse(slice.period));
@@ -155,7 +156,7 @@ pub fn all<'a>(scene: &Scene<'a>, axis: &Axis) -> AllSeries<'a> {
             }
         });
     }
-    let uptime = uptime(scene, axis);
+    let uptime = uptime(context, axis);
     let series = steps.into_iter().map(|(key, (amounts, weights))| {
         let weights = if weights.is_empty() { &uptime } else { &weights };
         (key, Series { amounts: running_sums(&amounts), weights: running_sums(weights) })

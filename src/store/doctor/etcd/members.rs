@@ -7,16 +7,16 @@ use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, Stock};
 use laconic_raft::Micros;
 
 use crate::advice::Advice;
+use crate::context::{Context, GAP};
 use crate::kind::Kind;
 use crate::phrases::{list, time};
-use crate::scene::{GAP, Scene};
-use crate::suspect::{Severity, Sighting, Suspect, span};
+use crate::suspect::{Occurrence, Severity, Suspect, span};
 use crate::thresholds::{BACKLOG_ENTRIES, BACKLOG_SECONDS};
 
 /// The steps for members whose data differ. `odd` is the one that differs from all others.
-pub fn divergence_advice(scene: &Scene, odd: Option<u8>) -> Advice {
+pub fn divergence_advice(context: &Context, odd: Option<u8>) -> Advice {
     let compare = "Compare the members with `etcdctl endpoint hashkv --cluster`.";
-    let Some((rank, peer)) = scene.peers().find(|(rank, _)| Some(*rank) == odd) else {
+    let Some((rank, peer)) = context.peers().find(|(rank, _)| Some(*rank) == odd) else {
         return Advice::from([
             compare,
             "Save a snapshot of each member. Then replace the members that differ from the \
@@ -24,7 +24,7 @@ pub fn divergence_advice(scene: &Scene, odd: Option<u8>) -> Advice {
             "If the alarm CORRUPT is active, end it with `etcdctl alarm disarm`.",
         ]);
     };
-    let name = scene.name(rank);
+    let name = context.name(rank);
     Advice::from([
         format!("Take {name} out of the clients' endpoints."),
         format!("{compare} Keep a copy of the data folder of {name}."),
@@ -36,13 +36,13 @@ pub fn divergence_advice(scene: &Scene, odd: Option<u8>) -> Advice {
     ])
 }
 
-fn divergence(scene: &Scene, etcd: &Etcd) -> Option<Suspect> {
+fn divergence(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     let Divergence { rank, other, revisions, samples } = *etcd.diverged.first()?;
     let is_in_all =
         |it: &u8| etcd.diverged.iter().all(|pair| pair.rank == *it || pair.other == *it);
     let odd = [rank, other].into_iter().find(is_in_all).filter(|_| etcd.diverged.len() > 1);
     let ranks = odd.map_or(vec![rank, other], |odd| vec![odd]);
-    let names = Vec::from_iter(ranks.iter().map(|rank| scene.name(*rank)));
+    let names = Vec::from_iter(ranks.iter().map(|rank| context.name(*rank)));
     let mut suspect = Suspect::warning(Kind::CorruptCluster, names, etcd.sampled?);
     suspect.members = ranks;
     suspect.severity = Some(Severity::Hurt);
@@ -51,18 +51,18 @@ fn divergence(scene: &Scene, etcd: &Etcd) -> Option<Suspect> {
     suspect.words = format!(
         "The members have diverged. In {samples} samples, {} had applied all entries that {} had, \
          and still had a lower revision: last {} against {}.",
-        scene.name(rank),
-        scene.name(other),
+        context.name(rank),
+        context.name(other),
         revisions.0,
         revisions.1,
     );
-    suspect.advice = divergence_advice(scene, odd);
+    suspect.advice = divergence_advice(context, odd);
     Some(suspect)
 }
 
 /// A member that stays far behind, unless one of the `suspects` is about it. That one says so then.
-fn backlog(scene: &Scene, member: &MemberHistory, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let levels = scene.so_far(member).iter().rev();
+fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) -> Option<Suspect> {
+    let levels = context.so_far(member).iter().rev();
     let levels =
         levels.map_while(|slice| Some((slice.period, slice.levels.get(&Stock::Backlog)?.value)));
     let behind = Vec::from_iter(levels.take_while(|(_, entries)| *entries >= BACKLOG_ENTRIES));
@@ -92,16 +92,17 @@ fn backlog(scene: &Scene, member: &MemberHistory, suspects: &mut [Suspect]) -> O
     Some(suspect)
 }
 
-fn clock_drift(scene: &Scene) -> Option<Suspect> {
+fn clock_drift(context: &Context) -> Option<Suspect> {
     let mut pairs = BTreeMap::<(u8, u8), u64>::new();
-    let mut sightings = Vec::new();
-    for member in scene.members() {
+    let mut occurrences = Vec::new();
+    for member in context.members() {
         let rank = member.state.rank;
-        for (at, event) in member.during(scene.period).iter().flat_map(|slice| &slice.events) {
+        for (at, event) in member.during(context.period).iter().flat_map(|slice| &slice.events) {
             if let Event::ClockDrift { other, drift_us } = *event {
                 pairs.insert((rank.min(other), rank.max(other)), drift_us);
                 // etcd repeats this warning every 30 seconds.
-                sightings.push(Sighting::of(Period::new(*at, *at + GAP).widened(Micros(0), GAP)));
+                occurrences
+                    .push(Occurrence::of(Period::new(*at, *at + GAP).widened(Micros(0), GAP)));
             }
         }
     }
@@ -110,15 +111,15 @@ fn clock_drift(scene: &Scene) -> Option<Suspect> {
     let ranks = Vec::from_iter([one, other].into_iter().filter(is_in_all));
     let mut suspect = Suspect::new(
         Kind::ClockSkew,
-        Vec::from_iter(ranks.iter().map(|it| scene.name(*it))),
-        sightings,
+        Vec::from_iter(ranks.iter().map(|it| context.name(*it))),
+        occurrences,
     );
     // A single late probe looks like a drift too.
     suspect.severity =
-        Some(if suspect.sightings.len() > 2 { Severity::Warning } else { Severity::Note });
+        Some(if suspect.occurrences.len() > 2 { Severity::Warning } else { Severity::Note });
     suspect.words = format!(
         "The clocks of {} differ by {}. Certificates and tokens depend on them.",
-        list([one, other].map(|rank| scene.name(rank))),
+        list([one, other].map(|rank| context.name(rank))),
         time(drift_us),
     );
     suspect.advice = "Check the time service of those machines with `timedatectl`.".into();
@@ -126,9 +127,10 @@ fn clock_drift(scene: &Scene) -> Option<Suspect> {
     Some(suspect)
 }
 
-pub fn add_suspects(scene: &Scene, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
-    let mut found = Vec::from_iter(scene.members().filter_map(|it| backlog(scene, it, suspects)));
-    found.extend(divergence(scene, etcd).filter(|it| it.was_seen_in(scene.period)));
-    found.extend(clock_drift(scene));
+pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
+    let mut found =
+        Vec::from_iter(context.members().filter_map(|it| backlog(context, it, suspects)));
+    found.extend(divergence(context, etcd).filter(|it| it.was_seen_in(context.period)));
+    found.extend(clock_drift(context));
     suspects.extend(found);
 }

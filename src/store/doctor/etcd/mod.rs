@@ -13,8 +13,8 @@ use laconic_budget::words::{count, counted};
 use laconic_history::{Etcd, Period};
 use laconic_raft::Micros;
 
+use crate::context::Context;
 use crate::phrases::{about, size, time, time_of_day};
-use crate::scene::Scene;
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
 pub fn calm_lead(etcd: &Etcd) -> &'static str {
@@ -30,14 +30,16 @@ pub fn calm_lead(etcd: &Etcd) -> &'static str {
 }
 
 /// A sentence on each source, each after a space.
-pub fn figures(scene: &Scene, etcd: &Etcd) -> String {
+pub fn figures(context: &Context, etcd: &Etcd) -> String {
     let mut words = String::new();
     if let Some(sampled) =
-        etcd.sampled.filter(|it| it.overlaps(scene.period) && !etcd.measured.is_empty())
+        etcd.sampled.filter(|it| it.overlaps(context.period) && !etcd.measured.is_empty())
     {
-        let period =
-            Period::new(sampled.from.max(scene.period.from), sampled.until.min(scene.period.until));
-        let sum = scene.sum(period);
+        let period = Period::new(
+            sampled.from.max(context.period.from),
+            sampled.until.min(context.period.until),
+        );
+        let sum = context.sum(period);
         // Only the doctor's own reads have times.
         words += &format!(
             " In {}, etcd got {}, and {} failed. Of the doctor's own {}, {} took longer than {}.",
@@ -45,12 +47,12 @@ pub fn figures(scene: &Scene, etcd: &Etcd) -> String {
             counted(sum.total.requests, "request", "requests"),
             count(sum.total.failed),
             counted(sum.latencies.values().sum(), "read", "reads"),
-            count(sum.requests_longer_than(Micros(scene.goal))),
-            time(scene.goal),
+            count(sum.requests_longer_than(Micros(context.goal))),
+            time(context.goal),
         );
     }
-    let logs = scene.members().filter(|member| etcd.logged.contains(&member.state.rank));
-    let covered = logs.flat_map(|member| member.during(scene.period)).map(|slice| slice.period);
+    let logs = context.members().filter(|member| etcd.logged.contains(&member.state.rank));
+    let covered = logs.flat_map(|member| member.during(context.period)).map(|slice| slice.period);
     if let Some(covered) = covered.reduce(Period::joined) {
         words += &format!(
             " The logs of {} cover {} from {}.",

@@ -8,10 +8,10 @@ use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
 use laconic_raft::Micros;
 
 use crate::advice::{Advice, DISARM, REVISION, argument};
+use crate::context::Context;
 use crate::culprits::Culprits;
 use crate::kind::Kind;
 use crate::phrases::{about, size};
-use crate::scene::Scene;
 use crate::suspect::Suspect;
 use crate::thresholds::Percent;
 use crate::trend::USUAL_COMPACTION;
@@ -25,8 +25,8 @@ const DEFRAGMENT: &str = "Give the free pages back with `etcdctl defrag --cluste
                           --command-timeout=10m`. Each member serves nothing during its turn.";
 
 /// Whether something has compacted the history lately, as Kubernetes does.
-pub fn is_compacted_regularly(scene: &Scene, etcd: &Etcd) -> bool {
-    let age = |at: Micros| scene.period.until.since(at);
+pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
+    let age = |at: Micros| context.period.until.since(at);
     etcd.last_compaction.is_some_and(|at| age(at).0 <= 2 * USUAL_COMPACTION.0)
 }
 
@@ -74,12 +74,12 @@ fn add_contents(suspect: &mut Suspect, contents: &Contents) {
         .collect();
 }
 
-fn history_words(scene: &Scene, etcd: &Etcd, revisions: u64, keys: u64) -> String {
+fn history_words(context: &Context, etcd: &Etcd, revisions: u64, keys: u64) -> String {
     let last = match etcd.last_compaction {
         _ if etcd.was_never_compacted => ", and was never compacted".to_owned(),
         Some(at) => format!(
             ", and was last compacted {} ago",
-            about(scene.period.until.since(at).as_seconds())
+            about(context.period.until.since(at).as_seconds())
         ),
         None => String::new(),
     };
@@ -91,7 +91,7 @@ fn history_words(scene: &Scene, etcd: &Etcd, revisions: u64, keys: u64) -> Strin
 }
 
 /// The steps that keep the quota from filling again.
-fn add_lasting_steps(scene: &Scene, etcd: &Etcd, suspect: &mut Suspect, quota: u64) {
+fn add_lasting_steps(context: &Context, etcd: &Etcd, suspect: &mut Suspect, quota: u64) {
     if let [culprit] = suspect.culprit.names() {
         suspect
             .advice
@@ -114,7 +114,7 @@ fn add_lasting_steps(scene: &Scene, etcd: &Etcd, suspect: &mut Suspect, quota: u
             "If the file is still large, delete keys and repeat these steps, or {raise}."
         )),
     }
-    suspect.advice.then(if is_compacted_regularly(scene, etcd) {
+    suspect.advice.then(if is_compacted_regularly(context, etcd) {
         "If the job that compacts has stopped, start it again. Otherwise compact more often."
     } else {
         "Make sure that something compacts regularly: Kubernetes' API server, or etcd itself with \
@@ -123,13 +123,13 @@ fn add_lasting_steps(scene: &Scene, etcd: &Etcd, suspect: &mut Suspect, quota: u
 }
 
 /// Adds what fills the quota of `member`, and the advice that fits.
-pub fn add_holders(scene: &Scene, etcd: &Etcd, member: &MemberHistory, suspect: &mut Suspect) {
+pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspect: &mut Suspect) {
     suspect.culprit = Culprits::default();
-    if !suspect.was_seen_in(scene.end()) && scene.is_now() {
+    if !suspect.was_seen_in(context.end()) && context.is_now() {
         suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();
         return;
     }
-    let levels = scene.so_far(member).last().map(|slice| &slice.levels);
+    let levels = context.so_far(member).last().map(|slice| &slice.levels);
     let level = |stock| levels?.get(&stock);
     let value = |stock| level(stock).map(|level| level.value);
     let file = value(Stock::Quota).unwrap_or(0);
@@ -140,7 +140,7 @@ pub fn add_holders(scene: &Scene, etcd: &Etcd, member: &MemberHistory, suspect: 
     let is_mostly_free = MAIN_PART.is_reached(free, file);
     if !is_mostly_free {
         if let Some((revisions, keys)) = value(Stock::History).zip(value(Stock::Keys)) {
-            suspect.add(&history_words(scene, etcd, revisions, keys));
+            suspect.add(&history_words(context, etcd, revisions, keys));
         }
         if let Some(contents) = &etcd.contents {
             add_contents(suspect, contents);
@@ -160,6 +160,6 @@ pub fn add_holders(scene: &Scene, etcd: &Etcd, member: &MemberHistory, suspect: 
     if !is_mostly_free {
         let quota =
             level(Stock::Quota).map(|level| level.limit).filter(|it| *it > 0).unwrap_or(file);
-        add_lasting_steps(scene, etcd, suspect, quota);
+        add_lasting_steps(context, etcd, suspect, quota);
     }
 }

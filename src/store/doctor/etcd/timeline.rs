@@ -5,9 +5,9 @@ use laconic_history::{Act, Ending, Event};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::context::Context;
 use crate::kind::Kind;
 use crate::phrases::about;
-use crate::scene::Scene;
 use crate::trouble::Trouble;
 
 /// Something that happened.
@@ -19,7 +19,7 @@ pub struct Moment {
     pub words: String,
 }
 
-fn event_words(scene: &Scene, name: &str, event: &Event) -> Option<String> {
+fn event_words(context: &Context, name: &str, event: &Event) -> Option<String> {
     Some(match event {
         Event::Started { after: Ending::Never, .. } => {
             format!("{name} started for the first time.")
@@ -31,7 +31,9 @@ fn event_words(scene: &Scene, name: &str, event: &Event) -> Option<String> {
         Event::Stopped { failure } if failure.is_empty() => format!("{name} was asked to stop."),
         Event::Stopped { failure } => format!("{name} ended with: {failure}."),
         Event::Removed { name: removed, .. } => format!("{name} applied the removal of {removed}."),
-        Event::SnapshotSent { to, .. } => format!("{name} sent a snapshot to {}.", scene.name(*to)),
+        Event::SnapshotSent { to, .. } => {
+            format!("{name} sent a snapshot to {}.", context.name(*to))
+        }
         Event::Acted { act: Act::Backup, .. } => format!("{name} began to send a backup."),
         Event::Acted { act: Act::Defragmentation, .. } => {
             format!("{name} finished a defragmentation.")
@@ -41,16 +43,19 @@ fn event_words(scene: &Scene, name: &str, event: &Event) -> Option<String> {
 }
 
 /// The members' events, the changes of leader, and each time of the `troubles`, oldest first.
-pub fn timeline(scene: &Scene, troubles: &[Trouble]) -> Vec<Moment> {
+pub fn timeline(context: &Context, troubles: &[Trouble]) -> Vec<Moment> {
     let mut moments = Vec::new();
-    for member in scene.members() {
+    for member in context.members() {
         let name = member.state.name();
-        for (at, event) in member.during(scene.period).iter().flat_map(|slice| &slice.events) {
-            moments
-                .extend(event_words(scene, &name, event).map(|words| Moment { at_us: *at, words }));
+        for (at, event) in member.during(context.period).iter().flat_map(|slice| &slice.events) {
+            moments.extend(
+                event_words(context, &name, event).map(|words| Moment { at_us: *at, words }),
+            );
         }
     }
-    for change in leader_changes(&scene.evidence.observations(scene.period), |it| scene.name(it)) {
+    for change in
+        leader_changes(&context.evidence.observations(context.period), |it| context.name(it))
+    {
         let words = format!("{} became the leader after {}.", change.to, change.from);
         moments.push(Moment { at_us: Micros(change.at_us), words });
     }

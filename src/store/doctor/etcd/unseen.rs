@@ -4,20 +4,24 @@ use laconic_budget::words::counted;
 use laconic_history::Etcd;
 
 use crate::advice::quoted;
+use crate::context::Context;
 use crate::phrases::{about, list};
-use crate::scene::Scene;
 
 const SAVE_LOG: &str = "Save each member's log, as with `journalctl -u etcd > etcd-1.log` or \
                         kubectl logs, and run `laconic doctor etcd-*.log`.";
 
-fn of_sampling(scene: &Scene, etcd: &Etcd) -> Vec<String> {
+fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
     let names = |is_meant: &dyn Fn(u8) -> bool| {
         list(
-            scene.peers().map(|(rank, _)| rank).filter(|it| is_meant(*it)).map(|it| scene.name(it)),
+            context
+                .peers()
+                .map(|(rank, _)| rank)
+                .filter(|it| is_meant(*it))
+                .map(|it| context.name(it)),
         )
     };
-    let was_asked = |rank| etcd.sampled.is_some_and(|it| !scene.during(rank, it).is_empty());
-    let is_absent = |rank| scene.evidence.absent.iter().any(|absent| absent.rank == rank);
+    let was_asked = |rank| etcd.sampled.is_some_and(|it| !context.during(rank, it).is_empty());
+    let is_absent = |rank| context.evidence.absent.iter().any(|absent| absent.rank == rank);
     let mut lines = Vec::new();
     let unmeasured = names(&|rank| was_asked(rank) && !etcd.measured.contains(&rank));
     if !unmeasured.is_empty() {
@@ -60,8 +64,8 @@ fn of_sampling(scene: &Scene, etcd: &Etcd) -> Vec<String> {
     lines
 }
 
-fn of_files(scene: &Scene, etcd: &Etcd) -> Vec<String> {
-    let url = quoted(scene.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
+fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
+    let url = quoted(context.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
     let sample = format!("`laconic doctor --endpoints={url}`");
     if etcd.logged.is_empty() {
         return vec![
@@ -76,8 +80,8 @@ fn of_files(scene: &Scene, etcd: &Etcd) -> Vec<String> {
         "etcd logs only requests above 100 ms and syncs above 1 s, and no pause. To measure those, \
          run {sample} on the running cluster."
     )];
-    let unlogged = scene.peers().map(|(rank, _)| rank).filter(|rank| !etcd.logged.contains(rank));
-    let unlogged = list(unlogged.map(|rank| scene.name(rank)));
+    let unlogged = context.peers().map(|(rank, _)| rank).filter(|rank| !etcd.logged.contains(rank));
+    let unlogged = list(unlogged.map(|rank| context.name(rank)));
     if !unlogged.is_empty() {
         lines.push(format!("The log of {unlogged} is missing. Give the doctor all logs together."));
     }
@@ -92,6 +96,6 @@ fn of_files(scene: &Scene, etcd: &Etcd) -> Vec<String> {
 }
 
 /// What the doctor could not see, each with the way to see it.
-pub fn unseen(scene: &Scene, etcd: &Etcd) -> Vec<String> {
-    if etcd.sampled.is_some() { of_sampling(scene, etcd) } else { of_files(scene, etcd) }
+pub fn unseen(context: &Context, etcd: &Etcd) -> Vec<String> {
+    if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) }
 }

@@ -2,7 +2,7 @@
 
 use laconic_raft::Micros;
 
-use super::queue::{FairQueue, Flow, Place};
+use super::queue::{FairQueue, Flow, QueuePosition};
 use super::window::{Ended, Window};
 
 /// The most requests that may wait at a gate.
@@ -47,7 +47,7 @@ impl<T> Gate<T> {
     }
 
     /// Lets `request` wait. A full queue drops the latest requests of its heaviest flow.
-    pub fn enqueue(&mut self, flow: Flow, cost: u64, bytes: u64, request: T) -> Place {
+    pub fn enqueue(&mut self, flow: Flow, cost: u64, bytes: u64, request: T) -> QueuePosition {
         self.waiting_bytes += bytes;
         let place = self.queue.push(flow, cost, Waiting { cost, bytes, request });
         while self.is_overfull() {
@@ -57,7 +57,7 @@ impl<T> Gate<T> {
     }
 
     /// Drops the request at `place`, if it still waits.
-    pub fn withdraw(&mut self, place: Place) {
+    pub fn withdraw(&mut self, place: QueuePosition) {
         self.waiting_bytes -= self.queue.remove(place).map_or(0, |waiting| waiting.bytes);
     }
 

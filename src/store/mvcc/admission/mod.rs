@@ -13,6 +13,6 @@ pub use cost::{
     LARGE_BYTES, cost_of, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values,
 };
 pub use gate::{Gate, MAX_WAITING, MAX_WAITING_BYTES};
-pub use queue::{FairQueue, Flow, Place};
+pub use queue::{FairQueue, Flow, QueuePosition};
 pub use rates::Rates;
 pub use window::{Ended, Window};

@@ -16,7 +16,7 @@ pub struct Flow {
 
 /// Where a request is in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct QueuePosition {
     end: u64,
     serial: u64,
 }
@@ -37,7 +37,7 @@ struct Backlog {
 
 /// A queue in which a request waits behind its own flow, and hardly behind others.
 pub struct FairQueue<T> {
-    waiting: BTreeMap<Place, Waiting<T>>,
+    waiting: BTreeMap<QueuePosition, Waiting<T>>,
     /// By client and part. Only flows with waiting requests are here.
     backlogs: BTreeMap<u64, BTreeMap<u64, Backlog>>,
     time: u64,
@@ -62,7 +62,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Adds a request.
-    pub fn push(&mut self, flow: Flow, cost: u64, item: T) -> Place {
+    pub fn push(&mut self, flow: Flow, cost: u64, item: T) -> QueuePosition {
         // More connections must not give a client a larger share.
         let is_new = !self.has(flow);
         let parts = self.backlogs.entry(flow.client).or_default();
@@ -72,7 +72,7 @@ impl<T> FairQueue<T> {
         backlog.end = start + cost * sharers;
         backlog.count += 1;
         self.serial += 1;
-        let place = Place { end: backlog.end, serial: self.serial };
+        let place = QueuePosition { end: backlog.end, serial: self.serial };
         self.waiting.insert(place, Waiting { flow, start, item });
         place
     }
@@ -90,7 +90,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Takes the request at `place`, if it still waits.
-    pub fn remove(&mut self, place: Place) -> Option<T> {
+    pub fn remove(&mut self, place: QueuePosition) -> Option<T> {
         let Waiting { flow, start, item } = self.waiting.remove(&place)?;
         let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
         let backlog = parts.get_mut(&flow.part).expect("its flow has a backlog");

@@ -97,7 +97,7 @@ impl Message for TxnRequest {
 }
 
 impl Request {
-    /// Whether members of `3281029` cannot decode this request from their logs.
+    /// Whether members of 0.1.3 cannot decode this request from their logs.
     pub fn is_deep(&self) -> bool {
         self.message_levels() > 100
     }

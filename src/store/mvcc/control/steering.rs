@@ -31,7 +31,7 @@ const LASTING: Micros = Micros::from_seconds(6);
 /// A shortfall is reported again when its figure has changed by this factor.
 const NOTABLE_FACTOR: f64 = 1.25;
 /// Heartbeats are at most this many times as frequent as the failover goal needs.
-const MAX_HASTE: u64 = 4;
+const MAX_SPEEDUP: u64 = 4;
 /// They may always take this share of the messages, because appends replace them under load.
 const HEARTBEAT_SHARE: f64 = 0.1;
 /// They become more frequent only if they then take at most this share of their room.
@@ -91,7 +91,7 @@ pub struct Steering {
     /// The gap that each window has needed, and when that window ended.
     needed: VecDeque<(Micros, Micros)>,
     /// How many times as frequent the heartbeats are as the failover goal needs.
-    haste: u64,
+    speedup: u64,
     recent: VecDeque<PastWindow>,
     /// For each limit: the latest balance, and the shortfall that was last reported.
     balances: Vec<(Balance, Option<Shortfall>)>,
@@ -111,7 +111,7 @@ impl Steering {
             pacer: Pacer::new(pace, !budget.is_empty()),
             sharing: Sharing::default(),
             needed: VecDeque::from([(now, pace.gap)]),
-            haste: 1,
+            speedup: 1,
             recent: VecDeque::new(),
             balances: budget.limits().map(unspent).collect(),
             unmeasured: Vec::new(),
@@ -128,8 +128,8 @@ impl Steering {
         self.pacer.pace.wait()
     }
 
-    pub(crate) const fn haste(&self) -> u64 {
-        self.haste
+    pub(crate) const fn speedup(&self) -> u64 {
+        self.speedup
     }
 
     /// Whether the leader `me` should [`Steering::decide`].
@@ -143,7 +143,7 @@ impl Steering {
         length >= WINDOW || (may_end_early && self.budget.limits().any(is_used_up))
     }
 
-    /// Ends a window, and sets the pace and the haste for the next.
+    /// Ends a window, and sets the pace and the heartbeats for the next.
     pub(crate) fn decide(&mut self, now: Micros, bounds: Bounds) -> Vec<BudgetNews> {
         let load = self.spending.take_load(now);
         let mut news = Vec::new();
@@ -166,7 +166,7 @@ impl Steering {
         self.recent.push_back(PastWindow { ended_at: now, needs: needs.clone(), other_messages });
 
         let decisions =
-            [self.choose_gap(now, &load, &needs, &forecast), self.choose_haste(&load, bounds)];
+            [self.choose_gap(now, &load, &needs, &forecast), self.choose_heartbeats(&load, bounds)];
         self.unmeasured.extend(decisions.into_iter().flatten());
         news.extend(self.unmeasured.iter().copied().map(BudgetNews::Decision));
         let outlooks = (0..needs.len()).filter_map(|place| self.update_balance(place));
@@ -216,22 +216,23 @@ impl Steering {
         })
     }
 
-    fn choose_haste(&mut self, load: &Load, bounds: Bounds) -> Option<BudgetDecision> {
+    fn choose_heartbeats(&mut self, load: &Load, bounds: Bounds) -> Option<BudgetDecision> {
         let allowed = self.budget.messages_per_second? as f64;
         let plan = bounds.plan?;
         let others = self.recent.iter().map(|window| window.other_messages).fold(0.0, f64::max);
         let room = (allowed - others).max(allowed * HEARTBEAT_SHARE);
-        let timers = |haste| plan.hastened(haste, bounds.shortest_timeout);
-        let messages = |haste| 2.0 * bounds.followers as f64 / timers(haste).heartbeat.as_seconds();
-        let most_within = |room| (1..=MAX_HASTE).rfind(|it| messages(*it) <= room).unwrap_or(1);
-        let before = self.haste;
-        self.haste = before.clamp(most_within(room * SAFE_SHARE), most_within(room));
-        let chosen = timers(self.haste);
+        let timers = |speedup| plan.sped_up(speedup, bounds.shortest_timeout);
+        let messages =
+            |speedup| 2.0 * bounds.followers as f64 / timers(speedup).heartbeat.as_seconds();
+        let most_within = |room| (1..=MAX_SPEEDUP).rfind(|it| messages(*it) <= room).unwrap_or(1);
+        let before = self.speedup;
+        self.speedup = before.clamp(most_within(room * SAFE_SHARE), most_within(room));
+        let chosen = timers(self.speedup);
         if chosen == timers(before) {
             return None;
         }
         let resource = Resource::Messages;
-        let factor = messages(self.haste) / messages(before);
+        let factor = messages(self.speedup) / messages(before);
         Some(BudgetDecision {
             choice: Choice::Timers {
                 heartbeat_us: chosen.heartbeat.0,

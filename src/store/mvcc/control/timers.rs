@@ -103,11 +103,11 @@ impl Plan {
         }
     }
 
-    /// These timers with up to `haste` times as many heartbeats. The timeout falls by as much as
+    /// These timers with up to `speedup` times as many heartbeats. The timeout falls by as much as
     /// their interval, so a heartbeat may be as late as before (rule R85).
     #[must_use]
-    pub fn hastened(self, haste: u64, shortest_timeout: Micros) -> Plan {
-        let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / haste));
+    pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> Plan {
+        let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / speedup));
         let gain = wanted.min(self.timeout.since(shortest_timeout));
         Plan {
             timeout: self.timeout.since(gain),

@@ -34,7 +34,7 @@ pub use laconic_wal::names;
 pub use opening::{LogGrowth, Recovered};
 pub use repair::readable_end;
 pub(crate) use restart::may_repeat;
-pub use restart::{Recollection, Remains, Restart, Step, Unusable};
+pub use restart::{IntactPrefix, Restart, Step, TermBound, Unusable};
 pub(crate) use saving::versions_in;
 pub use saving::{SaveJob, SaveResult, Saved, save};
 pub use writing::{Disk, WriteJob};

@@ -17,7 +17,7 @@ use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
 use super::damaged::{Repair, max_aside_bytes};
 use super::opening::{Recovered, handle, read_state};
-use super::restart::{Recollection, Remains, Restart, Unusable};
+use super::restart::{IntactPrefix, Restart, TermBound, Unusable};
 use super::state_file::StateFile;
 use super::writing::{Disk, failed};
 use crate::state::{Members, State};
@@ -71,7 +71,7 @@ impl<F: Files> Disk<F> {
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
         cause: &Unusable,
-        all: Recollection,
+        all: TermBound,
         id: u64,
     ) -> Result<(Disk<F>, Recovered), Unusable> {
         all.store(values, restart, id)?;
@@ -179,7 +179,10 @@ fn rebuild(
     // Nobody wants an empty store in place of a damaged one.
     let goes_on = restart.accepts_loss && rebuilt.log().last_index() > 0;
     if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !goes_on) {
-        return Err(Unusable::NoCopy { cause, remains: Remains::of(state, rebuilt.log(), loss) });
+        return Err(Unusable::NoCopy {
+            cause,
+            intact: IntactPrefix::of(state, rebuilt.log(), loss),
+        });
     }
 
     // The new log may need any amount of room. The start makes the reserve again.
@@ -234,7 +237,7 @@ fn read_base(
     if trailer::restore(files, &name, &found).map_err(|source| failed(files, &name, source))? {
         return read(files);
     }
-    // A file of `e561a3a` can locate one damaged byte.
+    // A file of 0.2.0 can locate one damaged byte.
     let mut content = found.content;
     let Some(correction) = Locator::correction(&content) else { return Ok(None) };
     let mut toggle = |files: &mut Box<dyn Files>| {

@@ -17,7 +17,7 @@ use crate::values::ValueFiles;
 const UNSEEN_STARTS: u32 = 1_024;
 
 /// Whether a member that has joined in the incarnation `since` may have used `incarnation` before.
-/// That needs a [`Recollection`], which misses a start that no other member has stored.
+/// That needs a [`TermBound`], which misses a start that no other member has stored.
 pub(crate) const fn may_repeat(incarnation: u32, since: u32) -> bool {
     incarnation > since + UNSEEN_STARTS
 }
@@ -32,12 +32,12 @@ pub enum Unusable {
         /// The damage.
         cause: StoreError,
         /// What is left without those entries.
-        remains: Remains,
+        intact: IntactPrefix,
     },
     /// Both the end of the log and the term file are lost. The member may have voted in any term,
-    /// so it needs the [`Recollection`] of all others.
+    /// so it needs the [`TermBound`] of all others.
     TermLost(StoreError),
-    /// Another member has known a later start. This one needs the [`Recollection`] too (rule R80).
+    /// Another member has known a later start. This one needs the [`TermBound`] too (rule R80).
     Outdated,
     /// The folder is outdated, and may have another history than the cluster.
     Forked,
@@ -46,9 +46,9 @@ pub enum Unusable {
 /// What a member does whose files are [`Unusable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It waits for the [`Recollection`] of all other members, and opens its files with that.
+    /// It waits for the [`TermBound`] of all other members, and opens its files with that.
     AskOthers,
-    /// It opens its files with [`Recollection::ALONE`].
+    /// It opens its files with [`TermBound::ALONE`].
     GoOnAlone,
     /// It exits, and tells the operator what would start it.
     Exit,
@@ -67,7 +67,7 @@ impl Unusable {
 
 /// What a member keeps if it gives up the entries that its log has lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Remains {
+pub struct IntactPrefix {
     /// The last index before the damage. 0: nothing is left.
     pub index: Index,
     /// The revision at that index.
@@ -78,14 +78,14 @@ pub struct Remains {
     pub lost_entries: Option<u64>,
 }
 
-impl Remains {
+impl IntactPrefix {
     /// What is left of `state`, the `log` that continues it, and that log's `loss`.
-    pub fn of(state: State, log: &Log, loss: &Loss) -> Remains {
+    pub fn of(state: State, log: &Log, loss: &Loss) -> IntactPrefix {
         let entries = log.range(state.index + 1, log.last_index());
         let State { index, keys, .. } = replay(state, entries);
         let end = Some(loss.through.index).filter(|end| *end < Index::MAX);
         let lost_entries = end.map(|end| end.saturating_sub(index));
-        Remains { index, revision: keys.revision(), keys: keys.count(), lost_entries }
+        IntactPrefix { index, revision: keys.revision(), keys: keys.count(), lost_entries }
     }
 }
 
@@ -119,7 +119,7 @@ impl Restart<'_> {
 /// What other members know that bounds the past of one that has lost its term. Every term begins
 /// with a candidate that stores it, so the highest term of all others is at least its own.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Recollection {
+pub struct TermBound {
     #[prost(uint64, tag = "1")]
     term: Term,
     /// The latest known incarnation of that member.
@@ -130,14 +130,14 @@ pub struct Recollection {
     promise_us: u64,
 }
 
-impl Recollection {
+impl TermBound {
     /// What a member assumes that goes on alone. No other member relies on its votes then.
-    pub const ALONE: Recollection = Recollection { term: 1, incarnation: 0, promise_us: 0 };
+    pub const ALONE: TermBound = TermBound { term: 1, incarnation: 0, promise_us: 0 };
 
     /// What `raft` knows about `member`.
-    pub fn of(raft: &Raft, member: Member) -> Recollection {
+    pub fn of(raft: &Raft, member: Member) -> TermBound {
         let tuning = raft.tuning();
-        Recollection {
+        TermBound {
             term: raft.term(),
             incarnation: raft.lives().get(member.rank()).map_or(0, |known| known.number),
             promise_us: tuning.promise().max(tuning.promise_under_load()).0,
@@ -146,8 +146,8 @@ impl Recollection {
 
     /// What two members know together.
     #[must_use]
-    pub fn joined_with(self, other: Recollection) -> Recollection {
-        Recollection {
+    pub fn joined_with(self, other: TermBound) -> TermBound {
+        TermBound {
             term: self.term.max(other.term),
             incarnation: self.incarnation.max(other.incarnation),
             promise_us: self.promise_us.max(other.promise_us),

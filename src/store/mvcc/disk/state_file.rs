@@ -4,7 +4,7 @@
 //! key shares with the last one, the length of the rest, its revision, the age of its key, its
 //! version, lease, length and place. The revision and the place are differences to the last ones.
 //! Then come its digest (8 bytes) and the rest of its key. The file ends with a [`Trailer`],
-//! which only a repair needs. Files of `e561a3a` end with a locator of one damaged byte instead.
+//! which only a repair needs. Files of 0.2.0 end with a locator of one damaged byte instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -282,7 +282,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
     Ok(StateFile { snapshot, lengths, ending: reader.finish() })
 }
 
-/// Converts a state file of `3281029`, which has the values themselves. Those are copied to files
+/// Converts a state file of 0.1.3, which has the values themselves. Those are copied to files
 /// of their own, and the state file is replaced last. So a crash leaves the old file or the new.
 fn migrate(values: &Arc<ValueFiles>, chunks: Chunks<&mut Reader>) -> io::Result<()> {
     // That version had no files of copies, so any are from an interrupted conversion.

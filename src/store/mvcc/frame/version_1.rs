@@ -1,4 +1,4 @@
-//! Version 1 of the peer protocol, for rolling upgrades from `3281029`. It wraps the core's
+//! Version 1 of the peer protocol, for rolling upgrades from 0.1.3. It wraps the core's
 //! messages in the JSON of the course's replica, where each member's ID is its rank in hex.
 
 use laconic_raft::{Cause, Kind};

@@ -43,8 +43,8 @@ impl Node {
     /// What a leader with a failover goal has measured, and the timers that it aims at.
     pub fn plan(&self) -> Option<(Delays, Plan)> {
         let (delays, plan) = self.plan_for_goal()?;
-        let haste = self.steering().map_or(1, Steering::haste);
-        Some((delays, plan.hastened(haste, delays.shortest_timeout(&self.settings.tuning))))
+        let speedup = self.steering().map_or(1, Steering::speedup);
+        Some((delays, plan.sped_up(speedup, delays.shortest_timeout(&self.settings.tuning))))
     }
 
     /// The delays of an election among the other voters; `None` if none of them was timed.

@@ -143,7 +143,7 @@ impl Auth {
         self.changes.saturating_add(1)
     }
 
-    /// Whether anything has ever changed. Members of `3281029` cannot follow such a cluster.
+    /// Whether anything has ever changed. Members of 0.1.3 cannot follow such a cluster.
     pub fn is_used(&self) -> bool {
         let Auth { is_enabled, changes, users, roles, token_key, coverages: _ } = self;
         let is_empty = users.is_empty() && roles.is_empty() && token_key.is_empty();

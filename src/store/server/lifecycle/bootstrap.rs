@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
-use laconic_mvcc::disk::{self, Disk, Recovered, Remains};
+use laconic_mvcc::disk::{self, Disk, IntactPrefix, Recovered};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::values::ValueFiles;
@@ -193,8 +193,8 @@ async fn force_new_cluster(
 ) -> Result<(), Failure> {
     let refused = |cause: &str| Failure::input("--force-new-cluster", cause);
     let Recovered { state, stored, loss, .. } = &*recovered;
-    let remains = loss.as_ref().map(|loss| Remains::of(state.clone(), &stored.log, loss));
-    if remains.is_some_and(|remains| remains.index == 0) {
+    let intact = loss.as_ref().map(|loss| IntactPrefix::of(state.clone(), &stored.log, loss));
+    if intact.is_some_and(|intact| intact.index == 0) {
         let advice = format!("use another member, or {}", rebuild::RESTORE);
         return Err(refused(&format!(
             "the files are damaged. {}: {advice}",
@@ -219,8 +219,8 @@ async fn force_new_cluster(
          another may have had more. Remove the flag before you add members",
         index - 1
     );
-    if let Some(remains) = remains {
-        tracing::warn!("--force-new-cluster {}", rebuild::describe(remains));
+    if let Some(intact) = intact {
+        tracing::warn!("--force-new-cluster {}", rebuild::describe(intact));
     }
     identity.origin.forced = random().max(1);
     let written = identity.write(disk.files());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::disk::{
-    Disk, Recollection, Recovered, Remains, Repair, Restart, Step, Unusable, readable_end,
+    Disk, IntactPrefix, Recovered, Repair, Restart, Step, TermBound, Unusable, readable_end,
 };
 use laconic_mvcc::state::Slot;
 use laconic_mvcc::values::ValueFiles;
@@ -70,7 +70,7 @@ pub async fn open(
                 |slot: &&Slot| !slot.is_removed() && slot.member.id != identity.member_id;
             check_majority_is_down(identity, &Vec::from_iter(slots.filter(is_other)), false, tls)
                 .await?;
-            Some(Recollection::ALONE)
+            Some(TermBound::ALONE)
         }
         Step::AskOthers => {
             log_question(&cause, &folder.name());
@@ -130,12 +130,12 @@ fn explain(unusable: Unusable, folder: &str) -> Failure {
     let alone = "there is no other member with a copy";
     Failure::Environment(match unusable {
         Unusable::Failed(error) => return error.into(),
-        Unusable::NoCopy { cause, remains } if remains.index == 0 => {
+        Unusable::NoCopy { cause, intact } if intact.index == 0 => {
             format!("{cause}, and {alone}. {NOTHING_LEFT}: {RESTORE}")
         }
-        Unusable::NoCopy { cause, remains } => format!(
+        Unusable::NoCopy { cause, intact } => format!(
             "{cause}, and {alone}: {RESTORE}, or start once with --force-new-cluster, which {}",
-            describe(remains)
+            describe(intact)
         ),
         Unusable::TermLost(cause) => format!(
             "{cause}, and so is this member's term, and {alone}: {RESTORE}, or start once with \
@@ -147,8 +147,8 @@ fn explain(unusable: Unusable, folder: &str) -> Failure {
 }
 
 /// What `--force-new-cluster` does to a damaged log, without a subject (rule R82).
-pub fn describe(remains: Remains) -> String {
-    let Remains { index, revision, keys, lost_entries } = remains;
+pub fn describe(intact: IntactPrefix) -> String {
+    let IntactPrefix { index, revision, keys, lost_entries } = intact;
     let count = lost_entries.map_or("an unknown number of".to_owned(), |count| count.to_string());
     format!(
         "gives up {count} entries after index {index}, serves the {keys} keys of revision \

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::Recollection;
+use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{Members, Slot};
 
 use crate::failure::REPLACE;
@@ -24,7 +24,7 @@ struct Answers<'a> {
     slots: BTreeMap<u32, Slot>,
     /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
     outlooks: BTreeMap<u64, Option<Outlook>>,
-    all: Option<Recollection>,
+    all: Option<TermBound>,
 }
 
 impl Answers<'_> {
@@ -63,8 +63,8 @@ impl Answers<'_> {
             let is_expected = welcome.cluster_id == self.identity.cluster_id
                 && welcome.member_id == member.id
                 && self.identity.origin.conflict(welcome.origin).is_none();
-            if let Some(recollection) = welcome.recollection.filter(|_| is_expected) {
-                self.all = Some(recollection.joined_with(self.all.unwrap_or_default()));
+            if let Some(term_bound) = welcome.term_bound.filter(|_| is_expected) {
+                self.all = Some(term_bound.joined_with(self.all.unwrap_or_default()));
                 self.outlooks.insert(member.id, welcome.outlook);
                 self.learn(&welcome.members);
             }
@@ -98,7 +98,7 @@ pub async fn ask_all(
     tls: Option<&Tls>,
     identity: &Identity,
     end: LogEnd,
-) -> Option<Recollection> {
+) -> Option<TermBound> {
     let mut answers =
         Answers { identity, slots: BTreeMap::new(), outlooks: BTreeMap::new(), all: None };
     answers.learn(&identity.known);

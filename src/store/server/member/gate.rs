@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{self, Ended, Flow, Place, Window};
+use laconic_mvcc::admission::{self, Ended, Flow, QueuePosition, Window};
 use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
@@ -34,7 +34,7 @@ pub struct Ticket {
 }
 
 enum Stage {
-    Waiting(Place, oneshot::Receiver<()>),
+    Waiting(QueuePosition, oneshot::Receiver<()>),
     Admitted { at: Instant },
     Ended,
 }

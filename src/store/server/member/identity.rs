@@ -88,9 +88,12 @@ impl Identity {
     ) -> Result<Option<Identity>, Failure> {
         let path = folder.name();
         let failed = |error| Failure::environment(&path, error);
-        let found = [Found::in_file(folder, IDENTITY)?, Found::in_file(folder, IDENTITY_COPY)?];
-        let Some(identity) = found.iter().find_map(Found::identity) else {
-            if found.iter().all(|one| matches!(one, Found::Missing)) {
+        let found = [
+            IdentityFile::in_file(folder, IDENTITY)?,
+            IdentityFile::in_file(folder, IDENTITY_COPY)?,
+        ];
+        let Some(identity) = found.iter().find_map(IdentityFile::identity) else {
+            if found.iter().all(|one| matches!(one, IdentityFile::Missing)) {
                 return Ok(None);
             }
             return Err(Failure::environment(folder.path(IDENTITY), format!("damaged: {REPLACE}")));
@@ -99,11 +102,11 @@ impl Identity {
         let has_had_copy = folder.names().map_err(failed)?.iter().any(|name| name == TERM);
         for (name, found) in [IDENTITY, IDENTITY_COPY].into_iter().zip(found) {
             let problem = match found {
-                Found::Whole(stored) if stored == identity => continue,
+                IdentityFile::Whole(stored) if stored == identity => continue,
                 // A crash came between the two writes of a change.
-                Found::Whole(_) => None,
-                Found::Missing => (name == IDENTITY || has_had_copy).then_some("missing"),
-                Found::Damaged(content) => {
+                IdentityFile::Whole(_) => None,
+                IdentityFile::Missing => (name == IDENTITY || has_had_copy).then_some("missing"),
+                IdentityFile::Damaged(content) => {
                     // A readable file may be the only source, so it stays until it is replaced.
                     let kept = if content.is_empty() {
                         aside::keep(folder, name)
@@ -123,8 +126,11 @@ impl Identity {
 
     /// The identity that either file in `folder` has. This repairs nothing.
     pub fn look_up(folder: &mut Folder) -> Result<Option<Identity>, Failure> {
-        let found = [Found::in_file(folder, IDENTITY)?, Found::in_file(folder, IDENTITY_COPY)?];
-        Ok(found.iter().find_map(Found::identity))
+        let found = [
+            IdentityFile::in_file(folder, IDENTITY)?,
+            IdentityFile::in_file(folder, IDENTITY_COPY)?,
+        ];
+        Ok(found.iter().find_map(IdentityFile::identity))
     }
 
     /// Whether [`Identity::known`] says how to reach all these `members`, and no others.
@@ -153,24 +159,23 @@ impl Identity {
 }
 
 /// What one of the two files has.
-enum Found {
+enum IdentityFile {
     Whole(Identity),
     Missing,
     /// Its content, which is empty if it cannot be read.
     Damaged(Vec<u8>),
 }
 
-impl Found {
+impl IdentityFile {
     /// A longer file is not searched for a flipped bit, which would take seconds.
     const MAX_TRIED_BYTES: usize = 8 << 10;
 
-    fn in_file(folder: &mut Folder, name: &str) -> Result<Found, Failure> {
+    fn in_file(folder: &mut Folder, name: &str) -> Result<IdentityFile, Failure> {
         match folder.read(name) {
-            Ok(content) => {
-                Ok(Identity::from_file(&content).map_or(Found::Damaged(content), Found::Whole))
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Found::Missing),
-            Err(error) if is_damage(&error) => Ok(Found::Damaged(Vec::new())),
+            Ok(content) => Ok(Identity::from_file(&content)
+                .map_or(IdentityFile::Damaged(content), IdentityFile::Whole)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(IdentityFile::Missing),
+            Err(error) if is_damage(&error) => Ok(IdentityFile::Damaged(Vec::new())),
             Err(error) => Err(Failure::environment(folder.path(name), error)),
         }
     }
@@ -178,15 +183,15 @@ impl Found {
     /// Its identity, if at most one bit is flipped (rule R68).
     fn identity(&self) -> Option<Identity> {
         match self {
-            Found::Whole(identity) => Some(identity.clone()),
-            Found::Damaged(content) if content.len() <= Found::MAX_TRIED_BYTES => {
+            IdentityFile::Whole(identity) => Some(identity.clone()),
+            IdentityFile::Damaged(content) if content.len() <= IdentityFile::MAX_TRIED_BYTES => {
                 let mut content = content.clone();
                 let flips = bit_flips(0..content.len());
                 let is_whole = |content: &[u8]| Identity::from_file(content).is_some();
                 first_that_works(&mut content, flips, is_whole)?.apply(&mut content);
                 Identity::from_file(&content)
             }
-            Found::Damaged(_) | Found::Missing => None,
+            IdentityFile::Damaged(_) | IdentityFile::Missing => None,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 
-use laconic_mvcc::disk::Recollection;
+use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{Members, Slot};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
@@ -85,7 +85,7 @@ pub struct Welcome {
     pub member_id: u64,
     /// What it knows about the caller's rank, for a caller that only wants the `Welcome`.
     #[prost(message, optional, tag = "21")]
-    pub recollection: Option<Recollection>,
+    pub term_bound: Option<TermBound>,
     /// For a caller that waits for the terms of the others.
     #[prost(message, optional, tag = "22")]
     pub outlook: Option<Outlook>,

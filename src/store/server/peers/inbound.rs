@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_mvcc::disk::Recollection;
+use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
@@ -116,8 +116,8 @@ impl Peers {
             welcome.initial = identity.initial.clone();
             welcome.members = Members::clone(&self.handle.view().state.members);
             let rank = Member(hello.rank as u8);
-            let known = self.handle.with_node(move |node, _| Recollection::of(node.raft(), rank));
-            welcome.recollection = known.await.ok();
+            let known = self.handle.with_node(move |node, _| TermBound::of(node.raft(), rank));
+            welcome.term_bound = known.await.ok();
             if hello.waits_at.is_some() {
                 welcome.outlook = self.outlook().await;
             }

@@ -30,7 +30,7 @@ fn r67_a_follower_without_its_log_is_refilled_without_an_election() {
         cluster.puts(leader, 10);
         cluster.wait_for_recovery();
     }
-    assert_eq!((cluster.judge.leaders.len(), cluster.counted("terms recollected")), (1, 1));
+    assert_eq!((cluster.judge.leaders.len(), cluster.counted("lost terms replaced")), (1, 1));
 }
 
 #[test]

@@ -7,9 +7,9 @@ use laconic_mvcc::watch::{WatchIndex, Watchers};
 use laconic_wal::Files;
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
+use crate::bit_rot::{get, replace_if, touch};
 use crate::cluster::Cluster;
 use crate::judge::Call;
-use crate::rot::{get, replace_if, touch};
 
 impl Cluster {
     fn read_error(&self, host: usize, key: &str) -> Option<Error> {

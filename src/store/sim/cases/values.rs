@@ -1,4 +1,4 @@
-//! Values on disk: their clean-up, and the state files of `3281029`.
+//! Values on disk: their clean-up, and the state files of 0.1.3.
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;

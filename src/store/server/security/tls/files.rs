@@ -1,4 +1,4 @@
-//! Reads keys, certificates and revocation lists, and says how to mend those that cannot be used.
+//! Reads keys, certificates and revocation lists, and says how to fix those that cannot be used.
 
 use std::path::Path;
 use std::sync::Arc;

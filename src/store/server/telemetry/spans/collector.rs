@@ -120,12 +120,12 @@ impl Connection {
 }
 
 #[derive(Default)]
-struct Link {
+struct CollectorConnection {
     connection: Option<Connection>,
     has_failed: bool,
 }
 
-impl Link {
+impl CollectorConnection {
     async fn send(
         &mut self,
         destination: &Destination,
@@ -156,7 +156,7 @@ pub struct Collector {
     resource: ResourceAttributesWithSchema,
     /// How many spans wait in the processor's queue.
     queued: Arc<AtomicUsize>,
-    link: Mutex<Link>,
+    link: Mutex<CollectorConnection>,
     runtime: Runtime,
 }
 

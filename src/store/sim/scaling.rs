@@ -21,7 +21,7 @@ fn key(number: u64) -> Bytes {
 }
 
 fn apply(state: &mut State, write: impl Into<Write>) {
-    state.apply(write.into()).expect("a write of the crowd succeeds");
+    state.apply(write.into()).expect("a write to the copy succeeds");
 }
 
 fn put_all(state: &mut State, numbers: impl Iterator<Item = u64>) {
@@ -70,7 +70,7 @@ impl Stream {
 impl Cluster {
     /// Puts many keys and deletes them at once, under watchers that read, that start in the past,
     /// and that never read.
-    pub fn check_crowd(&mut self) {
+    pub fn check_scaling(&mut self) {
         let Some(host) = self.any_running() else { return };
         let mut state = self.node(host).state().clone();
         state.alarms = Alarms::default();
@@ -106,7 +106,8 @@ impl Cluster {
         }
         let allowed = 2 * KEYS + live.searches + unread.count() as u64;
         assert!(index.steps() <= allowed, "the index of watchers takes {} steps", index.steps());
-        *self.counts.entry("watchers in a crowd").or_default() += late.watchers.count() as u64;
+        *self.counts.entry("watchers in the check of scaling").or_default() +=
+            late.watchers.count() as u64;
     }
 
     fn draw_stream(&mut self, index: &WatchIndex, state: &State, start: Revision) -> Stream {

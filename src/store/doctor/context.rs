@@ -24,7 +24,7 @@ pub const LEAD: Micros = Micros::from_seconds(900);
 const TIME_TO_JOIN: Micros = Micros::from_seconds(60);
 
 /// The evidence about one period.
-pub struct Scene<'a> {
+pub struct Context<'a> {
     pub evidence: &'a Evidence,
     /// The part of the asked period for which there is evidence.
     pub period: Period,
@@ -41,15 +41,15 @@ fn joined_at(member: &MemberHistory) -> Option<Micros> {
     later.find(|(_, event)| *event == Event::Ready).map(|(at, _)| *at)
 }
 
-impl<'a> Scene<'a> {
-    pub fn new(evidence: &'a Evidence, asked: Period) -> Scene<'a> {
+impl<'a> Context<'a> {
+    pub fn new(evidence: &'a Evidence, asked: Period) -> Context<'a> {
         let known = evidence.period();
         let goal = evidence.members.iter().map(|member| member.latency_goal).max();
         let goal = goal.filter(|goal| goal.0 > 0).unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
         let joins = evidence.members.iter().filter_map(|it| Some((it.state.rank, joined_at(it)?)));
         let period = Period::new(asked.from.max(known.from), asked.until.min(known.until));
         let period = if asked.overlaps(known) { period } else { Period::default() };
-        Scene { evidence, period, goal: goal.0, joined_at: joins.collect() }
+        Context { evidence, period, goal: goal.0, joined_at: joins.collect() }
     }
 
     /// Whether the period reaches to the moment at which the members were asked.
