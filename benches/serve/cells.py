@@ -1,6 +1,6 @@
 """Runs three cells of the controller's table on real processes, beside etcd.
 
-docs/research/cluster.md describes the method.
+docs/internals/store-design.md describes the method.
 """
 
 import tempfile

@@ -1,6 +1,6 @@
 """Runs Kubernetes alternately on etcd and Laconic, and prints what three members cost.
 
-docs/research/cluster.md describes the method.
+docs/internals/store-design.md describes the method.
 """
 
 import contextlib

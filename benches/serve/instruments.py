@@ -1,7 +1,7 @@
 """The share of the instruments in a put's CPU time: `instruments [ROUNDS]`.
 
 Each round runs two clusters at the same time, so both get the same machine. One has
-`--no-instruments`. docs/research/diagnosis.md has the result.
+`--no-instruments`. docs/internals/diagnosis.md has the result.
 """
 
 import statistics

@@ -1,6 +1,6 @@
 """The messages between three members, beside their minimum: `messages [WORKLOAD...]`.
 
-docs/research/cluster.md describes the workloads.
+docs/internals/store-design.md describes the workloads.
 """
 
 import itertools

@@ -1,6 +1,6 @@
 """Runs workloads alternately on fresh clusters of etcd and Laconic: `race [ROUNDS [WORKLOAD...]]`.
 
-Without names, the table of `neighbour` follows. docs/research/speed.md describes the method.
+Without names, the table of `neighbour` follows. docs/internals/speed.md describes the method.
 """
 
 import os

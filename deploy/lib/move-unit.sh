@@ -65,7 +65,7 @@ unit_warn_of_purge() {
     if is_purged "$home"; then
         echo "note     DO NOT PURGE etcd's package: that would delete the data in $home. The data" \
             "stays there, because $OWN_FOLDER is on another disk, or is not empty." \
-            "See \"Remove etcd\" in docs/move.md."
+            "See \"Remove etcd\" in docs/guides/move.md."
     elif grep -q "[=\",]$PURGED/" "$STATE/settings"; then
         echo "note     DO NOT PURGE etcd's package while the settings name files in $PURGED."
     elif [ "$home" != "$data" ]; then

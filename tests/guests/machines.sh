@@ -49,7 +49,7 @@ follow() {
         /^## / { is_wanted = $0 == wanted }
         /^```$/ { is_inside = 0 }
         is_wanted && is_inside
-        /^```sh$/ { is_inside = 1 }' "$repo/docs/$1.md")
+        /^```sh$/ { is_inside = 1 }' "$repo/docs/guides/$1.md")
     [ -n "$commands" ] || fail "that section has no commands"
     eval "$commands"
 }

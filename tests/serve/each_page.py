@@ -1,4 +1,7 @@
-"""Zeroes each page of a small folder in turn, and prints the outcomes for docs/trust.md."""
+"""Zeroes each page of a small folder in turn, and prints the outcomes.
+
+docs/internals/store-testing.md has the table.
+"""
 
 import contextlib
 import random

@@ -38,7 +38,7 @@ exit 1
 
 def blocks(guide: str, *headings: str) -> str:
     """The `sh` blocks of a guide, or of its sections with these headings."""
-    sections = (ROOT / f"docs/{guide}.md").read_text().split("\n## ")
+    sections = (ROOT / f"docs/guides/{guide}.md").read_text().split("\n## ")
     chosen = [it for it in sections if not headings or it.partition("\n")[0] in headings]
     assert len(chosen) >= len(headings), headings
     return "".join(re.findall(r"^```sh\n(.*?)^```", "\n".join(chosen), re.M | re.S))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Takes fixes out of a copy of the source, one at a time, and lets the store's campaign find each.
 
-Prints a table for docs/research/store-testing.md. Fails if a fault is not found.
+Prints a table for docs/internals/store-testing.md. Fails if a fault is not found.
 """
 
 import os

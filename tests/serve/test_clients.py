@@ -52,7 +52,7 @@ TXN = 'value("a") = "3"\n\nput b 1\nget a\n\ndel a\n\n'
 DOCUMENTED = {name: {"endpoint hashkv"} for name in ETCDCTL_VERSIONS} | {
     "Rust": {"revision of that lock"}
 }
-"""The differences that docs/differences.md lists."""
+"""The differences that docs/reference/etcd-differences.md lists."""
 
 VARYING = r'(cluster_id|member_id|raft_term)\W+\d+|127.0.0.1:\d+|took[ =]+\S+|\{"level".*'
 

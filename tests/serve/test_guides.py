@@ -40,15 +40,23 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
         assert "--etcd-upgrade" in flags and "--patches" in flags
     assert_served(b"hello", b"world")
 
+    assert "1 keys" in machines.shell(blocks("back-up-and-recover", "Take a backup"))
+    old_id = clients[2].call("Status").header.member_id
+    machines.crash("m3")
+    machines.ssh("m3", "rm -r /var/lib/laconic")
+    machines.shell(blocks("back-up-and-recover", "Replace a member"))
+    assert_served(b"hello", b"world")
+    assert clients[2].call("Status").header.member_id != old_id
+
     revision = clients[0].put(b"later", b"kept")
     for name in NAMES[1:]:
         machines.crash(name)
         machines.ssh(name, "rm -r /var/lib/laconic")
-    machines.shell(blocks("recover", "From a survivor"))
+    machines.shell(blocks("back-up-and-recover", "Recover from a lost majority"))
     assert_served(b"later", b"kept")
 
     shutil.copy(lab.folder / "before-upgrade.db", lab.folder / "backup.db")
-    machines.shell(blocks("recover", "From a backup"))
+    machines.shell(blocks("back-up-and-recover", "Restore a backup"))
     assert_served(b"later", None)
     assert_served(b"hello", b"world")
     assert clients[0].put(b"a") == revision + 10**9 + 1

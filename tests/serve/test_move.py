@@ -158,7 +158,7 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     moving.assert_served_by("laconic")
 
     machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
-    machines.shell(blocks("recover", "From a backup"))
+    machines.shell(blocks("back-up-and-recover", "Restore a backup"))
     machines.shell(blocks("move", "Remove etcd"))
     # The first run may have ended before it started a member again.
     machines.ssh("m1", "systemctl stop laconic")

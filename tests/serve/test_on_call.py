@@ -1,4 +1,4 @@
-"""The cron job of docs/on-call.md, with its alerts and panels in a real Prometheus."""
+"""The cron job of docs/guides/troubleshoot.md, with its alerts and panels in a real Prometheus."""
 
 import re
 import sys
@@ -11,7 +11,8 @@ from members import LACONIC, PORTS, ROOT, Lab, Member, run, until
 from prometheus import DOCTOR_ALERTS, DOCTOR_PANELS, Prometheus
 from rpc import fails
 
-PAGE = (ROOT / "docs/on-call.md").read_text()
+PAGE = (ROOT / "docs/guides/troubleshoot.md").read_text()
+REFERENCE = (ROOT / "docs/reference/doctor.md").read_text()
 
 
 def run_cron_job(member: Member, expected: str = "") -> None:
@@ -73,7 +74,7 @@ def test_the_cron_job_raises_each_alert_and_fills_each_panel(lab: Lab) -> None:
         run_cron_job(member)
         assert run("promtool", "check", "metrics", input=file.read_text()) == ""
         written = re.findall(r"# TYPE (\w+)", file.read_text())
-        assert set(written) == set(re.findall(r"`(laconic_doctor_\w+)`", PAGE))
+        assert set(written) == set(re.findall(r"`(laconic_doctor_\w+)`", REFERENCE))
         wait_for("ClientsHurt", "Trouble")
         summary = prometheus.firing()["LaconicTrouble"]["annotations"]["summary"]
         assert summary == "Cluster c: the doctor reports quota_full (127.0.0.1)"

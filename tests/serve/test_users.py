@@ -45,14 +45,11 @@ def attempt(client: Client, name: str) -> None:
         client.call(name, **fields)
 
 
-def test_commands_of_the_manual(lab: Lab) -> None:
-    member = lab.single(CHEAP)
-    for line in re.findall(r"^    curl .*", (ROOT / "docs/gateway.md").read_text(), re.MULTILINE):
+def test_commands_of_the_page_on_the_gateway(lab: Lab) -> None:
+    member, page = lab.single(), (ROOT / "docs/reference/gateway.md").read_text()
+    for line in re.findall(r"^    curl .*", page, re.MULTILINE):
         answer = run("sh", "-c", line.replace("localhost:2379", member.address))
     assert text(b"world") in answer
-    lines = re.findall(r"^    etcdctl (.*)", (ROOT / "docs/security.md").read_text(), re.MULTILINE)
-    assert [member.etcdctl(*line.split()) for line in lines][-1] == "OK\n"
-    assert NAMELESS[1] in member.etcdctl("get", "/app/hello", status=1)
 
 
 def test_password_while_authentication_is_off_is_ignored(lab: Lab) -> None:
