@@ -13,7 +13,7 @@ from grafana import Page, draw, path
 from members import LACONIC, TOOLS, Lab, Member, Process, run, stop, until
 from prometheus import DASHBOARDS, Prometheus, ShippedPrometheus
 
-DOCTOR = "Needs the doctor's cron job: see docs/on-call.md"
+DOCTOR = "Needs the doctor's cron job: see docs/guides/troubleshoot.md"
 SERVED = "Only for laconic serve"
 INTERVAL = 3
 """A member counts as down if a scrape takes longer, which a busy machine must not cause."""

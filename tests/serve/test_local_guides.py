@@ -30,6 +30,7 @@ def follow(lab: Lab, guide: str, *, may_fail: tuple[str, ...], shown: list[str])
     return output
 
 
+@pytest.mark.extended
 def test_run_a_cluster(lab: Lab) -> None:
     shown = [
         "The cluster is ready. Ctrl-C stops it.",
