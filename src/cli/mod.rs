@@ -1,5 +1,6 @@
-//! The command line: one `run` function for each subcommand. The doc comments of the flags are the
-//! help.
+//! The command line of the program `laconic`.
+//!
+//! Each subcommand has a `run` function, and the doc comments of its flags are its help.
 
 mod backup;
 mod budget;
@@ -70,7 +71,7 @@ To improve settings, begin with `budget --save-profile`, and check the result
 with `budget diff`. `whatif` tries a single change, `compare` measures profiles
 on many seeds, and `tune` searches for changes that no report suggests.
 
-Members and `sim --real` serve metrics for Prometheus. dashboards/README.md
+Members and `sim --real` serve metrics for Prometheus. docs/guides/grafana.md
 says how to see them in Grafana.
 
 Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget
@@ -194,7 +195,7 @@ fn with_negative_numbers(command: clap::Command) -> clap::Command {
 }
 
 /// Rewrites `compare` without a subcommand to `compare engines`, which it meant in earlier releases
-/// (`docs/promises.md`).
+/// (`docs/reference/promises.md`).
 fn upgrade_legacy_arguments(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let mut words = arguments.iter().skip(1).map(|word| word.to_string_lossy());
     let is_former = words.next().is_some_and(|command| command == "compare")

@@ -1,0 +1,48 @@
+//! The message-budget profiler. Begin with [`Analysis`](crate::budget::Analysis).
+
+pub use laconic_budget::html::html;
+pub use laconic_budget::{
+    Analysis, Block, BudgetReport, Chart, Difference, FactsError, FrontPlot, FrontPoint, Limits,
+    Phases, RunInfo, SpreadPanel, SpreadRow, Standing, StatedBy, Table, apply, chart, chart_names,
+    diff, document, escaped, html_of_difference, limited, markdown, page, read_run, spreads,
+    summary, text, turn, written,
+};
+
+/// The proven minimums of messages.
+pub mod bounds {
+    pub use laconic_budget::bounds::{
+        Demand, LedSpan, Lingered, ample_lag, batches_by_linger, fewest_batches, fewest_messages,
+        messages_per_batch, others_needed, simulator_floor, textbook, thrifty_star, with_loss,
+    };
+}
+
+/// The parts of a report's HTML page.
+pub mod html {
+    pub use laconic_budget::html::{
+        SCRIPTS, changes, embedded, problems, scripts, sections, style,
+    };
+
+    // Former paths.
+    #[doc(hidden)]
+    pub use laconic_budget::html::{html, html_of_difference};
+}
+
+/// The parts of a [`BudgetReport`](crate::budget::BudgetReport), which are also the schema of its
+/// JSON.
+pub mod report {
+    pub use laconic_budget::report::{
+        Accounting, CauseShare, Change, ChangedKnob, DecisionRow, Distribution, EventRow,
+        FailedCheck, FateRow, Figure, Finding, FindingVerdict, LatencyRow, LimitRow, LingerPoint,
+        LinkRow, MessageRow, Model, ModelRow, Number, PhaseRow, Recommendation, Reference,
+        RequestStory, RunSummary, RunVerdict, SCHEMA, SpaceTime, Spread, StageRow, TableRow,
+        TradeOff, Verification, VerifiedRow,
+    };
+
+    // Former paths.
+    #[doc(hidden)]
+    pub use laconic_budget::report::{Accounting as Books, BudgetReport, MessageRow as Traveller};
+}
+
+// Former paths.
+#[doc(hidden)]
+pub use super::tuning_file;
