@@ -36,6 +36,11 @@ extended() {
     with_server "$laconic" tests/serve/run -m "extended and undisturbed" --numprocesses=0
 }
 
+step guides "packages" "all commands of the tutorial and of the guides to the simulator"
+guides() {
+    chosen_tests --test project guides:: -- --ignored
+}
+
 step robustness "tools program" "etcd's robustness checks, and errors planted in their history"
 robustness() {
     gofmt -d tests/go/robustness | diff /dev/null -

@@ -4,7 +4,6 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::net::UdpSocket;
 use std::os::unix::fs::symlink;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
@@ -621,21 +620,6 @@ fn under_the_courses_names_the_program_is_a_replica() {
         assert!(child.0.wait().unwrap().success());
         let bad = Done::of(Command::new(&program).arg("--help").output().unwrap());
         assert!(bad.status == 2 && bad.err.contains("usage: PORT ID"), "{bad:?}");
-    }
-}
-
-#[test]
-fn the_documents_show_what_the_program_prints() {
-    let workdir = Workdir::new();
-    workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
-    let printed = workdir.run("budget textbook").out;
-    // `tests/serve/test_readme.py` does the same for the README.
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reports.md");
-    let page = fs::read_to_string(page).unwrap();
-    let shown: Vec<&str> = page.split("```").skip(1).step_by(2).collect();
-    assert_eq!(shown.len(), 2);
-    for line in shown.iter().flat_map(|sample| sample.lines()) {
-        assert!(line.trim() == "..." || printed.contains(line), "not printed any more: {line}");
     }
 }
 

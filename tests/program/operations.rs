@@ -1,5 +1,5 @@
-//! Runs the procedures of docs/operations.md on real replicas under load. Also tests failures of
-//! folders, networks and disks.
+//! Runs the procedures of docs/reference/course-replica.md on real replicas under load. Also
+//! tests failures of folders, networks and disks.
 
 use std::fs;
 use std::path::Path;

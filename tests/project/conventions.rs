@@ -159,11 +159,11 @@ const CITING: &[&str] = &[
 /// A section or a rule that a text cites.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Citation {
-    /// A section of `docs/research/design.md`.
+    /// A section of `docs/internals/design.md`.
     Design(String),
-    /// A section of `docs/interface.md`.
+    /// A section of `docs/reference/interface.md`.
     Interface(String),
-    /// A rule of `docs/rules.md`, by its number.
+    /// A rule of `docs/internals/rules.md`, by its number.
     Rule(u32),
 }
 
@@ -254,15 +254,16 @@ fn headings(text: &str) -> Vec<String> {
 
 /// All sections and rules that can be cited.
 fn citable() -> BTreeSet<Citation> {
-    let design = headings(&document("research/design.md")).into_iter().map(Citation::Design);
-    let interface = headings(&document("interface.md")).into_iter().map(Citation::Interface);
+    let design = headings(&document("internals/design.md")).into_iter().map(Citation::Design);
+    let interface =
+        headings(&document("reference/interface.md")).into_iter().map(Citation::Interface);
     let rules = rule_numbers().into_iter().map(Citation::Rule);
     design.chain(interface).chain(rules).collect()
 }
 
-/// The rules of `docs/rules.md`, in their order.
+/// The rules of `docs/internals/rules.md`, in their order.
 fn rule_numbers() -> Vec<u32> {
-    let headings = headings(&document("rules.md"));
+    let headings = headings(&document("internals/rules.md"));
     headings.iter().filter_map(|heading| heading.strip_prefix('R')?.parse().ok()).collect()
 }
 
@@ -283,7 +284,7 @@ fn citations_are_found_in_every_form_that_they_have() {
         ("in design section 4 and rules R1 to R3", vec![design("4"), rule(1), rule(3)]),
         ("the rules of interface\n    /// §3, \"Events\"", vec![interface("3")]),
         ("[design §11](design.md#11-glossary)", vec![design("11")]),
-        ("see docs/research/design.md §5", vec![design("5")]),
+        ("see docs/internals/design.md §5", vec![design("5")]),
         ("kept apart (R3); R1-R4, R16.", [3, 1, 4, 16].map(rule).into()),
         ("By the paper (§5.4.2), dissertation §6.4", vec![]),
         ("by design (§5.4.2)", vec![design("5.4.2")]),
@@ -323,7 +324,7 @@ fn every_cited_section_exists() {
 /// known by the point in their number.
 #[test]
 fn documents_name_their_own_sections() {
-    for name in ["research/design.md", "interface.md"] {
+    for name in ["internals/design.md", "reference/interface.md"] {
         let text = document(name);
         let own = headings(&text);
         let cited = citations(&text);
@@ -373,5 +374,5 @@ fn every_rule_has_a_test_and_every_such_test_a_rule() {
         .collect();
     assert!(without.is_empty(), "rules without a test (fn r07_...): {}", without.join(", "));
     let unknown: Vec<&u32> = tests.keys().filter(|rule| !rules.contains(rule)).collect();
-    assert!(unknown.is_empty(), "tests of rules that docs/rules.md lacks: {unknown:?}");
+    assert!(unknown.is_empty(), "tests of rules that docs/internals/rules.md lacks: {unknown:?}");
 }

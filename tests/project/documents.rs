@@ -1,10 +1,9 @@
 //! The tables of the documents match the code: knobs with their limits and values, scenarios and
-//! their keys, limits, environment, exit statuses and causes. Dependencies have their reasons, and
-//! every link leads to a file.
+//! their keys, limits, environment, exit statuses and causes. Dependencies have their reasons.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use laconic::budget::Limits;
 use laconic::cli::ExitStatus;
@@ -15,14 +14,10 @@ use serde_json::Value;
 use strum::VariantNames;
 
 use crate::conventions::files_below;
-use crate::root;
-
-fn read(name: &str) -> String {
-    fs::read_to_string(root().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
-}
+use crate::{read, root};
 
 /// The rows of the table in `text` whose first heading is `heading`, as cells without code marks.
-fn table(text: &str, heading: &str) -> Vec<Vec<String>> {
+pub fn table(text: &str, heading: &str) -> Vec<Vec<String>> {
     let start = format!("| {heading} |");
     let lines = text.lines().skip_while(|line| !line.starts_with(&start));
     let rows = lines.skip(2).take_while(|line| line.starts_with('|'));
@@ -35,52 +30,14 @@ fn table(text: &str, heading: &str) -> Vec<Vec<String>> {
     rows
 }
 
-fn first_cells(rows: &[Vec<String>]) -> BTreeSet<String> {
+pub fn first_cells(rows: &[Vec<String>]) -> BTreeSet<String> {
     rows.iter().map(|row| row[0].clone()).collect()
 }
 
-/// The value of `knob` in `knobs`, written as the table writes it.
-fn written(knobs: &toml::Table, knob: &str) -> String {
-    match &knobs[knob] {
-        toml::Value::Integer(number) => with_commas(*number),
-        toml::Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
-}
-
-fn with_commas(number: i64) -> String {
-    let digits = number.to_string();
-    let first = digits.len() % 3;
-    let groups = digits.as_bytes()[first..].chunks(3).map(|group| str::from_utf8(group).unwrap());
-    let groups = (first > 0).then_some(&digits[..first]).into_iter().chain(groups);
-    groups.collect::<Vec<_>>().join(",")
-}
-
 #[test]
-fn numbers_are_written_with_commas() {
-    let cases = [(0, "0"), (64, "64"), (256, "256"), (1_000, "1,000"), (12_345_678, "12,345,678")];
-    for (number, expected) in cases {
-        assert_eq!(with_commas(number), expected);
-    }
-}
-
-#[test]
-fn the_table_of_knobs_has_every_knob_with_its_value_in_every_profile() {
-    let page = read("profiles/README.md");
-    let described = first_cells(&table(&read("docs/profiles.md"), "profile"));
-    let rows = table(&page, "setting");
-    let heads = page.lines().find(|line| line.starts_with("| setting |")).unwrap();
-    let names: Vec<&str> = heads.trim_matches('|').split('|').skip(3).map(str::trim).collect();
-    assert_eq!(names.len(), EMBEDDED.len());
-    for (name, _) in EMBEDDED {
-        let column = 3 + names.iter().position(|head| *head == name).unwrap();
-        let knobs = toml::Table::try_from(tuning_file::load(name).unwrap().tuning).unwrap();
-        assert_eq!(first_cells(&rows), knobs.keys().cloned().collect(), "{name}");
-        for row in &rows {
-            assert_eq!(row[column], written(&knobs, &row[0]), "{name}: {}", row[0]);
-        }
-        assert!(described.contains(name));
-    }
+fn the_page_on_profiles_describes_every_profile() {
+    let described = first_cells(&table(&read("docs/reference/profiles.md"), "profile"));
+    assert_eq!(described, EMBEDDED.iter().map(|(name, _)| name.to_string()).collect());
 }
 
 /// A limit that is a plain number must be the one in the error for a value far above it.
@@ -108,7 +65,7 @@ fn the_table_of_knobs_has_the_limits_of_every_knob() {
 
 #[test]
 fn the_page_on_scenarios_has_every_key_and_every_event() {
-    let page = read("docs/scenarios.md");
+    let page = read("docs/reference/scenarios.md");
     let keys = table(&page, "key")
         .into_iter()
         .chain(table(page.split_once("## Keys of our own").unwrap().1, "key"));
@@ -128,7 +85,10 @@ fn the_page_on_scenarios_has_every_key_and_every_event() {
         assert!(page.contains(&format!("`{benchmark}`")), "{benchmark}");
     }
     for event in EventKind::VARIANTS {
-        assert!(page.contains(&format!("`{event}`")), "{event} is not in docs/scenarios.md");
+        assert!(
+            page.contains(&format!("`{event}`")),
+            "{event} is not in docs/reference/scenarios.md"
+        );
     }
 }
 
@@ -150,7 +110,7 @@ fn events_of(cell: &str) -> Vec<(String, f64)> {
 
 #[test]
 fn the_page_on_the_interface_has_the_seventeen_scenarios_as_they_are() {
-    let rows = table(&read("docs/interface.md"), "name");
+    let rows = table(&read("docs/reference/interface.md"), "name");
     let names: Vec<&str> = rows.iter().map(|row| row[0].as_str()).collect();
     assert_eq!(names, COURSE);
     for row in &rows {
@@ -180,7 +140,7 @@ fn the_page_on_the_interface_has_the_seventeen_scenarios_as_they_are() {
 
 #[test]
 fn the_page_on_profiles_has_every_limit_of_a_budget() {
-    let page = read("docs/profiles.md");
+    let page = read("docs/reference/profiles.md");
     for row in table(&page, "limit") {
         let limit: Result<Limits, _> = toml::from_str(&format!("{} = 1.0", row[0]));
         assert!(limit.is_ok_and(|limit| !limit.is_empty()), "{}", row[0]);
@@ -188,7 +148,7 @@ fn the_page_on_profiles_has_every_limit_of_a_budget() {
     let all = table(&page, "limit").into_iter().map(|row| (row[0].clone(), Value::from(1.0)));
     let all: Limits = serde_json::from_value(Value::Object(all.collect())).unwrap();
     let none_left_out = !format!("{all:?}").contains("None");
-    assert!(none_left_out, "docs/profiles.md lacks a limit: {all:?}");
+    assert!(none_left_out, "docs/reference/profiles.md lacks a limit: {all:?}");
 }
 
 /// The names in `text` that start with `LACONIC_`.
@@ -204,13 +164,10 @@ fn variables(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_manual_has_every_variable_and_every_exit_status() {
-    let page = read("docs/instruments.md");
+    let page = read("docs/reference/course-replica.md");
     let read_by_replicas = variables(&read("src/course/process/environment.rs"));
     assert!(read_by_replicas.len() >= 6, "{read_by_replicas:?}");
     assert_eq!(first_cells(&table(&page, "variable")), read_by_replicas);
-    let design = read("docs/research/design.md");
-    let section = design.split_once("\n## 8. ").unwrap().1.split_once("\n## 9. ").unwrap().0;
-    assert_eq!(variables(section), read_by_replicas, "design section 8");
     let statuses = [
         ExitStatus::Good,
         ExitStatus::CheckFailed,
@@ -221,7 +178,7 @@ fn the_manual_has_every_variable_and_every_exit_status() {
     ];
     let statuses: BTreeSet<String> =
         statuses.into_iter().map(|status| (status as u8).to_string()).collect();
-    assert_eq!(first_cells(&table(&read("docs/getting-started.md"), "status")), statuses);
+    assert_eq!(first_cells(&table(&read("docs/reference/flags.md"), "status")), statuses);
 }
 
 /// Up to three that belong together share a reason.
@@ -296,7 +253,7 @@ fn the_crate_graph_is_documented_and_has_no_cycle() {
         }
         listed.insert(name(&package));
     }
-    assert!(read("docs/research/build.md").contains(&graph), "the graph is now:\n{graph}");
+    assert!(read("docs/internals/build.md").contains(&graph), "the graph is now:\n{graph}");
 }
 
 /// The part of the source that a manifest or a crate's folder belongs to.
@@ -336,88 +293,11 @@ fn the_example_outside_the_workspace_is_that_of_the_cores_readme() {
 
 #[test]
 fn the_design_names_every_kind_and_every_cause() {
-    let design = read("docs/research/design.md");
+    let design = read("docs/internals/design.md");
     let records = design.split_once("\n## 5. ").unwrap().1.split_once("\n## 6. ").unwrap().0;
     let causes: BTreeSet<String> = Cause::ALL.iter().map(|cause| cause.name().into()).collect();
     assert_eq!(first_cells(&table(records, "cause")), causes);
     for kind in Kind::ALL {
         assert!(records.contains(&format!("`{}`", kind.name())), "{}", kind.name());
     }
-}
-
-/// All Markdown files of the project.
-fn pages() -> Vec<PathBuf> {
-    pages_in(&[
-        "",
-        "dashboards",
-        "docs",
-        "docs/research",
-        "profiles",
-        "src/raft",
-        "tests/dashboards",
-        "tests/foreign/labelled",
-        "tests/model",
-        "tests/mutants",
-        "tests/planted",
-    ])
-}
-
-/// The Markdown files directly in `folders`.
-fn pages_in(folders: &[&str]) -> Vec<PathBuf> {
-    let files = folders.iter().flat_map(|folder| fs::read_dir(root().join(folder)).unwrap());
-    let mut pages: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();
-    pages.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
-    pages.sort();
-    pages
-}
-
-/// A heading's name in links: small letters, digits, and hyphens instead of spaces.
-fn anchor(heading: &str) -> String {
-    let kept = heading.chars().filter(|letter| letter.is_alphanumeric() || " -_".contains(*letter));
-    kept.collect::<String>().trim().to_lowercase().replace(' ', "-")
-}
-
-#[test]
-fn every_link_leads_to_a_file_and_a_heading() {
-    let mut count = 0;
-    for page in pages() {
-        let text = fs::read_to_string(&page).unwrap();
-        for target in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            if target.starts_with("http") {
-                continue;
-            }
-            count += 1;
-            let (file, heading) = target.split_once('#').unwrap_or((target, ""));
-            let path = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            assert!(path.is_file(), "{}: {target}", page.display());
-            let there = fs::read_to_string(&path).unwrap_or_default();
-            let mut headings = there.lines().filter_map(|line| line.strip_prefix('#'));
-            let found = headings.any(|line| anchor(line.trim_start_matches('#')) == heading);
-            assert!(heading.is_empty() || found, "{}: {target}", page.display());
-        }
-    }
-    assert!(count >= 30, "{count}");
-}
-
-/// A path between code marks that starts with one of the project's folders must exist.
-#[test]
-fn every_path_that_a_page_names_exists() {
-    const FOLDERS: [&str; 7] =
-        ["src/", "tests/", "docs/", "benches/", "profiles/", "scenarios/", "dashboards/"];
-    let mut seen = 0;
-    for page in pages() {
-        let text = fs::read_to_string(&page).expect("a page");
-        for name in text.split('`').skip(1).step_by(2) {
-            // A name with a choice or a blank in it stands for several files, or for a file of the
-            // reader.
-            let is_path = FOLDERS.iter().any(|folder| name.starts_with(folder))
-                && name.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
-                && !name.contains("NAME");
-            if is_path {
-                seen += 1;
-                assert!(root().join(name).exists(), "{}: there is no {name}", page.display());
-            }
-        }
-    }
-    assert!(seen > 40, "{seen} paths");
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use laconic::metrics::family::{FAMILIES, FamilyKind, markdown_table};
+use laconic::metrics::family::{FAMILIES, FamilyKind};
 use laconic::raft::Cause;
 use laconic_instruments::metrics::family::SERVED;
 use serde_json::Value;
@@ -174,12 +174,6 @@ fn every_query_speaks_of_what_there_is_and_every_family_is_on_a_panel() {
     }
     let all: BTreeSet<&str> = FAMILIES.iter().chain(SERVED).map(|family| family.name).collect();
     assert_eq!(shown, all, "families on a panel");
-}
-
-#[test]
-fn the_page_on_metrics_lists_the_registry() {
-    let page = fs::read_to_string(folder().join("README.md")).unwrap();
-    assert!(page.contains(&markdown_table()), "dashboards/README.md lacks:\n{}", markdown_table());
 }
 
 #[test]

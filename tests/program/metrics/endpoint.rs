@@ -88,8 +88,8 @@ fn the_page_says_how_many_series_a_replica_serves() {
         most % 1_000,
         served(5, true) - five
     );
-    let page = include_str!("../../../docs/metrics.md").replace('\n', " ");
-    assert!(page.contains(&told), "docs/metrics.md does not say: {told}");
+    let page = include_str!("../../../docs/reference/metrics.md").replace('\n', " ");
+    assert!(page.contains(&told), "docs/reference/metrics.md does not say: {told}");
 }
 
 /// They are there before anything is stored: nothing is while the others are away.

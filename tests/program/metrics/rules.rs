@@ -141,7 +141,7 @@ fn alerts_for_operations_wait_for_minutes_and_the_others_for_seconds() {
 
 #[test]
 fn every_alert_has_a_page_that_says_what_it_means_what_to_look_at_and_what_to_do() {
-    let page = fs::read_to_string(folder().join("../docs/runbooks.md")).unwrap();
+    let page = fs::read_to_string(folder().join("../docs/reference/alerts.md")).unwrap();
     let sections: BTreeMap<&str, &str> =
         page.split("\n## ").skip(1).map(|section| section.split_once('\n').unwrap()).collect();
     let alerts = rules(ALERTS);
@@ -151,7 +151,7 @@ fn every_alert_has_a_page_that_says_what_it_means_what_to_look_at_and_what_to_do
         for part in ["**What it means.**", "**What to look at.**", "**What to do.**"] {
             assert!(section.contains(part), "{}: no {part}", alert.name);
         }
-        let anchor = format!("docs/runbooks.md#{}", alert.name.to_lowercase());
+        let anchor = format!("docs/reference/alerts.md#{}", alert.name.to_lowercase());
         assert_eq!(alert.keys["runbook_url"], anchor);
     }
 }

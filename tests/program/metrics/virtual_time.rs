@@ -230,10 +230,10 @@ fn every_series_of_messages_is_there_from_the_start() {
         assert!(samples.values().all(|value| *value == 0.0));
         samples
     };
-    let page = include_str!("../../../docs/metrics.md").replace('\n', " ");
+    let page = include_str!("../../../docs/reference/metrics.md").replace('\n', " ");
     for (replicas, told) in [(5, "528 in a cluster of five"), (21, "2,640 in one of 21")] {
         assert_eq!(of_messages(replicas).len(), 132 * (usize::from(replicas) - 1));
-        assert!(page.contains(told), "docs/metrics.md does not say {told}");
+        assert!(page.contains(told), "docs/reference/metrics.md does not say {told}");
     }
     let there: BTreeSet<_> = of_messages(5).keys().filter_map(counted_place).collect();
     let mut occurred = BTreeSet::new();
