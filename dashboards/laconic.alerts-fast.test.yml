@@ -61,7 +61,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
       - eval_time: 10s
@@ -70,7 +70,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 1 members are not scraped'
-              runbook_url: 'docs/runbooks.md#laconicmemberdown'
+              runbook_url: 'docs/reference/alerts.md#laconicmemberdown'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '7'
       - eval_time: 15s
@@ -79,7 +79,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", peer: "0001" }
             exp_annotations:
               summary: 'Cluster b: follower 0001 lags 5000 entries'
-              runbook_url: 'docs/runbooks.md#laconiclag'
+              runbook_url: 'docs/reference/alerts.md#laconiclag'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '27'
       - eval_time: 40s
@@ -88,7 +88,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 50% of all messages carry nothing new'
-              runbook_url: 'docs/runbooks.md#laconicwaste'
+              runbook_url: 'docs/reference/alerts.md#laconicwaste'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '8'
       - eval_time: 40s
@@ -97,7 +97,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 50% of the requests fail'
-              runbook_url: 'docs/runbooks.md#laconicrequestsfailing'
+              runbook_url: 'docs/reference/alerts.md#laconicrequestsfailing'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '32'
       - eval_time: 15s
@@ -106,7 +106,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", limit: "messages_per_commit" }
             exp_annotations:
               summary: 'Cluster b, limit messages_per_commit: 150% of the budget is used'
-              runbook_url: 'docs/runbooks.md#laconicbudgetburn'
+              runbook_url: 'docs/reference/alerts.md#laconicbudgetburn'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '18'
       - { alertname: LaconicNoLeader, eval_time: 2s, exp_alerts: [] }
@@ -191,7 +191,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "c" }
             exp_annotations:
               summary: 'Cluster c: the leader changed 4 times in 1m'
-              runbook_url: 'docs/runbooks.md#laconicleaderflapping'
+              runbook_url: 'docs/reference/alerts.md#laconicleaderflapping'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '13'
 
@@ -209,7 +209,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "d" }
             exp_annotations:
               summary: 'Cluster d: 33.33% of all messages carry nothing new'
-              runbook_url: 'docs/runbooks.md#laconicwaste'
+              runbook_url: 'docs/reference/alerts.md#laconicwaste'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '8'
       - eval_time: 40s
@@ -218,6 +218,6 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "d" }
             exp_annotations:
               summary: 'Cluster d: 33.33% of all messages are sent again'
-              runbook_url: 'docs/runbooks.md#laconicretryshare'
+              runbook_url: 'docs/reference/alerts.md#laconicretryshare'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '8'

@@ -11,7 +11,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: no replica leads'
-          runbook_url: docs/runbooks.md#laconicnoleader
+          runbook_url: docs/reference/alerts.md#laconicnoleader
           __dashboardUid__: laconic-cluster
           __panelId__: '2'
       - alert: LaconicTwoLeaders
@@ -21,7 +21,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: {{ $value }} leaders in term {{ $labels.term }}'
-          runbook_url: docs/runbooks.md#laconictwoleaders
+          runbook_url: docs/reference/alerts.md#laconictwoleaders
           __dashboardUid__: laconic-cluster
           __panelId__: '9'
       - alert: LaconicMemberDown
@@ -30,7 +30,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: {{ $value }} members are not scraped'
-          runbook_url: docs/runbooks.md#laconicmemberdown
+          runbook_url: docs/reference/alerts.md#laconicmemberdown
           __dashboardUid__: laconic-cluster
           __panelId__: '7'
       # A lone member has no spare to lose.
@@ -44,7 +44,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value }} members follow the leader; after one more
             failure nothing is committed
-          runbook_url: docs/runbooks.md#laconicquorumatrisk
+          runbook_url: docs/reference/alerts.md#laconicquorumatrisk
           __dashboardUid__: laconic-cluster
           __panelId__: '31'
       - alert: LaconicLeaderFlapping
@@ -54,7 +54,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: the leader changed {{ $value | printf "%.0f" }} times
             in 1m
-          runbook_url: docs/runbooks.md#laconicleaderflapping
+          runbook_url: docs/reference/alerts.md#laconicleaderflapping
           __dashboardUid__: laconic-cluster
           __panelId__: '13'
       - alert: LaconicClientLatency
@@ -65,7 +65,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: one request in a hundred takes
             {{ $value | humanizeDuration }} or longer
-          runbook_url: docs/runbooks.md#laconicclientlatency
+          runbook_url: docs/reference/alerts.md#laconicclientlatency
           __dashboardUid__: laconic-cluster
           __panelId__: '33'
       - alert: LaconicRequestsFailing
@@ -75,7 +75,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of the requests fail
-          runbook_url: docs/runbooks.md#laconicrequestsfailing
+          runbook_url: docs/reference/alerts.md#laconicrequestsfailing
           __dashboardUid__: laconic-cluster
           __panelId__: '32'
       - alert: LaconicLag
@@ -86,7 +86,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: follower {{ or $labels.peer_name $labels.peer }} lags
             {{ $value | printf "%.0f" }} entries
-          runbook_url: docs/runbooks.md#laconiclag
+          runbook_url: docs/reference/alerts.md#laconiclag
           __dashboardUid__: laconic-cluster
           __panelId__: '27'
       - alert: LaconicWaste
@@ -97,7 +97,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of all messages carry
             nothing new
-          runbook_url: docs/runbooks.md#laconicwaste
+          runbook_url: docs/reference/alerts.md#laconicwaste
           __dashboardUid__: laconic-budget
           __panelId__: '8'
       - alert: LaconicRetryShare
@@ -108,7 +108,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of all messages are
             sent again
-          runbook_url: docs/runbooks.md#laconicretryshare
+          runbook_url: docs/reference/alerts.md#laconicretryshare
           __dashboardUid__: laconic-budget
           __panelId__: '8'
       - alert: LaconicBudgetBurn
@@ -121,7 +121,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}, limit {{ $labels.limit }}:
             {{ $value | humanizePercentage }} of the budget is used
-          runbook_url: docs/runbooks.md#laconicbudgetburn
+          runbook_url: docs/reference/alerts.md#laconicbudgetburn
           __dashboardUid__: laconic-budget
           __panelId__: '18'
       - alert: LaconicTelemetryCost
@@ -132,7 +132,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: recording takes {{ $value | humanizePercentage }} of a
             member's time
-          runbook_url: docs/runbooks.md#laconictelemetrycost
+          runbook_url: docs/reference/alerts.md#laconictelemetrycost
           __dashboardUid__: laconic-budget
           __panelId__: '23'
       - alert: LaconicSlowDisk
@@ -143,7 +143,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: one sync in a hundred of replica
             {{ or $labels.member $labels.replica }} takes {{ $value | humanizeDuration }} or longer
-          runbook_url: docs/runbooks.md#laconicslowdisk
+          runbook_url: docs/reference/alerts.md#laconicslowdisk
           __dashboardUid__: laconic-cluster
           __panelId__: '35'
       - alert: LaconicDiskNearlyFull
@@ -154,7 +154,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of the disk of
             replica {{ or $labels.member $labels.replica }} is free
-          runbook_url: docs/runbooks.md#laconicdisknearlyfull
+          runbook_url: docs/reference/alerts.md#laconicdisknearlyfull
           __dashboardUid__: laconic-cluster
           __panelId__: '39'
       - alert: LaconicRepeatedDamage
@@ -165,7 +165,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: the disk of member {{ $labels.member }} has damaged
             {{ $value }} files in a week
-          runbook_url: docs/runbooks.md#laconicrepeateddamage
+          runbook_url: docs/reference/alerts.md#laconicrepeateddamage
           __dashboardUid__: laconic-cluster
           __panelId__: '40'
       - alert: LaconicLostValues
@@ -176,7 +176,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: member {{ $labels.member }} cannot repair {{ $value }}
             values
-          runbook_url: docs/runbooks.md#laconiclostvalues
+          runbook_url: docs/reference/alerts.md#laconiclostvalues
           __dashboardUid__: laconic-cluster
           __panelId__: '41'
       # etcd has these series too, and alerts of its own.
@@ -190,7 +190,7 @@ groups:
         annotations:
           summary: >-
             Cluster {{ $labels.cluster }}: {{ $value | humanizePercentage }} of the quota is used
-          runbook_url: docs/runbooks.md#laconicquotanearlyfull
+          runbook_url: docs/reference/alerts.md#laconicquotanearlyfull
           __dashboardUid__: laconic-store
           __panelId__: '6'
       - alert: LaconicAlarm
@@ -199,17 +199,17 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: the alarm {{ $labels.alarm }} is raised'
-          runbook_url: docs/runbooks.md#laconicalarm
+          runbook_url: docs/reference/alerts.md#laconicalarm
           __dashboardUid__: laconic-store
           __panelId__: '8'
-      # These need the cron job of docs/on-call.md.
+      # These need the cron job of docs/guides/troubleshoot.md.
       - alert: LaconicClientsHurt
         expr: max by (job, cluster) (laconic_doctor_clients_hurt) > 0
         for: 5s
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: clients are hurt'
-          runbook_url: docs/runbooks.md#laconicclientshurt
+          runbook_url: docs/reference/alerts.md#laconicclientshurt
           __dashboardUid__: laconic-store
           __panelId__: '24'
       - alert: LaconicUnreachable
@@ -218,7 +218,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Cluster {{ $labels.cluster }}: no member answers the doctor'
-          runbook_url: docs/runbooks.md#laconicunreachable
+          runbook_url: docs/reference/alerts.md#laconicunreachable
           __dashboardUid__: laconic-store
           __panelId__: '24'
       - alert: LaconicTrouble
@@ -229,7 +229,7 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: the doctor reports
             {{ $labels.name }}{{ with $labels.culprit }} ({{ . }}){{ end }}
-          runbook_url: docs/runbooks.md#laconictrouble
+          runbook_url: docs/reference/alerts.md#laconictrouble
           __dashboardUid__: laconic-store
           __panelId__: '25'
       - alert: LaconicStaleVerdict
@@ -242,6 +242,6 @@ groups:
           summary: >-
             Cluster {{ $labels.cluster }}: the last verdict from {{ $labels.instance }} is
             {{ $value | humanizeDuration }} old
-          runbook_url: docs/runbooks.md#laconicstaleverdict
+          runbook_url: docs/reference/alerts.md#laconicstaleverdict
           __dashboardUid__: laconic-store
           __panelId__: '26'

@@ -140,7 +140,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
       - eval_time: 19m
@@ -149,7 +149,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 1 members are not scraped'
-              runbook_url: 'docs/runbooks.md#laconicmemberdown'
+              runbook_url: 'docs/reference/alerts.md#laconicmemberdown'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '7'
       - eval_time: 19m
@@ -158,7 +158,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: the leader changed 60 times in 15m'
-              runbook_url: 'docs/runbooks.md#laconicleaderflapping'
+              runbook_url: 'docs/reference/alerts.md#laconicleaderflapping'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '13'
       - eval_time: 19m
@@ -167,7 +167,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: one request in a hundred takes 980ms or longer'
-              runbook_url: 'docs/runbooks.md#laconicclientlatency'
+              runbook_url: 'docs/reference/alerts.md#laconicclientlatency'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '33'
       - eval_time: 19m
@@ -176,7 +176,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 50% of the requests fail'
-              runbook_url: 'docs/runbooks.md#laconicrequestsfailing'
+              runbook_url: 'docs/reference/alerts.md#laconicrequestsfailing'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '32'
       - eval_time: 19m
@@ -185,7 +185,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", peer: "0001" }
             exp_annotations:
               summary: 'Cluster b: follower 0001 lags 5000 entries'
-              runbook_url: 'docs/runbooks.md#laconiclag'
+              runbook_url: 'docs/reference/alerts.md#laconiclag'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '27'
       - eval_time: 19m
@@ -194,7 +194,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 50% of all messages carry nothing new'
-              runbook_url: 'docs/runbooks.md#laconicwaste'
+              runbook_url: 'docs/reference/alerts.md#laconicwaste'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '8'
       - eval_time: 19m
@@ -203,7 +203,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: 'Cluster b: 50% of all messages are sent again'
-              runbook_url: 'docs/runbooks.md#laconicretryshare'
+              runbook_url: 'docs/reference/alerts.md#laconicretryshare'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '8'
       - eval_time: 19m
@@ -212,7 +212,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "b", limit: "messages_per_commit" }
             exp_annotations:
               summary: 'Cluster b, limit messages_per_commit: 150% of the budget is used'
-              runbook_url: 'docs/runbooks.md#laconicbudgetburn'
+              runbook_url: 'docs/reference/alerts.md#laconicbudgetburn'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '18'
       - eval_time: 19m
@@ -221,7 +221,7 @@ tests:
           - exp_labels: { severity: "info", job: "laconic", cluster: "b" }
             exp_annotations:
               summary: "Cluster b: recording takes 30% of a member's time"
-              runbook_url: 'docs/runbooks.md#laconictelemetrycost'
+              runbook_url: 'docs/reference/alerts.md#laconictelemetrycost'
               __dashboardUid__: 'laconic-budget'
               __panelId__: '23'
       - { alertname: LaconicTwoLeaders, eval_time: 19m, exp_alerts: [] }
@@ -280,7 +280,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "c" }
             exp_annotations:
               summary: 'Cluster c: 3 members follow the leader; after one more failure nothing is committed'
-              runbook_url: 'docs/runbooks.md#laconicquorumatrisk'
+              runbook_url: 'docs/reference/alerts.md#laconicquorumatrisk'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '31'
       - { alertname: LaconicQuorumAtRisk, eval_time: 4m, exp_alerts: [] }
@@ -374,7 +374,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "d", term: "7" }
             exp_annotations:
               summary: 'Cluster d: 2 leaders in term 7'
-              runbook_url: 'docs/runbooks.md#laconictwoleaders'
+              runbook_url: 'docs/reference/alerts.md#laconictwoleaders'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '9'
 
@@ -396,7 +396,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "f" }
             exp_annotations:
               summary: 'Cluster f: no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
       - eval_time: 10m
@@ -405,7 +405,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "f" }
             exp_annotations:
               summary: 'Cluster f: 3 members are not scraped'
-              runbook_url: 'docs/runbooks.md#laconicmemberdown'
+              runbook_url: 'docs/reference/alerts.md#laconicmemberdown'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '7'
 
@@ -505,7 +505,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "two" }
             exp_annotations:
               summary: 'Cluster two: no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
 
@@ -591,7 +591,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic-two" }
             exp_annotations:
               summary: 'Cluster : no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
 
@@ -607,7 +607,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "g" }
             exp_annotations:
               summary: 'Cluster g: the leader changed 4 times in 15m'
-              runbook_url: 'docs/runbooks.md#laconicleaderflapping'
+              runbook_url: 'docs/reference/alerts.md#laconicleaderflapping'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '13'
 
@@ -639,7 +639,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "h", replica: "0001" }
             exp_annotations:
               summary: 'Cluster h: one sync in a hundred of replica 0001 takes 450.1ms or longer'
-              runbook_url: 'docs/runbooks.md#laconicslowdisk'
+              runbook_url: 'docs/reference/alerts.md#laconicslowdisk'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '35'
       - { alertname: LaconicSlowDisk, eval_time: 4m, exp_alerts: [] }
@@ -666,7 +666,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "i", replica: "0001" }
             exp_annotations:
               summary: 'Cluster i: 8% of the disk of replica 0001 is free'
-              runbook_url: 'docs/runbooks.md#laconicdisknearlyfull'
+              runbook_url: 'docs/reference/alerts.md#laconicdisknearlyfull'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '39'
       - { alertname: LaconicDiskNearlyFull, eval_time: 4m, exp_alerts: [] }
@@ -689,7 +689,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "j", member: "b" }
             exp_annotations:
               summary: 'Cluster j: the disk of member b has damaged 2 files in a week'
-              runbook_url: 'docs/runbooks.md#laconicrepeateddamage'
+              runbook_url: 'docs/reference/alerts.md#laconicrepeateddamage'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '40'
       - { alertname: LaconicRepeatedDamage, eval_time: 7m, exp_alerts: [] }
@@ -699,7 +699,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "j", member: "b" }
             exp_annotations:
               summary: 'Cluster j: member b cannot repair 3 values'
-              runbook_url: 'docs/runbooks.md#laconiclostvalues'
+              runbook_url: 'docs/reference/alerts.md#laconiclostvalues'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '41'
       - { alertname: LaconicLostValues, eval_time: 7m, exp_alerts: [] }
@@ -724,7 +724,7 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "k" }
             exp_annotations:
               summary: 'Cluster k: 90% of the quota is used'
-              runbook_url: 'docs/runbooks.md#laconicquotanearlyfull'
+              runbook_url: 'docs/reference/alerts.md#laconicquotanearlyfull'
               __dashboardUid__: 'laconic-store'
               __panelId__: '6'
       - { alertname: LaconicQuotaNearlyFull, eval_time: 7m, exp_alerts: [] }
@@ -734,7 +734,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "k", alarm: "NOSPACE" }
             exp_annotations:
               summary: 'Cluster k: the alarm NOSPACE is raised'
-              runbook_url: 'docs/runbooks.md#laconicalarm'
+              runbook_url: 'docs/reference/alerts.md#laconicalarm'
               __dashboardUid__: 'laconic-store'
               __panelId__: '8'
       - { alertname: LaconicAlarm, eval_time: 12m, exp_alerts: [] }
@@ -753,7 +753,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "l" }
             exp_annotations:
               summary: 'Cluster l: clients are hurt'
-              runbook_url: 'docs/runbooks.md#laconicclientshurt'
+              runbook_url: 'docs/reference/alerts.md#laconicclientshurt'
               __dashboardUid__: 'laconic-store'
               __panelId__: '24'
       - { alertname: LaconicClientsHurt, eval_time: 1m59s, exp_alerts: [] }
@@ -775,7 +775,7 @@ tests:
           - exp_labels: { severity: "critical", job: "laconic", cluster: "l" }
             exp_annotations:
               summary: 'Cluster l: no member answers the doctor'
-              runbook_url: 'docs/runbooks.md#laconicunreachable'
+              runbook_url: 'docs/reference/alerts.md#laconicunreachable'
               __dashboardUid__: 'laconic-store'
               __panelId__: '24'
       - { alertname: LaconicUnreachable, eval_time: 5m, exp_alerts: [] }
@@ -800,13 +800,13 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "l", name: "slow_leader_disk", culprit: "m1" }
             exp_annotations:
               summary: 'Cluster l: the doctor reports slow_leader_disk (m1)'
-              runbook_url: 'docs/runbooks.md#laconictrouble'
+              runbook_url: 'docs/reference/alerts.md#laconictrouble'
               __dashboardUid__: 'laconic-store'
               __panelId__: '25'
           - exp_labels: { severity: "warning", job: "laconic", cluster: "l", name: "dead_endpoint" }
             exp_annotations:
               summary: 'Cluster l: the doctor reports dead_endpoint'
-              runbook_url: 'docs/runbooks.md#laconictrouble'
+              runbook_url: 'docs/reference/alerts.md#laconictrouble'
               __dashboardUid__: 'laconic-store'
               __panelId__: '25'
       - { alertname: LaconicTrouble, eval_time: 4m, exp_alerts: [] }
@@ -828,13 +828,13 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "l", instance: "a" }
             exp_annotations:
               summary: 'Cluster l: the last verdict from a is 10m 0s old'
-              runbook_url: 'docs/runbooks.md#laconicstaleverdict'
+              runbook_url: 'docs/reference/alerts.md#laconicstaleverdict'
               __dashboardUid__: 'laconic-store'
               __panelId__: '26'
           - exp_labels: { severity: "warning", job: "laconic", cluster: "l", instance: "b" }
             exp_annotations:
               summary: 'Cluster l: the last verdict from b is 10m 0s old'
-              runbook_url: 'docs/runbooks.md#laconicstaleverdict'
+              runbook_url: 'docs/reference/alerts.md#laconicstaleverdict'
               __dashboardUid__: 'laconic-store'
               __panelId__: '26'
       - { alertname: LaconicStaleVerdict, eval_time: 9m, exp_alerts: [] }
@@ -897,7 +897,7 @@ tests:
           - exp_labels: { severity: "warning", job: "etcd", cluster: "o" }
             exp_annotations:
               summary: 'Cluster o: 90% of the quota is used'
-              runbook_url: 'docs/runbooks.md#laconicquotanearlyfull'
+              runbook_url: 'docs/reference/alerts.md#laconicquotanearlyfull'
               __dashboardUid__: 'laconic-store'
               __panelId__: '6'
       - { alertname: LaconicNoLeader, eval_time: 9m, exp_alerts: [] }
@@ -907,7 +907,7 @@ tests:
           - exp_labels: { severity: "critical", job: "etcd", cluster: "o" }
             exp_annotations:
               summary: 'Cluster o: no replica leads'
-              runbook_url: 'docs/runbooks.md#laconicnoleader'
+              runbook_url: 'docs/reference/alerts.md#laconicnoleader'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '2'
       - eval_time: 90m
@@ -916,7 +916,7 @@ tests:
           - exp_labels: { severity: "warning", job: "etcd", cluster: "o" }
             exp_annotations:
               summary: 'Cluster o: 1 members are not scraped'
-              runbook_url: 'docs/runbooks.md#laconicmemberdown'
+              runbook_url: 'docs/reference/alerts.md#laconicmemberdown'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '7'
 
@@ -954,6 +954,6 @@ tests:
           - exp_labels: { severity: "warning", job: "laconic", cluster: "failing" }
             exp_annotations:
               summary: 'Cluster failing: 25% of the requests fail'
-              runbook_url: 'docs/runbooks.md#laconicrequestsfailing'
+              runbook_url: 'docs/reference/alerts.md#laconicrequestsfailing'
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '32'

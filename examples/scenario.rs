@@ -11,7 +11,7 @@ use laconic::sim::scenario::Scenario;
 use laconic::sim::virtual_time::{Keep, VirtualOptions, run};
 use laconic::tuning_file;
 
-/// The keys are those of the course's scenario files (docs/scenarios.md).
+/// The keys are those of the course's scenario files (docs/reference/scenarios.md).
 const MINE: &str = r#"{
     "lifetime": 5, "start_wait": 2, "end_wait": 1, "replicas": 5, "requests": 300, "mix": 0.5,
     "events": [{"type": "kill_leader", "time": 2}],

@@ -1,4 +1,5 @@
-//! Renamed JSON keys. The old name is still written (`docs/promises.md`), but not documented.
+//! Renamed JSON keys. The old name is still written (`docs/reference/promises.md`), but not
+//! documented.
 
 use serde::{Serialize, Serializer};
 

@@ -1,5 +1,6 @@
 //! A program as somebody outside would have written it against 8602ab7. It is never changed: that
-//! it compiles and runs is the promise to those who build on the library (`docs/promises.md`).
+//! it compiles and runs is the promise to those who build on the library
+//! (`docs/reference/promises.md`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;

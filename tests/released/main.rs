@@ -1,10 +1,10 @@
-//! What is promised to those who build on this program (`docs/promises.md`), held by what the
-//! released commits wrote and offered. The folder of each has a scenario and a profile with every
-//! key of then, the run that they gave in virtual time (`sim scenario.json --profile profile.toml
-//! --seed 1 --out run`), the black boxes of a real one, and what that program said of both as JSON;
-//! its commands with their flags, and the series of its metrics. Of `c8273dd` there is also what a
-//! replica had in its folder, with the last value of each key, and messages between replicas. None
-//! of that is ever written anew.
+//! What is promised to those who build on this program (`docs/reference/promises.md`), held by what
+//! the released commits wrote and offered. The folder of each has a scenario and a profile with
+//! every key of then, the run that they gave in virtual time (`sim scenario.json --profile
+//! profile.toml --seed 1 --out run`), the black boxes of a real one, and what that program said of
+//! both as JSON; its commands with their flags, and the series of its metrics. Of `c8273dd` there
+//! is also what a replica had in its folder, with the last value of each key, and messages between
+//! replicas. None of that is ever written anew.
 
 #[cfg(feature = "top")]
 #[path = "3281029/api.rs"]

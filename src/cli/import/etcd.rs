@@ -38,7 +38,7 @@ Examples:
   laconic import etcd etcd.pcap --members a=10.0.0.1:2380,b=10.0.0.2:2380 -o run
   laconic budget run --format html -o run.html
 
-docs/other-programs.md explains the report for etcd.
+docs/guides/other-programs.md explains the report for etcd.
 Exit status: 0 success, 2 bad input or usage, 4 the environment failed.")]
 pub struct EtcdArguments {
     /// Packet captures: pcap or pcapng, optionally gzipped; several are merged

@@ -23,9 +23,9 @@ use folder::write_run;
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
-FILE is a message log in JSON Lines (docs/other-programs.md), or - for standard
-input. It can also be the run folder of another program, which is then analysed
-again with a lexicon.
+FILE is a message log in JSON Lines (docs/reference/imports.md), or - for
+standard input. It can also be the run folder of another program, which is then
+analysed again with a lexicon.
 
 Examples:
   laconic import messages.jsonl -o run

@@ -1,4 +1,4 @@
-//! The message log format: one JSON object per line (`docs/other-programs.md`).
+//! The message log format: one JSON object per line (`docs/reference/imports.md`).
 //!
 //! A line is a message, a client's request, or something that happened to the cluster. What a line
 //! does not say stays unknown.

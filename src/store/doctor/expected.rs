@@ -27,7 +27,9 @@ impl FromStr for Expected {
         }
         let kind = name.trim().replace('-', "_").parse();
         let kind = kind.map_err(|_| {
-            format!("{name:?} is not in docs/troubles.md; give NAME=CULPRIT for each culprit")
+            format!(
+                "{name:?} is not in docs/reference/troubles.md; give NAME=CULPRIT for each culprit"
+            )
         })?;
         Ok(Expected { kind, culprit })
     }

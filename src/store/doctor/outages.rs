@@ -43,7 +43,7 @@ fn current(scene: &Scene, suspects: &mut [Suspect]) -> Option<Suspect> {
                 format!(
                     "If that folder is lost for good, {}, and delete no folder.",
                     scene.by_product(
-                        "follow docs/recover.md",
+                        "follow docs/guides/back-up-and-recover.md",
                         "restore the cluster from the data folder of a survivor or from a snapshot",
                     )
                 ),

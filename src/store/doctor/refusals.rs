@@ -122,7 +122,8 @@ const fn meaning(error: ErrorKind) -> Meaning {
             Kind::UnservedApi,
             MISTAKES,
             "A client uses an API that is not served, such as etcd's v2",
-            "Switch that client to the v3 API. docs/differences.md lists what is missing.",
+            "Switch that client to the v3 API. docs/reference/etcd-differences.md lists what is \
+             missing.",
         ),
         ErrorKind::Mistake => {
             (Kind::BadRequests, MISTAKES, "A client keeps making a mistake", "Correct that client.")

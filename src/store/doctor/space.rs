@@ -234,7 +234,9 @@ fn corruption(scene: &Scene) -> Option<Suspect> {
                          members' states differ, or someone has raised it by hand."
             .into();
         suspect.advice = scene.by_product(
-            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into(),
+            "Compare `etcdctl endpoint hashkv --cluster`, and follow \
+             docs/guides/back-up-and-recover.md."
+                .into(),
             etcd::members::divergence_advice(scene, None),
         );
         return Some(suspect);
@@ -271,7 +273,7 @@ fn lost_folder(scene: &Scene, member: &MemberHistory) -> Option<Suspect> {
     );
     suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
                       `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
-                      all as in docs/recover.md."
+                      all as in docs/guides/back-up-and-recover.md."
         .into();
     Some(suspect)
 }

@@ -20,7 +20,7 @@ use crate::symptoms::{self, Symptom};
 /// One cause with all its effects.
 #[derive(Clone, Debug, Serialize)]
 pub struct Trouble {
-    /// Which kind it is. `docs/troubles.md` lists them.
+    /// Which kind it is. `docs/reference/troubles.md` lists them.
     #[serde(rename = "name")]
     pub kind: Kind,
     /// Its kind and its culprit in one line.

@@ -1,4 +1,4 @@
-//! The simplest users and roles that can judge the workload (`docs/security.md`).
+//! The simplest users and roles that can judge the workload (`docs/reference/security.md`).
 //!
 //! The real store merges ranges to see whether they leave a gap. This model tries keys one by one.
 //! That is exact, because the workload's keys and the ends of its ranges are single letters.

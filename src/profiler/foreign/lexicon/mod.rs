@@ -1,5 +1,5 @@
 //! A lexicon: how a program writes Raft's messages into its datagrams. A TOML file that a person
-//! can read and correct (`docs/other-programs.md`).
+//! can read and correct (`docs/reference/imports.md`).
 //!
 //! - `forms`: the lexicon; `path`: locates and interprets values;
 //! - [`suggest`]: infers a lexicon from a run; `groups`: groups datagrams by shape; `fields`: finds

@@ -225,7 +225,8 @@ struct Batch {
 pub(super) struct Commits {
     batched: Observations,
     quorum: Observations,
-    /// The sum of both stages. It is undocumented and kept for compatibility (`docs/promises.md`).
+    /// The sum of both stages. It is undocumented and kept for compatibility
+    /// (`docs/reference/promises.md`).
     total: Observations,
     entries: Observations,
     floor: Counter,

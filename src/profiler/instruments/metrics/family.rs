@@ -1,5 +1,5 @@
 //! The registry of all metric families. The endpoint and the OpenMetrics files use it. Tests check
-//! the table in `dashboards/README.md` and the dashboards against it.
+//! the table in `docs/reference/metrics.md` and the dashboards against it.
 
 use strum::IntoStaticStr;
 
@@ -235,7 +235,8 @@ families! {
 }
 
 families! {
-    /// Deprecated families. They are undocumented and kept for compatibility (`docs/promises.md`).
+    /// Deprecated families. They are undocumented and kept for compatibility
+    /// (`docs/reference/promises.md`).
     #[doc(hidden)]
     FORMER;
     FORMER_LEADERLESS: Gauge "laconic_leaderless_seconds" ["seconds"] {}
@@ -247,7 +248,7 @@ families! {
                      renew.";
 }
 
-/// The registry as a Markdown table, for `dashboards/README.md`.
+/// The registry as a Markdown table, for `docs/reference/metrics.md`.
 pub fn markdown_table() -> String {
     let mut table = "| family | type | labels | meaning |\n| --- | --- | --- | --- |\n".to_owned();
     for family in FAMILIES.iter().chain(SERVED) {

@@ -10,7 +10,7 @@
 //! - [`Calls`]: the answers of `laconic serve`, which its records do not show;
 //! - `seen`: live metrics of a foreign cluster.
 //!
-//! Every possible series exists from the start. `docs/metrics.md` gives their number.
+//! Every possible series exists from the start. `docs/reference/metrics.md` gives their number.
 
 mod calls;
 mod commits;

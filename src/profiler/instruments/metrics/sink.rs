@@ -187,7 +187,7 @@ impl MetricsSink {
         spent("idle_messages_per_second", seen.idle_messages_per_second());
         spent("leaderless_seconds", leaderless);
 
-        // Deprecated names, kept for compatibility (`docs/promises.md`).
+        // Deprecated names, kept for compatibility (`docs/reference/promises.md`).
         set(&FORMER_LEADERLESS, leaderless);
         set(&FORMER_UPTIME, now.as_seconds());
         set(&FORMER_READ_FLOOR, 0.0);

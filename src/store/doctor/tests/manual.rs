@@ -7,7 +7,7 @@ use strum::IntoEnumIterator;
 use crate::kind::Kind::{self, *};
 use crate::thresholds::*;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/troubles.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/troubles.md");
 const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";
 
 fn threshold(kind: Kind) -> String {

@@ -4,8 +4,8 @@
 //! returned actions. It reports back when a write, a save or a job has ended. The node does
 //! no I/O itself (rule R64).
 //!
-//! Rules such as R45 are in `docs/rules.md`. An *incarnation* is one start of a member; released
-//! names call it a life.
+//! Rules such as R45 are in `docs/internals/rules.md`. An *incarnation* is one start of a
+//! member; released names call it a life.
 //!
 //! A [`Node`] is made of the types in `parts`. Each of them owns its state, and knows neither the
 //! node nor the other parts. The files here connect them to each other and to the Raft core. A

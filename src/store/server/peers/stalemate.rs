@@ -111,7 +111,8 @@ pub fn advice(parties: &[Party], has_leader: bool) -> String {
     let Party { name, end, .. } = best.expect("several members wait");
     format!(
         "{cause}. Start {name} once with --force-new-cluster, because its log is the most \
-         complete, up to {end}. Then add the other members again, as docs/recover.md shows"
+         complete, up to {end}. Then add the other members again, as \
+         docs/guides/back-up-and-recover.md shows"
     )
 }
 

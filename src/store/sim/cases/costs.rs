@@ -1,4 +1,4 @@
-//! The numbers of messages and syncs in `docs/research/cluster.md`.
+//! The numbers of messages and syncs in `docs/internals/store-design.md`.
 
 use laconic_mvcc::api::Member;
 use laconic_mvcc::command::Write;

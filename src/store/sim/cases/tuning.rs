@@ -1,4 +1,5 @@
-//! The controller, in the cells of `docs/research/cluster.md`. `--nocapture` prints the table.
+//! The controller, in the cells of `docs/internals/store-design.md`. `--nocapture` prints the
+//! table.
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;

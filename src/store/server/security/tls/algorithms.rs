@@ -115,7 +115,7 @@ impl KeyProvider for KeyLoader {
     }
 }
 
-#[allow(deprecated, reason = "ring lacks post-quantum key exchange; docs/security.md says so")]
+#[allow(deprecated, reason = "ring lacks post-quantum key exchange (docs/reference/security.md)")]
 pub fn provider() -> CryptoProvider {
     static PROVIDER: LazyLock<CryptoProvider> = LazyLock::new(|| {
         let usual = crypto::ring::default_provider();
