@@ -236,7 +236,9 @@ fn corruption(context: &Context) -> Option<Suspect> {
                          members' states differ, or someone has raised it by hand."
             .into();
         suspect.advice = context.by_product(
-            "Compare `etcdctl endpoint hashkv --cluster`, and follow docs/recover.md.".into(),
+            "Compare `etcdctl endpoint hashkv --cluster`, and follow \
+             docs/guides/back-up-and-recover.md."
+                .into(),
             etcd::members::divergence_advice(context, None),
         );
         return Some(suspect);
@@ -273,7 +275,7 @@ fn lost_folder(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     );
     suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
                       `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
-                      all as in docs/recover.md."
+                      all as in docs/guides/back-up-and-recover.md."
         .into();
     Some(suspect)
 }
