@@ -70,11 +70,6 @@ program() {
         --config .ci/optimised.toml --target-dir target/ci
 }
 
-step last_release "main_job" "builds the latest release"
-last_release() {
-    tests/tools "laconic-$(tail -n 1 tests/serve/releases.txt)"
-}
-
 step tests "test_build" "the README's second command"
 tests() {
     # With more threads, the tests that compute would starve those that run real replicas.
@@ -108,11 +103,6 @@ server() {
 step storm "tools program" "etcd's Go client through faults, checked with porcupine"
 storm() {
     with_server "$laconic" tests/serve/run test_storm.py --numprocesses=3
-}
-
-step upgrade "tools program last_release" "rolling upgrades from the latest release, under load"
-upgrade() {
-    with_server "$laconic" tests/serve/run upgrade.py -m "not extended"
 }
 
 step doctor "tools program" "the tests whose verdicts depend on real time"

@@ -64,6 +64,16 @@ guests() {
     with_server "$laconic" tests/guests/run
 }
 
+step last_release "main_job" "builds the latest release"
+last_release() {
+    tests/tools "laconic-$(tail -n 1 tests/serve/releases.txt)"
+}
+
+step upgrade "tools program last_release" "rolling upgrades from the latest release, under load"
+upgrade() {
+    with_server "$laconic" tests/serve/run upgrade.py -m "not extended"
+}
+
 step old_upgrades "tools program" "rolling upgrades from the earlier releases"
 old_upgrades() {
     tests/serve/upgrade build

@@ -90,7 +90,11 @@ def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: La
     run(LACONIC, "backup", lab.folder / "backups", f"--pid={member.process.child.pid}")
     taken = until(lambda: member.metric(METRIC))
     assert before <= taken <= time.time()
-    until(lambda: "sent the last backup" in run(LACONIC, "doctor", "--full", member.folder, status=None))
+    until(
+        lambda: (
+            "sent the last backup" in run(LACONIC, "doctor", "--full", member.folder, status=None)
+        )
+    )
     stop(member)
     member.restart()
     assert member.metric(METRIC) == taken

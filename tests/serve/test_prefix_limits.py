@@ -5,6 +5,7 @@ import json
 import signal
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import grpc
 import pytest
@@ -228,3 +229,22 @@ def test_the_same_controllers_stop_all_writes_of_etcd(lab: Lab) -> None:
         until(lambda: False in renewals)
         assert not admin.call("POST", MAPS, metadata={"name": "other"})
     assert member.client.call("Alarm").alarms
+
+
+@pytest.mark.extended
+def test_r86_a_compaction_does_not_count_the_keys_under_a_limit_again(lab: Lab) -> None:
+    member = lab.single("--max-txn-ops=5000")
+    for part in range(50):
+        member.client.call("Txn", success=[put(b"/a/b/c/%d.%d" % (part, n)) for n in range(4_000)])
+
+    def ticks_for_compactions() -> int:
+        stat = Path(f"/proc/{member.process.child.pid}/stat")
+        before = int(stat.read_text().split()[13])
+        for _ in range(50):
+            member.client.call("Compact", revision=member.client.put(b"x"))
+        return int(stat.read_text().split()[13]) - before
+
+    without = ticks_for_compactions()
+    for nested in "/a/", "/a/b/", "/a/b/c/":
+        limit(member, nested, "--bytes=10GB")
+    assert ticks_for_compactions() < 2 * without + 30

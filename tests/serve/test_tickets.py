@@ -101,10 +101,12 @@ def test_r87_uploads_that_have_stalled_give_way(lab: Lab) -> None:
 def test_r87_watchers_of_the_gateway_that_never_read_are_reset(lab: Lab) -> None:
     member = filled(lab, 12)
     watch = b'{"create_request":{"key":"AA==","range_end":"AA==","start_revision":1}}'
-    for _ in range(100):
+    for _ in range(500):
         post_without_reading(lab, member, "/v3/watch", watch, len(watch))
     member.process.wait_for("stalled streams are reset")
     assert member.client.call("Range", **ALL).count == 12
+    # A response in the hands of each watcher would take another gigabyte.
+    assert member.process.memory("VmHWM") < 800 * MB
 
 
 def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -> None:
