@@ -47,7 +47,7 @@ def print_added_cpu(rounds: int) -> None:
 def print_snapshot_costs(megabytes: int) -> None:
     with new_lab() as lab:
         member = lab.single("--quota-backend-bytes=8000000000", "--unsafe-no-fsync", store="etcd")
-        result(start("objects", 0, 0, megabytes * 1_000_000 // BYTES_PER_OBJECT, [member]))
+        start("objects", 0, 0, megabytes * 1_000_000 // BYTES_PER_OBJECT, [member]).wait()
         keys = member.client.call("Range", **ALL, count_only=True).count
         file = lab.folder / "snapshot.db"
         member.etcdctl("snapshot", "save", file)

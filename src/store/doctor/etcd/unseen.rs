@@ -77,8 +77,8 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
         ];
     }
     let mut lines = vec![format!(
-        "etcd logs only requests above 100 ms and syncs above 1 s. It logs no pause, and may not log \
-         a full quota. To see those, run {sample} on the running cluster."
+        "etcd logs only requests above 100 ms and syncs above 1 s. It logs no pause, and may not \
+         log a full quota. To see those, run {sample} on the running cluster."
     )];
     let unlogged = context.peers().map(|(rank, _)| rank).filter(|rank| !etcd.logged.contains(rank));
     let unlogged = list(unlogged.map(|rank| context.name(rank)));

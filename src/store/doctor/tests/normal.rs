@@ -1,7 +1,7 @@
 //! What the past makes normal, and when a trouble is over.
 
 use laconic_history::counts::Tally;
-use laconic_history::{Absent, ErrorKind, Level, Link, Period, Stock};
+use laconic_history::{Absent, ErrorKind, Level, Link, Period, Stock, Wait};
 
 use super::world::*;
 use crate::Severity::*;
@@ -117,7 +117,10 @@ fn a_short_silence_on_a_machine_without_free_cpu_is_no_partition() {
         let mut world = World::new();
         let repeating = Link { tcp_segments: 50, tcp_retransmissions: 1, ..Link::default() };
         world.link(ONCE, &Link { longest_probe_us: 600_000, ..repeating });
-        world.each(FOLLOWER, ONCE, |_, slice| slice.processor.run_queue_us = run_queue_us);
+        world.each(FOLLOWER, ONCE, |_, slice| {
+            slow(slice, Wait::Leader, 600_000);
+            slice.processor.run_queue_us = run_queue_us;
+        });
         world.diagnose().troubles.iter().any(|trouble| trouble.kind == Kind::Partition)
     };
     assert_eq!((is_partition(0), is_partition(400_000)), (true, false));

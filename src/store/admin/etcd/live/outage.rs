@@ -12,9 +12,9 @@ use crate::connection::{self, Access, Credentials};
 use crate::etcd::metrics::{Metrics, label};
 use crate::etcd::roster::{Roster, parse_id};
 
-const PROBLEM: &str = "A member without a leader cannot check a login, so this answer has only what \
-                       /metrics shows to everyone. That page has the members' IDs, but not their \
-                       names";
+const PROBLEM: &str = "A member without a leader cannot check a login, so this answer has only \
+                       what /metrics shows to everyone. That page has the members' IDs, but not \
+                       their names";
 
 /// The other members in the series `name`, each with its value.
 fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> + use<'a> {
