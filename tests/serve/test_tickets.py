@@ -126,6 +126,14 @@ def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -
     assert http2.PING in (kind for kind, _, _ in stalled[0].frames())
 
 
+def test_an_idle_watcher_keeps_no_memory_of_its_largest_event(lab: Lab) -> None:
+    member = lab.single()
+    watches = [Watch(member.client, key=b"a") for _ in range(100)]
+    member.client.put(b"a", os.urandom(MB))
+    assert all(len(watch.next().events) == 1 for watch in watches)
+    until(lambda: member.process.memory("RssAnon") < 60 * MB)
+
+
 @pytest.mark.extended
 def test_r87_watchers_of_old_values_share_one_bound(lab: Lab) -> None:
     """The events have 960 MB."""

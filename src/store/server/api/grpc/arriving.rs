@@ -16,14 +16,13 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::call::Call;
+use super::codec::PREFIX_BYTES;
 use super::errors::status;
 use crate::api::context::Api;
 use crate::api::outlet::SMALL_BYTES;
 use crate::member::gate::Ticket;
 use crate::telemetry::account::Account;
 
-/// A message begins with a flag, and its length in four bytes.
-const PREFIX_BYTES: usize = 5;
 /// While memory is short, a request is refused if none of its bytes has arrived for this long.
 const STALL: Duration = Duration::from_secs(10);
 

@@ -36,7 +36,7 @@ const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
 // A lookup by text would parse these names again in each call.
 static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
-static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+pub static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 
 pub type Answer = hyper::Response<Body>;
 

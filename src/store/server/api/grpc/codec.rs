@@ -14,11 +14,10 @@ use crate::telemetry::metrics::SERIES;
 
 /// tonic would take two buffers of 8 KiB for each call. Small ones are much cheaper to allocate,
 /// and they grow as needed.
-fn small_buffers() -> BufferSettings {
-    const FIRST_BYTES: usize = 512;
-    const FRAME_BYTES: usize = 32 << 10;
-    BufferSettings::new(FIRST_BYTES, FRAME_BYTES)
-}
+const FIRST_BYTES: usize = 512;
+const FRAME_BYTES: usize = 32 << 10;
+/// A message begins with a flag, and its length in four bytes.
+pub const PREFIX_BYTES: usize = 5;
 
 /// Decodes a request, and counts its bytes.
 pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
@@ -51,11 +50,20 @@ impl Encode for AnyResponse {
 }
 
 /// Passes requests on as bytes, and encodes responses of type `R`.
-pub struct ResponseCodec<R>(PhantomData<fn(R)>);
+pub struct ResponseCodec<R> {
+    first_bytes: usize,
+    response: PhantomData<fn(R)>,
+}
 
 impl<R> ResponseCodec<R> {
     pub fn new() -> ResponseCodec<R> {
-        ResponseCodec(PhantomData)
+        ResponseCodec { first_bytes: FIRST_BYTES, response: PhantomData }
+    }
+
+    /// A codec whose buffer suits `count` responses that have this many `bytes` together.
+    pub fn for_batch(count: usize, bytes: usize) -> ResponseCodec<R> {
+        let first_bytes = (bytes + count * PREFIX_BYTES).clamp(FIRST_BYTES, FRAME_BYTES);
+        ResponseCodec { first_bytes, response: PhantomData }
     }
 }
 
@@ -79,7 +87,7 @@ impl<R: Encode> Encoder for ResponseCodec<R> {
     type Error = Status;
 
     fn buffer_settings(&self) -> BufferSettings {
-        small_buffers()
+        BufferSettings::new(self.first_bytes, FRAME_BYTES)
     }
 
     fn encode(&mut self, response: R, out: &mut EncodeBuf) -> Result<(), Status> {
@@ -96,7 +104,7 @@ impl Decoder for RawDecoder {
     type Error = Status;
 
     fn buffer_settings(&self) -> BufferSettings {
-        small_buffers()
+        BufferSettings::new(FIRST_BYTES, FRAME_BYTES)
     }
 
     fn decode(&mut self, input: &mut DecodeBuf) -> Result<Option<Bytes>, Status> {

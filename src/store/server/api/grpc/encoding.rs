@@ -4,7 +4,6 @@
 //! seconds.
 
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
 
@@ -26,35 +25,19 @@ pub const fn is_costly(bytes: usize, uses_gzip: bool) -> bool {
     bytes >= if uses_gzip { COSTLY_GZIP_BYTES } else { COSTLY_BYTES }
 }
 
-/// Whether the next poll of a body meets costly responses. A stream's source sets it, because only
-/// that knows their size. Small responses must not wait for a thread behind other clients' large
-/// ones.
-#[derive(Clone, Default)]
-pub struct CostFlag(Arc<AtomicBool>);
-
-impl CostFlag {
-    /// Every poll is costly.
-    pub fn always() -> CostFlag {
-        CostFlag(Arc::new(true.into()))
-    }
-
-    pub fn get(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub fn set(&self, is_costly: bool) {
-        self.0.store(is_costly, Ordering::Relaxed);
-    }
+/// Wraps `body`. While it is polled, another thread serves the other clients.
+pub fn aside(body: Body) -> Body {
+    Body::new(Aside { body, threads: PollSemaphore::new(THREADS.clone()) })
 }
 
-/// Wraps `body`. While a poll of it is `costly`, another thread serves the other clients.
-pub fn aside(body: Body, costly: CostFlag) -> Body {
-    Body::new(Aside { body, costly, threads: PollSemaphore::new(THREADS.clone()) })
+/// Makes each costly body wait until the result is dropped.
+#[cfg(test)]
+pub fn take_free_threads() -> impl Drop {
+    THREADS.try_acquire_many(THREADS.available_permits() as u32).expect("they are free")
 }
 
 struct Aside {
     body: Body,
-    costly: CostFlag,
     threads: PollSemaphore,
 }
 
@@ -66,9 +49,6 @@ impl hyper::body::Body for Aside {
         mut self: Pin<&mut Self>,
         context: &mut Context,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if !self.costly.get() {
-            return Pin::new(&mut self.body).poll_frame(context);
-        }
         let _permit = ready!(self.threads.poll_acquire(context));
         tokio::task::block_in_place(|| Pin::new(&mut self.body).poll_frame(context))
     }

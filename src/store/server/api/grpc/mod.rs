@@ -3,13 +3,15 @@
 //! `routes` finds the handler of a `call`, and `unary` or `stream` runs it. `access` checks the
 //! client's permissions against the current `users`. `meter` enforces its deadline, `parts` limits
 //! its operations, and `errors` gives each error its status. Costly `encoding` runs aside.
-//! `arriving` counts the memory of large requests, and `backlog` that of large responses.
+//! `arriving` counts the memory of large requests, and `backlog` that of large responses. A stream
+//! sends its responses in `batches`.
 
 pub mod access;
 mod arriving;
 mod auth;
 mod backlog;
 mod backup;
+mod batches;
 mod call;
 mod cluster;
 mod codec;

@@ -3,23 +3,22 @@
 use std::error::Error as _;
 use std::future::{Ready, ready};
 use std::marker::PhantomData;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
-use std::task::{Context, Poll};
 
 use hyper::body::Body as _;
 use laconic_mvcc::Error;
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio_stream::Stream;
+use tokio_stream::Empty;
 use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
 use tonic::server::StreamingService;
 use tonic::{Status, Streaming};
 
-use super::call::{Answer, Call};
+use super::batches::{Batch, Batches};
+use super::call::{Answer, Call, ENCODING};
 use super::codec::decode;
-use super::encoding::{self, CostFlag};
 use super::meter::CallKind;
 use crate::api::answers::{Answers, Room};
 use crate::api::context::Api;
@@ -48,21 +47,19 @@ impl Input {
     {
         let Input { call, request } = self;
         let mut framing = call.framing();
-        let uses_gzip = call.uses_gzip();
         Box::pin(async move {
-            let costly = CostFlag::default();
             let outlet = Arc::<Outlet>::default();
-            let service =
-                Service { call, handler, costly: costly.clone(), outlet: Arc::downgrade(&outlet) };
+            // With room for one batch, a client that does not read stops its handler.
+            let (sender, batches) = mpsc::channel(1);
+            let service = Service { call, handler, sender, outlet: Arc::downgrade(&outlet) };
             let mut answer = framing.streaming(service, request).await;
-            if !answer.body().is_end_stream() {
-                answer.extensions_mut().insert(Delivery {
-                    outlet,
-                    for_member: None,
-                    for_connection: None,
-                });
+            if answer.body().is_end_stream() {
+                return answer;
             }
-            if uses_gzip { answer.map(|body| encoding::aside(body, costly)) } else { answer }
+            let delivery = Delivery { outlet, for_member: None, for_connection: None };
+            answer.extensions_mut().insert(delivery);
+            let compression = answer.headers().contains_key(&ENCODING).then_some(Gzip);
+            answer.map(|_| Body::new(Batches::new(batches, compression)))
         })
     }
 }
@@ -104,18 +101,9 @@ impl<Q: Message + Default> Requests<Q> {
     }
 }
 
-/// Responses that share one write to the connection.
-struct Batch<R> {
-    responses: Vec<Result<R, Status>>,
-    /// Their encoded size.
-    bytes: usize,
-    /// Their room among the member's unsent answers, unless they are small.
-    room: Option<Box<Room>>,
-}
-
 /// The responses of a stream.
 pub struct Responses<R> {
-    batches: mpsc::Sender<Batch<R>>,
+    batches: mpsc::Sender<Result<Batch<R>, Status>>,
     answers: Arc<Answers>,
     outlet: Weak<Outlet>,
 }
@@ -143,58 +131,15 @@ impl<R: Message> Responses<R> {
             room.ticket.set_cost(bytes as u64);
             room.send_through(self.outlet.clone());
         }
-        let batch = Batch { responses: responses.into_iter().map(Ok).collect(), bytes, room };
-        self.batches.send(batch).await.map_err(|_| Error::Stopped)
+        self.batches.send(Ok(Batch { responses, bytes, room })).await.map_err(|_| Error::Stopped)
     }
 }
 
-/// The other end of [`Responses`]. tonic takes the responses from it one by one.
-struct Unbatched<R> {
-    batches: mpsc::Receiver<Batch<R>>,
-    current: std::vec::IntoIter<Result<R, Status>>,
-    /// The room of `current`. The outlet asks for more only when the earlier responses have left.
-    room: Option<Box<Room>>,
-    /// Whether `current` takes long to compress. `None` without gzip.
-    costly: Option<CostFlag>,
-}
-
-// No field is ever pinned.
-impl<R> Unpin for Unbatched<R> {}
-
-impl<R> Stream for Unbatched<R> {
-    type Item = Result<R, Status>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<Option<Self::Item>> {
-        loop {
-            if let Some(response) = self.current.next() {
-                return Poll::Ready(Some(response));
-            }
-            // An idle stream must not keep the memory of its last batch.
-            self.current = Vec::new().into_iter();
-            self.room = None;
-            self.costly.iter().for_each(|costly| costly.set(false));
-            let Some(batch) = std::task::ready!(self.batches.poll_recv(context)) else {
-                return Poll::Ready(None);
-            };
-            self.current = batch.responses.into_iter();
-            self.room = batch.room;
-            if let Some(costly) = &self.costly
-                && encoding::is_costly(batch.bytes, true)
-            {
-                // This poll may run on a thread that serves others. The next one does not.
-                costly.set(true);
-                context.waker().wake_by_ref();
-                return Poll::Pending;
-            }
-        }
-    }
-}
-
-/// A handler as the service that tonic calls.
+/// A handler as the service that tonic calls. Its responses bypass tonic's body.
 struct Service<Q, R, F> {
     call: Call,
     handler: Handler<Q, R, F>,
-    costly: CostFlag,
+    sender: mpsc::Sender<Result<Batch<R>, Status>>,
     outlet: Weak<Outlet>,
 }
 
@@ -204,16 +149,15 @@ where
     F: Future<Output = Result<(), Error>> + Send + 'static,
 {
     type Response = R;
-    type ResponseStream = Unbatched<R>;
-    type Future = Ready<Result<tonic::Response<Unbatched<R>>, Status>>;
+    type ResponseStream = Empty<Result<R, Status>>;
+    type Future = Ready<Result<tonic::Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
         let call = self.call.clone();
         let failure = ReadFailure::default();
         let messages = request.into_inner();
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
-        // With room for one batch, a client that does not read stops its handler.
-        let (sender, batches) = mpsc::channel(1);
+        let sender = self.sender.clone();
         let answers = call.api().answers.clone();
         let responses = Responses { batches: sender.clone(), answers, outlet: self.outlet.clone() };
         let handler = (self.handler)(call.api().clone(), requests, responses);
@@ -223,13 +167,10 @@ where
         tasks::spawn(async move {
             if let Err(status) = supervise(&call, handler, client_left, failure).await {
                 // This fails if the client has left.
-                let _ =
-                    sender.send(Batch { responses: vec![Err(status)], bytes: 0, room: None }).await;
+                let _ = sender.send(Err(status)).await;
             }
         });
-        let costly = self.call.uses_gzip().then(|| self.costly.clone());
-        let responses = Unbatched { batches, current: Vec::new().into_iter(), room: None, costly };
-        ready(Ok(tonic::Response::new(responses)))
+        ready(Ok(tonic::Response::new(tokio_stream::empty())))
     }
 }
 
@@ -254,32 +195,4 @@ async fn supervise(
         }
     };
     call.meter(CallKind::Stream).run(served).await
-}
-
-#[cfg(test)]
-mod tests {
-    use std::task::Waker;
-
-    use super::*;
-
-    #[test]
-    fn r64_only_a_large_batch_waits_for_a_thread_of_its_own() {
-        let (sender, batches) = mpsc::channel(2);
-        let costly = CostFlag::default();
-        let current = Vec::new().into_iter();
-        let mut responses =
-            Unbatched { batches, current, room: None, costly: Some(costly.clone()) };
-        for (name, bytes) in [("large", 1 << 20), ("small", 20)] {
-            assert!(
-                sender.try_send(Batch { responses: vec![Ok(name)], bytes, room: None }).is_ok()
-            );
-        }
-        let mut poll = || {
-            let next = Pin::new(&mut responses).poll_next(&mut Context::from_waker(Waker::noop()));
-            (next.map(|response| response.unwrap().unwrap()), costly.get())
-        };
-        assert_eq!(poll(), (Poll::Pending, true));
-        assert_eq!(poll(), (Poll::Ready("large"), true));
-        assert_eq!(poll(), (Poll::Ready("small"), false));
-    }
 }

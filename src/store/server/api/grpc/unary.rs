@@ -16,7 +16,7 @@ use super::arriving::Arriving;
 use super::backlog::{Backlog, Reservation, Size};
 use super::call::{Answer, Call};
 use super::codec::{AnyResponse, decode};
-use super::encoding::{self, CostFlag};
+use super::encoding;
 use super::meter::{CallKind, Meter};
 use super::parts;
 use crate::api::context::Api;
@@ -117,7 +117,7 @@ pub async fn serve(
     // Each layer above would copy this large future.
     let mut answer = Box::pin(framing.client_streaming(service, request)).await;
     if answer.extensions_mut().remove::<Costly>().is_some() {
-        answer = answer.map(|body| encoding::aside(body, CostFlag::always()));
+        answer = answer.map(encoding::aside);
     }
     answer
 }
