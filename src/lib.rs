@@ -11,7 +11,7 @@
 //! any etcd client.
 //!
 //! Laconic is not on crates.io, so depend on a clone. Without its default features, the package
-//! leaves out the server, the lab and the terminal view, and builds much sooner:
+//! leaves out the server, the lab and the terminal view, and builds sooner:
 //!
 //! ```toml
 //! [dependencies]
@@ -54,13 +54,18 @@
 //!     let mut outputs = Vec::new();
 //!     cluster[me.rank()].step(now, input, &mut outputs);
 //!     for output in outputs {
-//!         // Each message comes with `why`, the cause for which it is sent.
-//!         if let Output::Send { to, message, why } = output {
-//!             for receiver in to.receivers(me, 3).iter() {
-//!                 println!("{me} -> {receiver}: {} ({why})", message.kind().name());
-//!                 let message = message.clone();
-//!                 inputs.push_back((receiver, Input::Message { from: me, message }));
+//!         match output {
+//!             // Each message comes with `why`, the cause for which it is sent.
+//!             Output::Send { to, message, why } => {
+//!                 for receiver in to.receivers(me, 3).iter() {
+//!                     println!("{me} -> {receiver}: {} ({why})", message.kind().name());
+//!                     let message = message.clone();
+//!                     inputs.push_back((receiver, Input::Message { from: me, message }));
+//!                 }
 //!             }
+//!             // A real program now applies these entries of the log to its own state.
+//!             Output::Commit { through } => println!("{me} commits through entry {through}"),
+//!             _ => {}
 //!         }
 //!     }
 //! }

@@ -102,7 +102,8 @@ fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failu
     };
     let state = restore::first_state(flags, None).map_err(|failure| refused(&failure))?;
     if origin_of(state.as_ref()).state != identity.origin.state {
-        return Err(refused(&format!("{}: this cluster was not founded from it", file.display())));
+        let cause = "this cluster was not founded from it, or with another --bump-revision";
+        return Err(refused(&format!("{}: {cause}", file.display())));
     }
     tracing::warn!("--restore was done at the first start: this member has all writes since then");
     Ok(())
