@@ -1,5 +1,6 @@
 //! The flags that name a running cluster. They are etcdctl's.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -44,7 +45,10 @@ impl Endpoints {
     /// Whether the endpoints come from the flag, and not from etcdctl's variable.
     pub fn is_typed(&self) -> bool {
         let variable = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
-        !self.endpoints.is_empty() && self.endpoints.join(",") != variable
+        // The flag may repeat the variable's value.
+        let is_flag = |word: OsString| word.as_encoded_bytes().starts_with(b"--endpoints");
+        let differs = !self.endpoints.is_empty() && self.endpoints.join(",") != variable;
+        differs || std::env::args_os().any(is_flag)
     }
 
     /// Whether to ask a cluster. A command that `has_other` input ignores etcdctl's variable.

@@ -195,7 +195,7 @@ def test_only_cheap_reads_are_made_and_what_is_unknown_is_said(lab: Lab) -> None
     assert {request for method, request in calls if method == "Range"} == {only_counts_one_key}
     assert member.client.call("Status").raftIndex == index
 
-    assert measured["verdict"]["words"].startswith("The cluster is healthy.")
+    assert measured["verdict"]["words"].startswith("The members are healthy, but no client")
     assert "healthy" not in blind["verdict"]["words"] and "--metrics-urls" in blind["unseen"][0]
     assert (blind["verdict"]["requests"], blind["member_states"][0]["cpu"]) == (None, None)
 
@@ -262,6 +262,39 @@ def test_a_lost_majority_is_reported_although_no_login_works(lab: Lab, version: 
     answer = doctor(endpoints(survivor), "--user=root:ROOT", BRIEFLY)
     assert (answer["verdict"]["status"], accused(answer)[0][0]) == ("hurt", "lost_majority")
     assert "laconic serve" not in json.dumps(answer)
+
+
+@extended
+def test_a_member_that_has_founded_its_own_cluster_is_no_partition(lab: Lab) -> None:
+    leader, _, stray = lab.cluster(store="etcd")
+    stop(stray)
+    shutil.rmtree(stray.folder)
+    # The same name and peer URL give it the same ID.
+    stray.start(initial_cluster([stray]))
+    stray.wait_until_ready()
+    with running(writer(leader)):
+        answer = doctor(endpoints(leader), "--for=8s")
+    assert [name for name, _ in accused(answer)] == ["split_cluster"]
+
+
+@extended
+def test_the_advice_for_a_second_member_that_never_started_needs_no_majority(lab: Lab) -> None:
+    member = lab.single(store="etcd")
+    member.etcdctl("member", "add", "new", f"--peer-urls={Member(lab).peer_url}")
+    until(lambda: member.metric("etcd_server_has_leader") == 0)
+    troubles = doctor(endpoints(member), "--for=4s")["troubles"]
+    assert troubles[0]["name"] == "lost_majority" and "--force-new-cluster" in troubles[0]["advice"]
+    assert all("member remove" not in trouble["advice"] for trouble in troubles)
+
+
+def test_typed_endpoints_count_although_the_variable_is_the_same(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    member = lab.single(store="etcd")
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.url)
+    log = lab.folder / f"{member.name}.log"
+    assert "own" not in doctor(log)["verdict"]["words"]
+    assert "the doctor's own" in doctor(log, endpoints(member), BRIEFLY)["verdict"]["words"]
 
 
 @extended
@@ -340,7 +373,7 @@ def test_the_certificates_of_k3s_are_found_and_a_user_logs_in(lab: Lab) -> None:
     ):
         shutil.copy(file, folder / name)
     output = run(LACONIC, "doctor", "--user=root:ROOT", BRIEFLY)
-    assert "The cluster is healthy" in output and f"certificates of k3s in {folder}" in output
+    assert "The members are healthy" in output and f"certificates of k3s in {folder}" in output
 
 
 @extended

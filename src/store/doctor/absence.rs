@@ -161,7 +161,11 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     let unstarted = context.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
         suspect.words = format!("The member {name} was added, but has never joined.");
-        suspect.advice = format!("Start it, or run `etcdctl member remove {:x}`.", peer.id).into();
+        suspect.advice = format!("Start {name} with --initial-cluster-state=existing.").into();
+        if context.members().any(|member| !member.state.is_leaderless) {
+            let remove = format!("etcdctl member remove {:x}", peer.id);
+            suspect.advice.then(format!("If you do not want that member, run `{remove}`."));
+        }
         if let Some(link) = link.filter(|link| !link.error.is_empty()) {
             suspect.add(&format!("Calls to it end with: {}.", link.error));
         }
@@ -190,15 +194,19 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
         suspect.resource = Resource::None;
         suspect.words = format!(
-            "{name} does not answer: it is running, and the other members reach it, but its client \
-             URL fails ({reason})."
+            "{name} is running, and the other members reach it. But calls to its client URL fail: \
+             {reason}."
         );
         let step = if is_misdirected {
             format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
         } else if Sign::of(reason).is_some_and(Sign::is_about_certificates) {
             format!("Check --cert-file and --trusted-ca-file of {name}.")
         } else {
-            format!("Look for a firewall or a proxy in front of the client port of {name}.")
+            format!(
+                "Check whether {name} has used up its open files, because a client leaks \
+                 connections: `ss -tn state established` on its machine lists them. Otherwise look \
+                 for a firewall or a proxy in front of its client port."
+            )
         };
         suspect.advice = step.into();
     } else if period.length() > NOTICE && only_calls_out(&latest) {

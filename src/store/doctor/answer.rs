@@ -95,7 +95,7 @@ fn screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
         headlines.push(format!("and {} more", rest.len() - MAX_HEADLINES));
     }
     if !headlines.is_empty() {
-        blocks.extend([heading("Wrong now, with details below"), Block::List(headlines)]);
+        blocks.extend([heading("Also wrong now, with details below"), Block::List(headlines)]);
     }
     blocks
 }

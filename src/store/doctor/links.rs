@@ -228,7 +228,9 @@ fn why_cut(context: &Context, link: &Link) -> String {
          that."
             .to_owned()
     } else if link.tcp_segments > 0 && link.tcp_retransmissions == 0 {
-        "TCP saw no loss, so a proxy in between has held the data back.".to_owned()
+        "TCP saw no loss, so a proxy in between, or a firewall on the sender's own machine, has \
+         held the data back."
+            .to_owned()
     } else {
         "They were running, so the network has dropped their packets.".to_owned()
     }

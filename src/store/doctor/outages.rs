@@ -12,6 +12,36 @@ use crate::phrases::{list, time};
 use crate::restarts::{failed_start, stalemate};
 use crate::suspect::{Occurrence, Resource, Severity, Suspect};
 
+/// How to get a majority back without these `missing` voters. The others are `present`.
+fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
+    let mut failures = missing.iter().filter_map(|it| failed_start(context, *it, context.period));
+    if let Some((_, advice)) = failures.find_map(stalemate) {
+        return advice.into();
+    }
+    let all = list(missing.iter().map(|rank| context.name(*rank)));
+    let is_new = |rank: &u8| context.peers().any(|(it, peer)| it == *rank && peer.name.is_empty());
+    if let [survivor] = present
+        && missing.iter().all(is_new)
+    {
+        return Advice::from([
+            format!("Start {all} with an empty data folder and --initial-cluster-state=existing."),
+            format!(
+                "If you have added that member by mistake, restart {} once with \
+                 --force-new-cluster. No member can be removed without a majority.",
+                context.name(*survivor)
+            ),
+        ]);
+    }
+    let recover = context.by_product(
+        "follow docs/guides/back-up-and-recover.md",
+        "restore the cluster from the data folder of a survivor or from a snapshot",
+    );
+    Advice::from([
+        format!("Start {all} again. Each member must keep its own data folder."),
+        format!("If those folders are lost for good, {recover}, and delete no folder."),
+    ])
+}
+
 /// That the running cluster has no leader, unless a suspect explains that, and then says so.
 fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     let voters = context.peers().filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| rank);
@@ -33,22 +63,7 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
             missing.len(),
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
         );
-        let all = list(missing.iter().map(|rank| context.name(*rank)));
-        let mut failures =
-            missing.iter().filter_map(|rank| failed_start(context, *rank, context.period));
-        suspect.advice = match failures.find_map(stalemate) {
-            Some((_, advice)) => advice.into(),
-            None => Advice::from([
-                format!("Start {all} with the same data folder."),
-                format!(
-                    "If that folder is lost for good, {}, and delete no folder.",
-                    context.by_product(
-                        "follow docs/guides/back-up-and-recover.md",
-                        "restore the cluster from the data folder of a survivor or from a snapshot",
-                    )
-                ),
-            ]),
-        };
+        suspect.advice = advice_for(context, &missing, &present);
         suspect.members = missing;
         suspect
     } else if causes.is_empty() {

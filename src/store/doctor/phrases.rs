@@ -129,9 +129,9 @@ pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
             None => "their peer certificates or CAs do not fit".to_owned(),
         };
         let advice = format!(
-            "Check --peer-cert-file and --peer-trusted-ca-file of {whose} with openssl. \
-             A certificate must be current, name the host of its peer URL, and come from \
-             a CA that all members trust."
+            "Check --peer-cert-file and --peer-trusted-ca-file of {whose}, with `openssl x509 \
+             -text -in FILE`. A certificate must be current, name the host of its peer URL, and \
+             come from a CA that all members trust."
         );
         (why, advice)
     } else if sign == Some(Sign::Dns) {

@@ -6,7 +6,7 @@ use laconic_budget::words::counted;
 use laconic_history::{ErrorKind, Failures, Sign, error_without_times, is_same_error};
 use laconic_raft::Micros;
 
-use crate::advice::argument;
+use crate::advice::{Advice, argument};
 use crate::context::{Context, GAP, LONGEST_BACKOFF};
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
@@ -268,6 +268,13 @@ fn suspect(context: &Context, class: Class, errors: Vec<Symptom>) -> Option<Susp
         suspect.add(
             "etcd has this code for a request that is too large, lacks a user, or is invalid.",
         );
+        suspect.advice = Advice::from([
+            "Look for the whole error in the clients' logs, because etcd's metrics lack its text.",
+            "After \"request is too large\", split the value, or raise --max-request-bytes on all \
+             members. After \"too many operations\", split the transaction, or raise \
+             --max-txn-ops.",
+            "After \"user name is empty\", give that client a user and its password.",
+        ]);
     }
     if class.error == ErrorKind::FutureRevision {
         rewinds::explain(context, &mut suspect);

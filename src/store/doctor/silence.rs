@@ -201,7 +201,7 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     suspect.errors = &[ErrorKind::LeaseLost];
     suspect.words = format!(
         "{} expired after being renewed before. The cluster was answering, so the client stopped \
-         to send keep-alives: it ended, was paused, or lost its connection.",
+         sending keep-alives: it ended, was paused, or lost its connection.",
         counted(count, "lease", "leases"),
     );
     suspect.advice = "If that client was running, give its leases a longer time.".into();

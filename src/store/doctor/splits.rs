@@ -12,9 +12,10 @@ use crate::suspect::{Severity, Suspect, span};
 const ADVICE: [&str; 3] = [
     "Compare the revisions and sizes of both sides with `etcdctl endpoint status -w fields`, and \
      keep clients away from the side with the wrong data.",
-    "Save a backup of each side.",
-    "Replace the members of the wrong side with etcdctl member remove and member add. Start each \
-     with an empty folder and --initial-cluster-state=existing.",
+    "Save a backup of each side, with `etcdctl snapshot save FILE`.",
+    "At the side with the right data, replace each other member with `etcdctl member remove ID` \
+     and `etcdctl member add NAME --peer-urls=URL`. Start it with an empty folder and \
+     --initial-cluster-state=existing.",
 ];
 
 /// One refusal between two clusters.
@@ -79,15 +80,22 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         let new = || {
             Suspect::warning(Kind::SplitCluster, context.evidence.foreign.clone(), context.end())
         };
-        split.get_or_insert_with(new).add(&format!(
+        let split = split.get_or_insert_with(new);
+        split.add(&format!(
             "The endpoints are not of one cluster: {urls} and the first one have different data."
         ));
+        let is_foreign = |url: &String| context.evidence.foreign.contains(url);
+        let strays = context.peers().filter(|(_, peer)| peer.client_urls.iter().any(is_foreign));
+        let mut members = BTreeSet::from_iter(strays.map(|(rank, _)| rank));
+        members.extend(&split.members);
+        split.members = members.into_iter().collect();
     }
     let Some(mut split) = split else { return };
     let during = split.span();
     let is_effect = |other: &mut Suspect| {
         let is_same_member = other.members.iter().any(|rank| split.members.contains(rank));
-        let is_absence = [Kind::MissingMember, Kind::PeerUnreachable].contains(&other.kind);
+        let absences = [Kind::MissingMember, Kind::PeerUnreachable, Kind::Partition];
+        let is_absence = absences.contains(&other.kind);
         is_absence && is_same_member && other.was_seen_in(during)
     };
     for effect in Vec::from_iter(suspects.extract_if(.., is_effect)) {

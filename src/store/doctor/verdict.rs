@@ -94,7 +94,9 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
         Status::Healthy if is_silent => "The members are well, but their clients are silent.",
         Status::Healthy if troubles.iter().any(|it| it.is_expected) => "All trouble is expected.",
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
-        Status::Healthy => context.etcd().map_or("The cluster is healthy.", etcd::calm_lead),
+        Status::Healthy => {
+            context.etcd().map_or("The cluster is healthy.", |it| etcd::calm_lead(context, it))
+        }
     }
 }
 

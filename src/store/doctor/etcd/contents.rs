@@ -69,7 +69,7 @@ pub fn document(contents: &Contents, is_full: bool) -> Vec<Block> {
     let writers = writers(contents, most);
     if !writers.is_empty() {
         let all = format!(
-            "The store had {} with {}.",
+            "The store had {} with {}. These keys were rewritten most:",
             counted(writes, "write", "writes"),
             size(written_bytes)
         );

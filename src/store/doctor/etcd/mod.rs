@@ -17,10 +17,16 @@ use crate::context::Context;
 use crate::phrases::{about, size, time, time_of_day};
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
-pub fn calm_lead(etcd: &Etcd) -> &'static str {
+pub fn calm_lead(context: &Context, etcd: &Etcd) -> &'static str {
+    // A few of the doctor's own calls can count as requests.
+    let is_unused = |sampled| context.sum(sampled).total.requests <= context.peers().count() as u64;
     match (etcd.sampled.is_some(), etcd.logged.is_empty(), etcd.contents.is_some()) {
         (true, ..) if etcd.measured.is_empty() => {
             "The members answer, but their metrics are unknown."
+        }
+        (true, true, _) if etcd.sampled.is_some_and(is_unused) => {
+            "The members are healthy, but no client uses them. If clients should, give the doctor \
+             the logs, because only the logs show rejected connections."
         }
         (true, ..) => "The cluster is healthy.",
         (false, true, _) => "The snapshot shows no trouble.",

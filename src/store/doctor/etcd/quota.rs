@@ -54,7 +54,7 @@ fn add_contents(suspect: &mut Suspect, contents: &Contents) {
     ));
     if let Some(top) = contents.prefixes.first() {
         let share = percent(part(top.bytes(), contents.total.bytes()));
-        suspect.add(&format!("{} holds {share} of both.", top.what));
+        suspect.add(&format!("{} holds {share} of their sum.", top.what));
     }
     let Some(writer) = main_writer(contents) else { return };
     let who = if writer.who.is_empty() { "a client" } else { &writer.who };

@@ -78,6 +78,8 @@ pub struct Disk<F> {
     last_write: Unstored,
     /// The size of the largest recent write. Each later write lowers it a little.
     recent_bytes: usize,
+    /// The size of the segment that was made in advance. The folder's size includes it already.
+    prepared_bytes: usize,
     installs: Installs,
     /// Whether the folder has [`Flag::Doubt`].
     pub(super) is_in_doubt: bool,
@@ -127,6 +129,7 @@ impl<F: Files> Disk<F> {
             saved_index,
             last_write,
             recent_bytes: 0,
+            prepared_bytes: 0,
             installs: Installs::default(),
             is_in_doubt,
         };
@@ -163,7 +166,8 @@ impl<F: Files> Disk<F> {
             log_bytes.max(self.recent_bytes - self.recent_bytes / WRITES_PER_SEGMENT);
         let (_, segment) = self.log.segments();
         if segment != segment_before {
-            self.values.space().count_added(self.log.segment_size() as u64);
+            let counted = std::mem::take(&mut self.prepared_bytes);
+            self.values.space().count_added(self.log.segment_size().saturating_sub(counted) as u64);
             self.note_last_segment();
         }
         if ends_recovery {
@@ -252,6 +256,9 @@ impl<F: Files> Disk<F> {
             let size = self.segment_bytes(self.recent_bytes, free);
             if size > self.recent_bytes {
                 self.log.set_segment_bytes(size);
+                // If no write follows, only this count tells the member to free that segment.
+                self.values.space().count_added(size as u64);
+                self.prepared_bytes = size;
                 return self.log.sync_and_prepare();
             }
         }
@@ -304,6 +311,7 @@ impl<F: Files> Disk<F> {
     fn leave_bad_segment(&mut self, saved: &mut Saved) -> Result<(), StoreError> {
         if saved.purpose != Purpose::ShortenLog {
             self.log.remove_prepared()?;
+            self.prepared_bytes = 0;
         }
         let (_, last) = self.log.segments();
         let smallest = self.values.segment_bytes();

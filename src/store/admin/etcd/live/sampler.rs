@@ -274,11 +274,28 @@ impl State {
             && links.iter().all(|link| link.down_us == 0)
     }
 
+    /// The given or advertised URLs at which another cluster answers. A member that was started
+    /// alone on an empty folder keeps its own ID, and changes only that of its cluster.
+    fn foreign_urls(&self) -> Vec<String> {
+        let is_foreign = |member: &&Sampled| {
+            member
+                .status()
+                .and_then(|it| it.header)
+                .is_some_and(|it| it.cluster_id != self.cluster.id)
+        };
+        let strays = self.members.iter().filter(is_foreign);
+        let mut urls = self.cluster.foreign.clone();
+        urls.extend(strays.filter_map(|member| member.peer.client_urls.first().cloned()));
+        urls.sort();
+        urls.dedup();
+        urls
+    }
+
     fn evidence(&self, since: Micros) -> Evidence {
         let sampled = self.members.iter().filter(|member| member.history.end().is_some());
         let mut evidence = Evidence {
             members: sampled.map(|member| self.history_of(member, since)).collect(),
-            foreign: self.cluster.foreign.clone(),
+            foreign: self.foreign_urls(),
             is_live: true,
             etcd: Some(self.summary()),
             ..Evidence::default()

@@ -254,8 +254,11 @@ impl Saver {
             self.next_pause = (pause + pause).min(LONGEST_PAUSE);
             pause
         };
-        // An operator waits for an answer.
-        if self.defragmented().is_some() {
+        if purpose == Purpose::ShortenLog && result == SaveResult::Done {
+            // Otherwise frequent snapshots would put a clean-up off for ever.
+            self.paused_until = self.paused_until.min(now + pause);
+        } else if self.defragmented().is_some() {
+            // No operator waits for an answer.
             self.paused_until = now + pause;
         }
     }
