@@ -131,10 +131,13 @@ fn check_space(cluster: &mut Cluster) {
         assert!(is_served, "member {rank} does not serve a client from {began} s on");
     }
     cluster.run_for(Micros::from_seconds(1));
-    for host in hosts {
-        cluster.check_folder(host, 200, 0);
+    for &host in &hosts {
         let is_synced = cluster.process(host).synced.index == cluster.judge.commit();
         assert!(is_synced, "a member has not synced what it served a second ago");
+    }
+    for host in hosts {
+        cluster.wait_for_clean_up(host);
+        cluster.check_folder(host, 200, 0);
         let Host { process: Some(process), files, .. } = &cluster.hosts[host] else { continue };
         let log = process.node.raft().log();
         let kept = log.last_index() - log.cleaned_through();

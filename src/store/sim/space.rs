@@ -33,6 +33,17 @@ impl Cluster {
         files.list("").iter().flat_map(|name| files.size(name)).sum()
     }
 
+    /// This `percent` of the store at `host`, and the slack.
+    fn allowed_bytes(&self, host: usize, percent: u64) -> u64 {
+        self.node(host).state().size() * percent / 100 + SLACK_BYTES
+    }
+
+    /// Gives `host` the time for a clean-up if it needs one. Its last write can have begun a
+    /// segment just after a clean-up, and the next one follows only after a pause.
+    pub fn wait_for_clean_up(&mut self, host: usize) {
+        self.run_until(SETTLING, |it| it.folder_bytes(host) <= it.allowed_bytes(host, 200));
+    }
+
     /// Checks that the folder of `host` has at most this `percent` of the store, the slack, and
     /// `kept_bytes`.
     pub fn check_folder(&self, host: usize, percent: u64, kept_bytes: u64) {
@@ -41,7 +52,7 @@ impl Cluster {
         let files = &self.hosts[host].files;
         let with_size = |name: String| format!("{name} {}", files.size(&name).unwrap_or(0));
         assert!(
-            folder <= store * percent / 100 + SLACK_BYTES + kept_bytes,
+            folder <= self.allowed_bytes(host, percent) + kept_bytes,
             "a folder is too large for its store: {folder} bytes for {store}: {:?}",
             Vec::from_iter(files.list("").into_iter().map(with_size))
         );

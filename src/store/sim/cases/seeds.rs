@@ -124,10 +124,10 @@ fn r88_an_interrupted_conversion_leaves_no_file_behind() {
     assert_eq!(Case::draw(231).run().err(), None);
 }
 
-/// The last write prepares a large segment, and snapshots keep putting the clean-up off.
+/// The last write prepares a large segment: after a snapshot, and just after a clean-up.
 #[test]
 fn r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
-    for seed in [4_900, 5_200] {
+    for seed in [4_900, 5_200, 12_800] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }

@@ -306,3 +306,15 @@ fn verdict(state: &State, result: SaveResult, removal: Removal) -> Result<(), Er
         (SaveResult::Done | SaveResult::MoreToFree, _) => Ok(()),
     }
 }
+
+#[test]
+fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
+    let state = State { index: 1, ..State::new(Default::default()) };
+    let mut saver = Saver::new(LogGrowth::default());
+    saver.request_clean_up(&state.keys);
+    saver.stage = Stage::Saving(Purpose::ShortenLog);
+    let now = Micros::from_seconds(5);
+    saver.end_save(now, &state, SaveResult::Done, Removal::Done);
+    let settings = Settings::new(crate::control::Goals::FAILOVER);
+    assert_eq!(saver.due_for(now, &state, &settings), Some(Purpose::CleanUp));
+}
