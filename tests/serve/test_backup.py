@@ -1,7 +1,6 @@
 """`laconic backup`, the program as `etcdctl`, and the age of the last backup."""
 
 import json
-import signal
 import time
 
 import pytest
