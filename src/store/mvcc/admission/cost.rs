@@ -4,7 +4,7 @@ use crate::api::{RangeRequest, Request, sort_target};
 use crate::state::Keys;
 
 /// Each of these takes a member about as long as one small write.
-const BYTES: u64 = 4_000;
+const BYTES: u64 = 6_000;
 const COMPARED_KEYS: u64 = 256;
 const CHANGED_KEYS: u64 = 4;
 
