@@ -68,13 +68,8 @@ fn checksums(content: &[u8]) -> Option<Vec<u64>> {
     (xxh3_64(table) == u64::from_le_bytes(*checksum)).then(|| words.collect())
 }
 
-/// Whether `content` ends with a trailer, whatever has happened to its body.
-pub fn ends(content: &[u8]) -> bool {
-    checksums(content).is_some()
-}
-
 /// Restores the bad pages of the body in `content`. Returns the body's length if it is whole then.
-fn restore_body(content: &mut [u8], page: usize) -> Option<usize> {
+pub fn restore_body(content: &mut [u8], page: usize) -> Option<usize> {
     let checksums = checksums(content)?;
     let (body, parity) = content.split_at_mut_checked(checksums.len() * page)?;
     for (number, checksum) in checksums.into_iter().enumerate() {

@@ -198,6 +198,12 @@ impl Snapshot {
         })
     }
 
+    /// Reads only the head, and returns the index of its state.
+    pub(crate) fn read_index(chunks: &mut Chunks<impl Read>) -> io::Result<Index> {
+        let head = Head::decode(&*chunks.next()?.unwrap_or_default())?;
+        Ok(head.rows.last().map_or(0, |row| row.through))
+    }
+
     /// Reads the head, and passes each further chunk to `add`.
     pub(crate) fn read(
         chunks: &mut Chunks<impl Read>,

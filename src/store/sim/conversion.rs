@@ -53,6 +53,8 @@ impl Cluster {
     fn add_foreign_files(&mut self, host: usize) -> BTreeMap<String, Vec<u8>> {
         let mut files = self.hosts[host].files.clone();
         let first_segment = files.list(SEGMENT.prefix).swap_remove(0);
+        let state_file = STATE.numbers(&files.list("")).pop().map(|index| STATE.name(index));
+        let state_file = state_file.unwrap_or(first_segment.clone());
         let mut added = BTreeMap::new();
         for _ in 0..self.random.below(6) {
             let name = self.foreign_name();
@@ -60,6 +62,7 @@ impl Cluster {
                 0 => Vec::new(),
                 1 => Vec::from_iter((0..9_000).map(|_| self.random.below(256) as u8)),
                 // The operator has copied one of the member's files.
+                _ if name.starts_with(STATE.prefix) => files.read(&state_file).unwrap_or_default(),
                 _ => files.read(&first_segment).unwrap_or_default(),
             };
             if !files.list(&name).contains(&name) {

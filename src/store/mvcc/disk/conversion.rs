@@ -14,11 +14,11 @@ use std::io::{self, ErrorKind};
 use laconic_wal::claims::{self, Claims, start_of};
 use laconic_wal::names::{
     DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC,
-    OUTDATED, RESERVE, SNAPSHOT, STATE, SUBFOLDER, TOKENS, UNFINISHED_MARKER, VALUES,
+    OUTDATED, RESERVE, STATE, SUBFOLDER, TOKENS, UNFINISHED_MARKER, VALUES,
 };
-use laconic_wal::{Files, Volume, is_damage, trailer};
+use laconic_wal::{Files, Volume, is_damage};
 
-use super::state_file;
+use super::state_file::{self, Evidence};
 use crate::values::FileId;
 
 /// The content of the marker. A list of files may follow.
@@ -202,30 +202,18 @@ fn find_files(folder: &dyn Volume, names: &[String]) -> io::Result<Option<Claims
 /// Adds the state files, and the files of values that the newest one needs.
 fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
     let mut newest = None;
-    let mut others = Vec::new();
-    for name in STATE.numbers(names).into_iter().map(|index| STATE.name(index)) {
-        if state_file::has_magic(folder, &name)? {
-            claims.certain.push(name.clone());
-            newest = Some(name);
-        } else {
-            others.push(name);
-        }
-    }
-    let all_values = VALUES.numbers(names).into_iter().map(|number| VALUES.name(number));
-    // A log with a snapshot cannot do without a state file, and parity may restore that file.
-    if newest.is_none() && !SNAPSHOT.numbers(&claims.certain).is_empty() {
-        // Only the newest state file counts, so a foreign one must not hide the member's.
-        let mut files = folder.files()?;
-        let has_trailer = |name: &&String| match files.read(name) {
-            Ok(content) => trailer::ends(&content),
-            Err(error) => is_damage(&error),
+    for index in STATE.numbers(names) {
+        let list = match state_file::evidence(folder, index)? {
+            Evidence::Intact => &mut claims.certain,
+            Evidence::Damaged => &mut claims.possible,
+            // Only the newest state file counts, so a foreign file would hide the member's own.
+            Evidence::Foreign => continue,
         };
-        let likely = Vec::from_iter(others.iter().filter(has_trailer).cloned());
-        claims.possible.extend(if likely.is_empty() { others } else { likely });
-        claims.possible.extend(all_values);
-        return Ok(());
+        list.push(STATE.name(index));
+        newest = Some(STATE.name(index));
     }
     let Some(newest) = newest else { return Ok(()) };
+    let all_values = VALUES.numbers(names).into_iter().map(|number| VALUES.name(number));
     match state_file::files_with_values(folder, &newest) {
         Ok(used) => {
             let is_used = |name: &String| FileId::of(name).is_some_and(|it| used.contains(&it));

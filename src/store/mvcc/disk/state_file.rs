@@ -11,10 +11,10 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use laconic_raft::Index;
-use laconic_wal::claims::start_of;
+use laconic_wal::locator::Locator;
 use laconic_wal::names::{STATE, UNFINISHED};
-use laconic_wal::trailer::Trailer;
-use laconic_wal::{Files, ReadAt, Volume};
+use laconic_wal::trailer::{self, Trailer};
+use laconic_wal::{Files, ReadAt, Volume, is_damage};
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::chunks::{self, Chunks, Magic, invalid};
@@ -24,6 +24,7 @@ use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
 
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const DAMAGED_PARITY: &str = "its parity is damaged";
+const WRONG_MAGIC: &str = "not a state file of this version";
 const CUT_OFF: &str = "a version is cut off";
 /// The file is synced after each so many bytes, because one large sync would delay the log.
 const SYNC_BYTES: usize = 8 << 20;
@@ -213,16 +214,57 @@ pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
     let mut reader = Reader::open(values.device(), name)?;
     let mut chunks = Chunks::open(&mut reader)?;
     if chunks.magic != MAGIC {
-        return Err(invalid("not a state file of this version"));
+        return Err(invalid(WRONG_MAGIC));
     }
     while chunks.next()?.is_some() {}
     if reader.finish() == Ending::DamagedParity { Err(invalid(DAMAGED_PARITY)) } else { Ok(()) }
 }
 
-/// Whether the file `name` begins as a state file of any version does.
-pub fn has_magic(volume: &dyn Volume, name: &str) -> io::Result<bool> {
-    let start = start_of(volume, name, size_of::<Magic>())?;
-    Ok(start == MAGIC || start == crate::snapshot::MAGIC)
+/// What the content of a file says about its claim to be a member's state file.
+pub enum Evidence {
+    /// Its head states the index in its name.
+    Intact,
+    /// It may have such a head, beneath some damage.
+    Damaged,
+    /// It is no state file, or a copy of a state file under another name.
+    Foreign,
+}
+
+fn has_magic(start: &[u8]) -> bool {
+    start.starts_with(MAGIC) || start.starts_with(crate::snapshot::MAGIC)
+}
+
+/// The index that the head of a state file of any version states.
+fn stated_index(input: impl Read) -> io::Result<Index> {
+    let mut chunks = Chunks::open(input)?;
+    if !has_magic(&chunks.magic) {
+        return Err(invalid(WRONG_MAGIC));
+    }
+    Snapshot::read_index(&mut chunks)
+}
+
+/// Judges the file that has the name of the state at `index`, and changes nothing.
+pub fn evidence(volume: &dyn Volume, index: Index) -> io::Result<Evidence> {
+    let name = STATE.name(index);
+    match Reader::open(volume, &name).and_then(stated_index) {
+        Ok(stated) if stated == index => return Ok(Evidence::Intact),
+        Ok(_) => return Ok(Evidence::Foreign),
+        Err(error) if is_damage(&error) => {}
+        Err(error) => return Err(io::Error::new(error.kind(), format!("{name}: {error}"))),
+    }
+    let mut files = volume.files()?;
+    let mut content = match files.read(&name) {
+        Err(error) if is_damage(&error) => return Ok(Evidence::Damaged),
+        read => read?,
+    };
+    // These are the two repairs that a start would try.
+    if trailer::restore_body(&mut content, files.page_bytes()).is_none()
+        && let Some(correction) = Locator::correction(&content)
+    {
+        correction.apply(&mut content);
+    }
+    let may_fit = stated_index(&*content).map_or(has_magic(&content), |stated| stated == index);
+    Ok(if may_fit { Evidence::Damaged } else { Evidence::Foreign })
 }
 
 /// The files in which the state file `name` has its values.
@@ -230,8 +272,11 @@ pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet
     let mut chunks = Chunks::open(Reader::open(volume, name)?)?;
     let mut files = BTreeSet::new();
     // The first version of this file has the values itself.
-    if chunks.magic != MAGIC {
+    if chunks.magic == crate::snapshot::MAGIC {
         return Ok(files);
+    }
+    if chunks.magic != MAGIC {
+        return Err(invalid(WRONG_MAGIC));
     }
     let _head = chunks.next()?;
     let mut last = Last::default();
@@ -262,7 +307,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
         return read(values, index);
     }
     if chunks.magic != MAGIC {
-        return Err(invalid("not a state file of this version"));
+        return Err(invalid(WRONG_MAGIC));
     }
     let mut last = Last::default();
     let mut lengths = BTreeMap::new();

@@ -124,6 +124,12 @@ fn r88_an_interrupted_conversion_leaves_no_file_behind() {
     assert_eq!(Case::draw(231).run().err(), None);
 }
 
+/// A rebuilt log has a snapshot but no state file, and a foreign file has a state file's name.
+#[test]
+fn r88_a_conversion_takes_no_foreign_state_file() {
+    assert_eq!(Case::draw(17_115).run().err(), None);
+}
+
 /// The last write prepares a large segment: after a snapshot, and just after a clean-up.
 #[test]
 fn r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
