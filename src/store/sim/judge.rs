@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::Request;
+use laconic_mvcc::api::{KeyValue, Request};
 use laconic_mvcc::command::{Caller, Command, Lease, NO_REQUEST, Write};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
@@ -181,13 +181,15 @@ impl Judge {
         let has_keys_of = |at: i64| {
             let model = &self.model.keys[at as usize];
             // A read would start a repair, and the member is to find the damage itself.
-            let load = |version: &Version| match model.get(version.key()) {
-                Some(right) if self.expects_damage && version.has_value(&right.value) => {
-                    Ok(version.with_value(right.value.clone()))
+            let is_right = |version: &Version, right: &KeyValue| {
+                if self.expects_damage && version.has_value(&right.value) {
+                    return version.with_value(right.value.clone()) == *right;
                 }
-                _ => keys.load(version),
+                keys.load(version).as_ref() == Ok(right)
             };
-            keys.range(&[], &[0], at).map(load).eq(model.values().cloned().map(Ok))
+            let mut versions = keys.range(&[], &[0], at);
+            let has_next = |right| versions.next().is_some_and(|it| is_right(it, right));
+            model.values().all(has_next) && versions.next().is_none()
         };
         let is_equal = (keys.revision(), keys.compacted()) == (point.revision, point.compacted)
             && has_keys_of(point.revision)

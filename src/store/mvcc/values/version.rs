@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use prost::encoding::{decode_varint, encode_varint};
+use prost::encoding::encode_varint;
 use triomphe::ThinArc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -66,6 +66,22 @@ fn digest_of(key: &[u8], revision: Revision, numbers: Numbers, value: &[u8]) -> 
     xxh3_64_with_seed(value, digest)
 }
 
+/// Takes a number that [`Version::new`] has written. prost's decoder must expect malformed input,
+/// which makes it several times as slow for such short slices.
+#[inline]
+fn take_varint(bytes: &mut &[u8]) -> u64 {
+    let mut number = 0;
+    let mut shift = 0;
+    loop {
+        let byte = *bytes.split_off_first().expect("a version has four numbers");
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return number;
+        }
+        shift += 7;
+    }
+}
+
 impl Version {
     /// The version that `whole` describes. Its value has no place yet.
     pub(crate) fn of(whole: &KeyValue) -> Version {
@@ -125,7 +141,7 @@ impl Version {
 
     pub(crate) fn numbers(&self) -> Numbers {
         let mut rest = &self.0.slice[self.key().len()..];
-        let mut next = || decode_varint(&mut rest).expect("`Version::new` wrote four numbers");
+        let mut next = || take_varint(&mut rest);
         let value_bytes = next();
         let version = next() as i64;
         let create_revision = next() as i64;
