@@ -1,10 +1,10 @@
 //! The flags that name a running cluster. They are etcdctl's.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::failure::Failure;
 
@@ -30,6 +30,33 @@ pub struct Endpoints {
     /// Its password
     #[arg(long, value_name = "TEXT", env = "ETCDCTL_PASSWORD", hide_env_values = true)]
     pub password: Option<String>,
+    #[command(flatten)]
+    source: EndpointsSource,
+}
+
+/// Where clap has found the endpoints. Its derive macro cannot fill such a field.
+#[derive(Clone)]
+struct EndpointsSource(Option<ValueSource>);
+
+impl FromArgMatches for EndpointsSource {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(EndpointsSource(matches.value_source("endpoints")))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Args for EndpointsSource {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
 }
 
 /// The flag that only etcd needs.
@@ -44,11 +71,7 @@ pub struct MetricsUrls {
 impl Endpoints {
     /// Whether the endpoints come from the flag, and not from etcdctl's variable.
     pub fn is_typed(&self) -> bool {
-        let variable = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
-        // The flag may repeat the variable's value.
-        let is_flag = |word: OsString| word.as_encoded_bytes().starts_with(b"--endpoints");
-        let differs = !self.endpoints.is_empty() && self.endpoints.join(",") != variable;
-        differs || std::env::args_os().any(is_flag)
+        self.source.0 == Some(ValueSource::CommandLine)
     }
 
     /// Whether to ask a cluster. A command that `has_other` input ignores etcdctl's variable.
