@@ -1,6 +1,7 @@
 """Clients see no errors from a member that stops, starts, stalls or only learns."""
 
 import itertools
+import queue
 import signal
 from collections.abc import Iterator
 from typing import Any
@@ -46,6 +47,42 @@ def test_stopping_member_answers_its_puts_and_ends_its_watches(lab: Lab) -> None
     leader.process.signal(signal.SIGCONT)
     assert put.result().header.revision == 2
     assert follower.process.wait() == 0
+
+
+def test_stopping_member_answers_a_renewal_that_outlasts_its_watches(lab: Lab) -> None:
+    leader, follower = lab.cluster("--election-timeout=10000", size=2)
+    lease = follower.client.call("LeaseGrant", TTL=600).ID
+    requests: queue.Queue[Any] = queue.Queue()
+    lab.cleanup.callback(requests.put, None)
+    renewals = follower.client.method("LeaseKeepAlive")(iter(requests.get, None), PATIENCE)
+    watch = Watch(follower.client, key=b"a")
+    leader.process.signal(signal.SIGSTOP)
+    requests.put({"ID": lease})
+    until(lambda: follower.metric("etcd_debugging_lease_renewed_total"))
+    follower.process.signal(signal.SIGTERM)
+    with fails("UNAVAILABLE", "server stopped"):
+        watch.next()
+    leader.process.signal(signal.SIGCONT)
+    assert next(renewals).TTL == 600
+    with fails("UNAVAILABLE", "server stopped"):
+        next(renewals)
+    assert follower.process.wait() == 0
+
+
+def test_stopping_member_waits_for_the_first_renewal_of_a_new_stream(lab: Lab) -> None:
+    member = lab.single()
+    lease = member.client.call("LeaseGrant", TTL=600).ID
+    watch = Watch(member.client, key=b"a")
+    requests: queue.Queue[Any] = queue.Queue()
+    lab.cleanup.callback(requests.put, None)
+    renewals = member.client.method("LeaseKeepAlive")(iter(requests.get, None), PATIENCE)
+    renewals.initial_metadata()
+    member.process.signal(signal.SIGTERM)
+    with fails("UNAVAILABLE", "server stopped"):
+        watch.next()
+    requests.put({"ID": lease})
+    assert next(renewals).TTL == 600
+    assert member.process.wait() == 0
 
 
 def test_stopping_leader_hands_over_before_it_sends_its_clients_away(lab: Lab) -> None:

@@ -1,6 +1,7 @@
 //! What all calls of clients share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use laconic_history::Stock;
 use laconic_mvcc::Error;
@@ -20,6 +21,10 @@ use crate::telemetry::Telemetry;
 use crate::telemetry::account::{self, Profiler, ScanWait};
 use crate::telemetry::sensors::holdings::Holding;
 use crate::telemetry::sensors::meters::Meters;
+
+/// How long a stopping member lets an open-ended call run. Many are short, such as a Lock call for
+/// a free lock.
+const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
 /// What all calls of clients share. The public parts never change, or guard themselves.
 pub struct Api {
@@ -59,6 +64,12 @@ impl Api {
             watchers: Semaphore::new(flags.max_watchers as usize),
             flags,
         })
+    }
+
+    /// Waits until this member is stopping, and the calls that could run for ever must end.
+    pub async fn until_open_calls_end(&self) {
+        self.stopping.cancelled().await;
+        tokio::time::sleep(OPEN_ENDED_GRACE).await;
     }
 
     /// Begins to count what the client of the current call holds of `stock`.

@@ -217,6 +217,8 @@ impl Session {
         let streams = self.service.api.flags.max_concurrent_streams;
         let mut builder = http2::Builder::new(TokioExecutor::new());
         builder
+            // etcd's gRPC responses have no date either, and encoding it takes time.
+            .auto_date_header(false)
             .max_concurrent_streams((streams > 0).then_some(streams))
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_pending_accept_reset_streams(MAX_RESETS)

@@ -10,12 +10,9 @@ use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
 use tokio::time::{Instant, timeout_at};
 use tonic::body::Body;
-use tonic::codec::CompressionEncoding::Gzip;
-use tonic::server::Grpc;
 use tonic::{Code, Status};
 
 use super::access::{self, CREDENTIALS, Credentials};
-use super::codec::{Encode, ResponseCodec};
 use super::errors::{status, unreadable_request};
 use super::meter::{CallKind, Meter, timeout_of};
 use super::retry::{GoClient, learner_code, needs_first_token, not_started};
@@ -31,12 +28,9 @@ use crate::telemetry::sensors::client_links::{OpenStream, OpenStreams};
 const OVERHEAD_BYTES: usize = 512 << 10;
 /// A stream that requires a leader is closed after this time without a quorum.
 const LEADERLESS_FOR: Duration = Duration::from_secs(3);
-/// How long a stopping member lets an open-ended call run. Many are short, such as one renewal.
-const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
-// A lookup by text would parse these names again in each call.
+// A lookup by text would parse this name again in each call.
 static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
-pub static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 
 pub type Answer = hyper::Response<Body>;
 
@@ -110,7 +104,6 @@ pub struct Client {
 }
 
 /// What is known of a call before its body is read.
-#[derive(Clone)]
 pub struct Call {
     api: Arc<Api>,
     account: Arc<Account>,
@@ -118,13 +111,12 @@ pub struct Call {
     /// Its room, if it has no user and its connection has one.
     guest: Option<Arc<GuestCall>>,
     /// It counts among its connection's open streams, if it is one.
-    _stream: Option<Arc<OpenStream>>,
+    _stream: Option<OpenStream>,
     uri: Uri,
     /// The client prefers an error to waiting for a leader, because it can try another member.
     requires_leader: bool,
     is_go_client: bool,
     learner_code: Code,
-    uses_gzip: bool,
     timeout: Option<Duration>,
 }
 
@@ -150,12 +142,11 @@ impl Call {
             api,
             credentials: client.credentials.with(headers),
             guest: None,
-            _stream: is_open_ended(path).then(|| client.streams.open().into()),
+            _stream: is_open_ended(path).then(|| client.streams.open()),
             uri,
             requires_leader: requires_leader(headers),
             is_go_client,
             learner_code: learner_code(go_client),
-            uses_gzip: headers.get(&ENCODING).is_some_and(|name| name == "gzip"),
             timeout: timeout_of(headers),
         };
         if call.path().ends_with("/Authenticate") {
@@ -294,18 +285,6 @@ impl Call {
         Meter::start(kind, path, self.timeout)
     }
 
-    pub const fn uses_gzip(&self) -> bool {
-        self.uses_gzip
-    }
-
-    /// tonic's framing for this call, with responses of type `R`.
-    pub fn framing<R: Encode>(&self) -> Grpc<ResponseCodec<R>> {
-        let max_bytes = self.max_message_bytes();
-        let framing = Grpc::new(ResponseCodec::new()).max_decoding_message_size(max_bytes);
-        // Many clients accept gzip without wanting it. As in Go, the request decides.
-        if self.uses_gzip { framing.accept_compressed(Gzip).send_compressed(Gzip) } else { framing }
-    }
-
     /// Runs `handler` if this member may serve the call, and the client may make it.
     pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
         let api = &self.api;
@@ -324,14 +303,12 @@ impl Call {
             }
             handler.await
         });
-        let stopped = async {
-            api.stopping.cancelled().await;
-            tokio::time::sleep(OPEN_ENDED_GRACE).await;
-        };
+        // A stream of renewals ends by itself, when it has answered those that it has begun.
+        let is_interrupted = is_open_ended(path) && !path.ends_with("/LeaseKeepAlive");
         tokio::select! {
             biased;
             result = self.account.run(permitted) => result,
-            () = stopped, if is_open_ended(path) => Err(Error::Stopped),
+            () = api.until_open_calls_end(), if is_interrupted => Err(Error::Stopped),
         }
     }
 

@@ -1,23 +1,37 @@
-//! Connects our messages to tonic, which does gRPC's framing and compression.
+//! gRPC's framing and compression.
 //!
-//! The compiler copies tonic's code for each pair of message types. So tonic gets requests as
-//! bytes, and all unary responses as one type. That keeps the build short.
+//! tonic splits the body of a request into messages. It passes them on as bytes, because the
+//! compiler would copy its code for each type. Responses are framed here, each batch in a buffer of
+//! its exact size. tonic would keep a stream's largest buffer until the stream ends.
 
-use std::marker::PhantomData;
+use std::io::Write;
 
+use flate2::write::GzEncoder;
+use hyper::HeaderMap;
+use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use prost::Message;
 use prost::bytes::{Buf, Bytes};
-use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tokio::sync::Semaphore;
+use tonic::body::Body;
+use tonic::codec::CompressionEncoding::Gzip;
+use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
+use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
+use tonic::{Status, Streaming};
 
 use crate::telemetry::metrics::SERIES;
 
-/// tonic would take two buffers of 8 KiB for each call. Small ones are much cheaper to allocate,
-/// and they grow as needed.
-const FIRST_BYTES: usize = 512;
-const FRAME_BYTES: usize = 32 << 10;
 /// A message begins with a flag, and its length in four bytes.
 pub const PREFIX_BYTES: usize = 5;
+/// Smaller responses are encoded in less than a millisecond.
+const COSTLY_BYTES: usize = 1 << 20;
+const COSTLY_GZIP_BYTES: usize = 16 << 10;
+
+/// The threads that encode costly responses.
+static THREADS: Semaphore = Semaphore::const_new(8);
+// A lookup by text would parse these names again in each call.
+static ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+static STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const ACCEPT_ENCODING: &str = "grpc-accept-encoding";
 
 /// Decodes a request, and counts its bytes.
 pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
@@ -29,13 +43,12 @@ pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
 }
 
 /// A response that can be sent. Unlike [`Message`], this trait works behind `dyn`.
-pub trait Encode: Send + 'static {
-    fn encode_to(&self, out: &mut EncodeBuf);
+pub trait Encode: Send {
+    fn encode_to(&self, out: &mut Vec<u8>);
 }
 
-impl<R: Message + 'static> Encode for R {
-    fn encode_to(&self, out: &mut EncodeBuf) {
-        out.reserve(self.encoded_len());
+impl<R: Message> Encode for R {
+    fn encode_to(&self, out: &mut Vec<u8>) {
         self.encode_raw(out);
     }
 }
@@ -44,70 +57,176 @@ impl<R: Message + 'static> Encode for R {
 pub struct AnyResponse(pub Box<dyn Encode>);
 
 impl Encode for AnyResponse {
-    fn encode_to(&self, out: &mut EncodeBuf) {
+    fn encode_to(&self, out: &mut Vec<u8>) {
         self.0.encode_to(out);
     }
 }
 
-/// Passes requests on as bytes, and encodes responses of type `R`.
-pub struct ResponseCodec<R> {
-    first_bytes: usize,
-    response: PhantomData<fn(R)>,
+/// How the messages of one call are compressed.
+#[derive(Clone, Copy, Default)]
+pub struct Codec {
+    receives_gzip: bool,
+    sends_gzip: bool,
 }
 
-impl<R> ResponseCodec<R> {
-    pub fn new() -> ResponseCodec<R> {
-        ResponseCodec { first_bytes: FIRST_BYTES, response: PhantomData }
+impl Codec {
+    /// The codec of a call with these `headers`. It fails for any compression but gzip.
+    pub fn of(headers: &HeaderMap) -> Result<Codec, Status> {
+        match headers.get(&ENCODING).map(HeaderValue::as_bytes) {
+            // Many clients accept gzip without wanting it. As in Go, the request decides.
+            None | Some(b"identity") => Ok(Codec::default()),
+            Some(b"gzip") => {
+                let accepted = headers.get(ACCEPT_ENCODING).and_then(|list| list.to_str().ok());
+                let mut accepted = accepted.unwrap_or_default().split(',');
+                let sends_gzip = accepted.any(|name| name.trim() == "gzip");
+                Ok(Codec { receives_gzip: true, sends_gzip })
+            }
+            Some(other) => {
+                let name = other.escape_ascii();
+                let text = format!("Content is compressed with `{name}` which isn't supported");
+                let mut status = Status::unimplemented(text);
+                let supported = MetadataValue::from_static("gzip,identity");
+                status.metadata_mut().insert(ACCEPT_ENCODING, supported);
+                Err(status)
+            }
+        }
     }
 
-    /// A codec whose buffer suits `count` responses that have this many `bytes` together.
-    pub fn for_batch(count: usize, bytes: usize) -> ResponseCodec<R> {
-        let first_bytes = (bytes + count * PREFIX_BYTES).clamp(FIRST_BYTES, FRAME_BYTES);
-        ResponseCodec { first_bytes, response: PhantomData }
-    }
-}
-
-impl<R: Encode> Codec for ResponseCodec<R> {
-    type Encode = R;
-    type Decode = Bytes;
-    type Encoder = ResponseCodec<R>;
-    type Decoder = RawDecoder;
-
-    fn encoder(&mut self) -> ResponseCodec<R> {
-        ResponseCodec::new()
+    /// The messages in the `body` of a request. Each may have at most `max_bytes`.
+    pub fn split<B>(self, body: B, max_bytes: usize) -> Streaming<Bytes>
+    where
+        B: hyper::body::Body<Error = Status> + Send + 'static,
+    {
+        let compression = self.receives_gzip.then_some(Gzip);
+        Streaming::new_request(RawDecoder, body, compression, Some(max_bytes))
     }
 
-    fn decoder(&mut self) -> RawDecoder {
-        RawDecoder
+    /// Frames `responses`, which have this many `bytes` together. For a large response, gzip takes
+    /// seconds, so another thread serves the other clients meanwhile (rule R64).
+    pub async fn encode(
+        self,
+        responses: impl IntoIterator<Item: Encode, IntoIter: ExactSizeIterator>,
+        bytes: usize,
+    ) -> Result<Bytes, Status> {
+        let encode = || {
+            let responses = responses.into_iter();
+            let known_bytes = if self.sends_gzip { 0 } else { bytes };
+            let mut out = Vec::with_capacity(known_bytes + responses.len() * PREFIX_BYTES);
+            for response in responses {
+                self.append(&response, &mut out)?;
+            }
+            Ok(out.into())
+        };
+        let costly_from = if self.sends_gzip { COSTLY_GZIP_BYTES } else { COSTLY_BYTES };
+        if bytes < costly_from {
+            return encode();
+        }
+        let _permit = THREADS.acquire().await;
+        tokio::task::block_in_place(encode)
     }
-}
 
-impl<R: Encode> Encoder for ResponseCodec<R> {
-    type Item = R;
-    type Error = Status;
-
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(self.first_bytes, FRAME_BYTES)
-    }
-
-    fn encode(&mut self, response: R, out: &mut EncodeBuf) -> Result<(), Status> {
-        response.encode_to(out);
+    fn append(self, response: &dyn Encode, out: &mut Vec<u8>) -> Result<(), Status> {
+        out.extend([self.sends_gzip.into(), 0, 0, 0, 0]);
+        let start = out.len();
+        if self.sends_gzip {
+            let mut plain = Vec::new();
+            response.encode_to(&mut plain);
+            let mut encoder = GzEncoder::new(&mut *out, flate2::Compression::default());
+            encoder.write_all(&plain)?;
+            encoder.finish()?;
+        } else {
+            response.encode_to(out);
+        }
+        let too_large = |_| Status::resource_exhausted("gRPC cannot send a response of 4 GiB");
+        let length = u32::try_from(out.len() - start).map_err(too_large)?;
+        out[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
         Ok(())
     }
+
+    /// The HTTP response with this `body`, which must end with [`trailers`].
+    pub fn answer(self, body: Body) -> hyper::Response<Body> {
+        let mut answer = hyper::Response::new(body);
+        answer.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        if self.sends_gzip {
+            answer.headers_mut().insert(&ENCODING, HeaderValue::from_static("gzip"));
+        }
+        answer
+    }
+}
+
+/// The trailers of a call that ends with this `result`.
+pub fn trailers(result: Result<(), Status>) -> Result<HeaderMap, Status> {
+    let mut trailers = HeaderMap::with_capacity(1);
+    match result {
+        Ok(()) => {
+            trailers.insert(&STATUS, const { HeaderValue::from_static("0") });
+        }
+        Err(status) => status.add_header(&mut trailers)?,
+    }
+    Ok(trailers)
 }
 
 /// Hands out each message's bytes without copying them.
-pub struct RawDecoder;
+struct RawDecoder;
 
 impl Decoder for RawDecoder {
     type Item = Bytes;
     type Error = Status;
 
+    /// tonic would take 8 KiB for each call. A small buffer is much cheaper to allocate, and grows
+    /// as needed. The second number matters only to an encoder.
     fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(FIRST_BYTES, FRAME_BYTES)
+        BufferSettings::new(512, 0)
     }
 
     fn decode(&mut self, input: &mut DecodeBuf) -> Result<Option<Bytes>, Status> {
         Ok(Some(input.copy_to_bytes(input.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use http_body_util::Full;
+
+    use super::*;
+
+    fn codec(encoding: &str, accepted: &str) -> Result<Codec, Status> {
+        let mut headers = HeaderMap::new();
+        headers.insert(&ENCODING, encoding.parse().unwrap());
+        headers.insert(ACCEPT_ENCODING, accepted.parse().unwrap());
+        Codec::of(&headers)
+    }
+
+    #[tokio::test]
+    async fn tonic_reads_the_responses_with_and_without_gzip() {
+        let responses = ["one", "", "three"].map(String::from);
+        for (encoding, accepted, flag) in
+            [("identity", "gzip", 0), ("gzip", "deflate", 0), ("gzip", "deflate, gzip", 1)]
+        {
+            let codec = codec(encoding, accepted).unwrap();
+            let encoded = codec.encode(responses.clone(), 12).await.unwrap();
+            assert_eq!(encoded[0], flag);
+            let mut messages = codec.split(Body::new(Full::new(encoded)), 100);
+            for response in &responses {
+                assert_eq!(messages.message().await.unwrap().unwrap(), response.encode_to_vec());
+            }
+            assert_eq!(messages.message().await.unwrap(), None);
+        }
+        assert_eq!(codec("zstd", "").err().unwrap().code(), tonic::Code::Unimplemented);
+    }
+
+    #[test]
+    fn r64_only_a_large_batch_waits_for_a_thread_of_its_own() {
+        let codec = codec("gzip", "gzip").unwrap();
+        let mut context = Context::from_waker(Waker::noop());
+        let threads = THREADS.try_acquire_many(THREADS.available_permits() as u32).unwrap();
+        assert!(pin!(codec.encode([7_u32], 20)).poll(&mut context).is_ready());
+        let mut large = pin!(codec.encode([7_u32], 1 << 20));
+        assert!(large.as_mut().poll(&mut context).is_pending());
+        drop(threads);
+        assert!(large.poll(&mut context).is_ready());
     }
 }

@@ -1,6 +1,8 @@
 //! The Lease service.
 
+use std::pin::pin;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
@@ -8,6 +10,7 @@ use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::permissions::Need;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
 
 use super::access::{self, CREDENTIALS};
 use super::kv::{check_quota, write};
@@ -29,6 +32,9 @@ static RENEWALS: Semaphore = Semaphore::const_new(MAX_RENEWALS);
 const OWN_UNSENT: usize = 64;
 static SHARED_UNSENT: LazyLock<Arc<Semaphore>> =
     LazyLock::new(|| Arc::new(Semaphore::new(4 * MAX_RENEWALS)));
+/// Many clients open a stream for a single renewal. So a stopping member does not end a stream that
+/// is younger than this, until its first renewal has arrived.
+const FIRST_RENEWAL_WITHIN: Duration = Duration::from_secs(3);
 
 /// A positive ID that always has 16 hexadecimal digits, like those of etcd.
 fn new_lease_id() -> i64 {
@@ -53,6 +59,8 @@ pub async fn revoke(api: Arc<Api>, request: LeaseId) -> Result<HeaderResponse, E
 
 /// Starts each renewal when it arrives, and answers in order. A client renews all its leases on one
 /// stream, and they would expire if each waited for the one before it.
+///
+/// A stopping member reads no further renewals, but answers those that it has begun.
 pub async fn keep_alive(
     api: Arc<Api>,
     mut requests: Requests<LeaseId>,
@@ -62,7 +70,18 @@ pub async fn keep_alive(
     let (started, mut unanswered) = mpsc::channel(MAX_RENEWALS);
     let own_unsent = Arc::new(Semaphore::new(OWN_UNSENT));
     let start = async move {
-        while let Some(LeaseId { id }) = requests.next().await {
+        let mut first = timeout(FIRST_RENEWAL_WITHIN, requests.next()).await.ok();
+        let mut stopped = pin!(api.until_open_calls_end());
+        loop {
+            let request = match first.take() {
+                Some(request) => request,
+                None => tokio::select! {
+                    biased;
+                    () = &mut stopped => return Err(Error::Stopped),
+                    request = requests.next() => request,
+                },
+            };
+            let Some(LeaseId { id }) = request else { return Ok(()) };
             let room = tokio::select! {
                 biased;
                 room = own_unsent.clone().acquire_owned() => room,
@@ -78,7 +97,6 @@ pub async fn keep_alive(
             let renewal = tokio::spawn(account.beside("keep-alive").run(renewal));
             started.send((renewal, room)).await.map_err(|_| Error::Stopped)?;
         }
-        Ok::<(), Error>(())
     };
     let answer = async {
         while let Some((renewal, _room)) = unanswered.recv().await {
@@ -86,8 +104,9 @@ pub async fn keep_alive(
         }
         Ok(())
     };
-    tokio::try_join!(start, answer)?;
-    Ok(())
+    // A failed answer ends the stream at once. The end of the requests waits for the answers.
+    let (end_of_requests, ()) = tokio::try_join!(async { Ok::<_, Error>(start.await) }, answer)?;
+    end_of_requests
 }
 
 async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {

@@ -1,24 +1,19 @@
 //! Calls with a stream of requests or of responses. Each runs in a task of its own.
 
 use std::error::Error as _;
-use std::future::{Ready, ready};
 use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock, Weak};
 
-use hyper::body::Body as _;
 use laconic_mvcc::Error;
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio_stream::Empty;
 use tonic::body::Body;
-use tonic::codec::CompressionEncoding::Gzip;
-use tonic::server::StreamingService;
 use tonic::{Status, Streaming};
 
 use super::batches::{Batch, Batches};
-use super::call::{Answer, Call, ENCODING};
-use super::codec::decode;
+use super::call::{Answer, Call};
+use super::codec::{Codec, decode};
 use super::meter::CallKind;
 use crate::api::answers::{Answers, Room};
 use crate::api::context::Api;
@@ -27,40 +22,45 @@ use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
 /// Starts a method's handler, and returns the answer with its stream of responses.
-pub type Start = fn(Input) -> BoxFuture<Answer>;
+pub type Start = fn(Input) -> Answer;
 
 /// A call whose streams are not open yet.
 pub struct Input {
     pub call: Call,
-    pub request: hyper::Request<Body>,
+    pub codec: Codec,
+    pub body: Body,
 }
 
 type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
     /// Passes the streams to `handler`. It is dropped when the client leaves.
-    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> BoxFuture<Answer>
+    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> Answer
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let Input { call, request } = self;
-        let mut framing = call.framing();
-        Box::pin(async move {
-            let outlet = Arc::<Outlet>::default();
-            // With room for one batch, a client that does not read stops its handler.
-            let (sender, batches) = mpsc::channel(1);
-            let service = Service { call, handler, sender, outlet: Arc::downgrade(&outlet) };
-            let mut answer = framing.streaming(service, request).await;
-            if answer.body().is_end_stream() {
-                return answer;
-            }
-            let delivery = Delivery { outlet, for_member: None, for_connection: None };
-            answer.extensions_mut().insert(delivery);
-            let compression = answer.headers().contains_key(&ENCODING).then_some(Gzip);
-            answer.map(|_| Body::new(Batches::new(batches, compression)))
-        })
+        let Input { call, codec, body } = self;
+        let failure = ReadFailure::default();
+        let messages = codec.split(body, call.max_message_bytes());
+        let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
+        let outlet = Arc::<Outlet>::default();
+        // With room for one batch, a client that does not read stops its handler.
+        let (sender, batches) = mpsc::channel(1);
+        let responses = Responses {
+            codec,
+            batches: sender.clone(),
+            answers: call.api().answers.clone(),
+            outlet: Arc::downgrade(&outlet),
+            response: PhantomData,
+        };
+        let handler = Box::pin(handler(call.api().clone(), requests, responses));
+        tasks::spawn(supervise(call, handler, sender, failure));
+
+        let mut answer = codec.answer(Body::new(Batches::new(batches)));
+        answer.extensions_mut().insert(Delivery { outlet, for_member: None, for_connection: None });
+        answer
     }
 }
 
@@ -103,9 +103,11 @@ impl<Q: Message + Default> Requests<Q> {
 
 /// The responses of a stream.
 pub struct Responses<R> {
-    batches: mpsc::Sender<Result<Batch<R>, Status>>,
+    codec: Codec,
+    batches: mpsc::Sender<Result<Batch, Status>>,
     answers: Arc<Answers>,
     outlet: Weak<Outlet>,
+    response: PhantomData<fn(R)>,
 }
 
 impl<R: Message> Responses<R> {
@@ -131,60 +133,25 @@ impl<R: Message> Responses<R> {
             room.ticket.set_cost(bytes as u64);
             room.send_through(self.outlet.clone());
         }
-        self.batches.send(Ok(Batch { responses, bytes, room })).await.map_err(|_| Error::Stopped)
-    }
-}
-
-/// A handler as the service that tonic calls. Its responses bypass tonic's body.
-struct Service<Q, R, F> {
-    call: Call,
-    handler: Handler<Q, R, F>,
-    sender: mpsc::Sender<Result<Batch<R>, Status>>,
-    outlet: Weak<Outlet>,
-}
-
-impl<Q, R, F> StreamingService<Bytes> for Service<Q, R, F>
-where
-    R: Send + 'static,
-    F: Future<Output = Result<(), Error>> + Send + 'static,
-{
-    type Response = R;
-    type ResponseStream = Empty<Result<R, Status>>;
-    type Future = Ready<Result<tonic::Response<Self::ResponseStream>, Status>>;
-
-    fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> Self::Future {
-        let call = self.call.clone();
-        let failure = ReadFailure::default();
-        let messages = request.into_inner();
-        let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
-        let sender = self.sender.clone();
-        let answers = call.api().answers.clone();
-        let responses = Responses { batches: sender.clone(), answers, outlet: self.outlet.clone() };
-        let handler = (self.handler)(call.api().clone(), requests, responses);
-        let handler = Box::pin(handler);
-        let watched = sender.clone();
-        let client_left = Box::pin(async move { watched.closed().await });
-        tasks::spawn(async move {
-            if let Err(status) = supervise(&call, handler, client_left, failure).await {
-                // This fails if the client has left.
-                let _ = sender.send(Err(status)).await;
-            }
-        });
-        ready(Ok(tonic::Response::new(tokio_stream::empty())))
+        // Until they are encoded, the responses may share their values with those of other streams.
+        let place = self.batches.reserve().await.map_err(|_| Error::Stopped)?;
+        let encoded = self.codec.encode(responses, bytes).await;
+        place.send(encoded.map(|encoded| Batch { encoded, room }));
+        Ok(())
     }
 }
 
 /// Runs `handler` until it returns or the stream must end. An error is the stream's last message.
 async fn supervise(
-    call: &Call,
+    call: Call,
     handler: BoxFuture<Result<(), Error>>,
-    client_left: BoxFuture<()>,
+    batches: mpsc::Sender<Result<Batch, Status>>,
     failure: ReadFailure,
-) -> Result<(), Status> {
+) {
     let served = async {
         let result = tokio::select! {
             biased;
-            () = client_left => return Err(Status::cancelled("")),
+            () = batches.closed() => return Err(Status::cancelled("")),
             result = call.serve(handler) => result,
             error = call.until_leaderless() => Err(error),
             status = call.until_evicted() => return Err(status),
@@ -194,5 +161,9 @@ async fn supervise(
             None => result.map_err(|error| call.status(error, CallKind::Stream)),
         }
     };
-    call.meter(CallKind::Stream).run(served).await
+    let result = call.meter(CallKind::Stream).run(served).await;
+    if let Err(status) = result {
+        // This fails if the client has left.
+        let _ = batches.send(Err(status)).await;
+    }
 }

@@ -5,18 +5,18 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use laconic_mvcc::Error;
 use prost::Message;
 use prost::bytes::Bytes;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::server::ClientStreamingService;
-use tonic::{Status, Streaming};
 
 use super::arriving::Arriving;
 use super::backlog::{Backlog, Reservation, Size};
 use super::call::{Answer, Call};
-use super::codec::{AnyResponse, decode};
-use super::encoding;
+use super::codec::{AnyResponse, Codec, decode, trailers};
 use super::meter::{CallKind, Meter};
 use super::parts;
 use crate::api::context::Api;
@@ -102,68 +102,40 @@ impl Input<'_> {
     }
 }
 
-/// Serves a unary call of the method that `start` begins.
-pub async fn serve(
-    call: Call,
-    start: Start,
-    backlog: &Backlog,
-    request: hyper::Request<Body>,
-) -> Answer {
-    let request = request.map(|body| Arriving::of_grpc(body, &call));
-    let unary = Unary { call: &call, start, backlog };
-    // tonic's `unary` would read the request before the call's deadline and its metrics start.
-    let service = Service(|requests| unary.answer(requests));
-    let mut framing = call.framing();
-    // Each layer above would copy this large future.
-    let mut answer = Box::pin(framing.client_streaming(service, request)).await;
-    if answer.extensions_mut().remove::<Costly>().is_some() {
-        answer = answer.map(encoding::aside);
-    }
-    answer
+/// A unary call of the method that `start` begins.
+pub struct Unary<'a> {
+    pub call: &'a Call,
+    pub codec: Codec,
+    pub start: Start,
+    pub backlog: &'a Backlog,
 }
-
-/// Marks a response that takes long to encode.
-#[derive(Clone)]
-struct Costly;
-
-struct Unary<'a> {
-    call: &'a Call,
-    start: Start,
-    backlog: &'a Backlog,
-}
-
-type Response = Result<tonic::Response<AnyResponse>, Status>;
 
 impl Unary<'_> {
-    async fn answer(&self, requests: Streaming<Bytes>) -> Response {
+    /// Reads the request from `body`, and answers it.
+    pub async fn serve(&self, body: Body) -> Result<Answer, Status> {
         let meter = self.call.meter(CallKind::Unary);
         let handled = pin!(async {
             tokio::select! {
                 biased;
-                output = self.handle(requests, &meter) => output,
+                output = self.handle(body, &meter) => output,
                 status = self.call.until_evicted() => Err(status),
             }
         });
         let output = meter.run(handled).await.inspect_err(|it| self.call.count_bad_request(it))?;
         SERIES.client_bytes_sent.increment(output.bytes as u64);
         self.call.account().on_answered(output.bytes);
-        let mut response = tonic::Response::new(output.response);
-        if encoding::is_costly(output.bytes, self.call.uses_gzip()) {
-            response.extensions_mut().insert(Costly);
-        }
+        let encoded = self.codec.encode([output.response], output.bytes).await?;
+        let frames = [Ok(Frame::data(encoded)), trailers(Ok(())).map(Frame::trailers)];
+        let mut answer = self.codec.answer(Body::new(StreamBody::new(tokio_stream::iter(frames))));
         if let Some(reservation) = output.reservation {
-            response
-                .extensions_mut()
-                .insert(reservation.into_delivery(self.call.account().clone()));
+            answer.extensions_mut().insert(reservation.into_delivery(self.call.account().clone()));
         }
-        Ok(response)
+        Ok(answer)
     }
 
-    async fn handle(
-        &self,
-        mut requests: Streaming<Bytes>,
-        meter: &Meter,
-    ) -> Result<Output, Status> {
+    async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
+        let body = Arriving::of_grpc(body, self.call);
+        let mut requests = self.codec.split(body, self.call.max_message_bytes());
         let message = requests.message().await.map_err(|cause| self.call.unreadable(cause))?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
         self.call.account().set_request_bytes(message.len() as u64);
@@ -175,21 +147,5 @@ impl Unary<'_> {
         requests.trailers().await?;
         let handler = (self.start)(Input { api, backlog: self.backlog, meter, message })?;
         self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
-    }
-}
-
-/// A closure as the service that tonic calls.
-struct Service<A>(A);
-
-impl<A, F> ClientStreamingService<Bytes> for Service<A>
-where
-    A: Fn(Streaming<Bytes>) -> F,
-    F: Future<Output = Response>,
-{
-    type Response = AnyResponse;
-    type Future = F;
-
-    fn call(&mut self, request: tonic::Request<Streaming<Bytes>>) -> F {
-        (self.0)(request.into_inner())
     }
 }
