@@ -10,7 +10,9 @@ from pathlib import Path
 import pytest
 
 from disks import PAGE, add_foreign_files, used_bytes, zero
+from load import Load
 from members import (
+    TOOLS,
     LACONIC,
     Lab,
     Member,
@@ -95,6 +97,8 @@ def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(
         member.client.put(b"later")
     assert "DATA FOLDER LOST" in page(member.metrics, "/readyz")[1]
     assert page(member.metrics, "/livez")[0] == 200
+    health = TOOLS / "etcd-3.7/etcdctl", f"--endpoints={member.url}", "endpoint", "health"
+    assert "unhealthy" in run(*health, status=1)
     assert count(restored(lab, "laconic", save(member))) == 30
     assert "30 keys" in run(LACONIC, "backup", lab.folder / "backups", f"--endpoints={member.url}")
     member.process.signal(signal.SIGTERM)
@@ -173,6 +177,51 @@ def test_r89_a_clean_stop_writes_a_deleted_log_again(lab: Lab) -> None:
     assert member.process.wait() == 0
     member.start()
     assert count(member) == 51
+
+
+def deleted_but_open(member: Member) -> list[str]:
+    targets = map(os.path.realpath, Path(f"/proc/{member.process.child.pid}/fd").iterdir())
+    return [path for path in targets if path.startswith(str(member.files)) and "(deleted)" in path]
+
+
+@pytest.mark.parametrize("pattern", ["log-*", "values-*", "state-*", "snapshot-*", "*-0*"])
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
+def test_r89_every_deleted_file_is_written_again(
+    lab: Lab, pattern: str, how: signal.Signals
+) -> None:
+    member = lab.single()
+    for number in range(20):
+        member.client.put(b"k-copied-%d" % number, bytes(50_000))
+        member.client.put(b"filler", bytes(150_000))
+    member.client.call("Compact", revision=member.client.put(b"filler"))
+    member.client.call("Defragment")
+    fill(member, 30, 200_000)
+    assert "repairing" not in member.process.log()
+    deleted = list(member.files.glob(pattern))
+    assert deleted
+    for file in deleted:
+        file.unlink()
+    if how == signal.SIGKILL:
+        member.process.wait_for("the file was deleted")
+        until(lambda: not deleted_but_open(member))
+        until(lambda: any(member.files.glob("state-*[0-9]")))
+        until(lambda: any(member.files.glob("snapshot-*[0-9]")))
+    stop(member, how=how)
+    member.start()
+    assert count(member) == 50
+
+
+def test_r89_writes_during_the_repair_of_a_deleted_log_are_kept(lab: Lab) -> None:
+    load = Load(lab, [member := lab.single()])
+    load.progress()
+    for file in member.files.glob("log-*"):
+        file.unlink()
+    member.process.wait_for("saved a snapshot")
+    load.finish([member])
+    stop(member, how=signal.SIGTERM)
+    member.start()
+    member.wait_until_ready()
+    load.finish([member])
 
 
 def test_r61_the_scrub_reads_the_device_and_not_the_cache(lab: Lab) -> None:

@@ -10,7 +10,7 @@ use laconic_wal::names::STATE;
 use super::opening::{handle, owner_of, read_state};
 use super::state_file;
 use crate::apply::replay;
-use crate::state::{Keys, Members, State};
+use crate::state::{Members, State};
 use crate::values::{Storage, ValueFiles};
 
 /// Why the current state file cannot be read, if it cannot.
@@ -35,25 +35,6 @@ pub(crate) fn check_files(storage: &Storage, me: Member) {
     let all = files.list().unwrap_or_default();
     if let Some(last_segment) = all.into_iter().rfind(|file| file.is_segment()) {
         storage.damage().condemn(last_segment, finding);
-    }
-}
-
-/// Reports it if the file that the log writes to was deleted or shortened. The writes still succeed
-/// then, so call this every second or so. `keys` are the member's current ones.
-pub fn check_last_segment(keys: &Keys) {
-    let Some(storage) = keys.values().storage() else { return };
-    let files = storage.files();
-    let Some(last) = files.current().last_segment() else { return };
-    let name = last.file.name();
-    let cause = match files.volume().size(&name) {
-        Ok(size) if size >= last.bytes => return,
-        Ok(size) => format!("it has {size} of its {} bytes", last.bytes),
-        Err(error) => error.to_string(),
-    };
-    // The log may have gone on, and a save may have deleted that segment.
-    let is_still_last = files.current().last_segment() == Some(last);
-    if is_still_last {
-        storage.damage().condemn(last.file, format!("{}: {cause}", files.volume().path_of(&name)));
     }
 }
 

@@ -10,6 +10,7 @@
 //! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
 //!   it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
+//!   `missing` notices files that are deleted under a running member.
 //! - [`conversion`] moves the files of an earlier version into the member's subfolder.
 
 mod checking;
@@ -17,6 +18,7 @@ mod cleaning;
 pub mod conversion;
 mod damaged;
 mod front;
+mod missing;
 mod opening;
 mod repair;
 mod restart;
@@ -25,12 +27,13 @@ mod state_file;
 mod writing;
 
 pub(crate) use checking::check_files;
-pub use checking::{check_last_segment, read_whole_log};
+pub use checking::read_whole_log;
 pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
 pub use front::Front;
 pub use laconic_wal::names;
+pub use missing::check_needed_files;
 pub use opening::{LogGrowth, Recovered};
 pub use repair::readable_end;
 pub(crate) use restart::may_repeat;

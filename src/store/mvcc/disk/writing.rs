@@ -118,6 +118,8 @@ impl<F: Files> Disk<F> {
         used: &BTreeSet<FileId>,
     ) -> Result<Disk<F>, StoreError> {
         let count = FileCount::new(used.len(), &log);
+        let (first_segment, _) = log.segments();
+        values.current().set_older(first_segment, used.clone());
         let last_write = empty_write(stored);
         let is_in_doubt = Flag::Doubt.is_raised(log.files());
         let is_in_doubt = is_in_doubt.map_err(|source| failed(log.files(), "", source))?;
@@ -350,6 +352,9 @@ impl<F: Files> Disk<F> {
                 front.write(self.log.files())?;
                 self.log.retire(&front)?;
             }
+            let (first_segment, _) = self.log.segments();
+            // A rescued file is still used only for values that cannot be read from it.
+            self.values.current().set_older(first_segment, &saved.used - &saved.rescued);
             let unused = self.unused_files(&saved.used)?;
             let revision = snapshot.state.keys.revision();
             self.values.set_unused(storage.generation(), revision, unused);
@@ -370,7 +375,9 @@ impl<F: Files> Disk<F> {
 
     /// The files that neither the log needs, nor a state whose values are in `used`.
     fn unused_files(&mut self, used: &BTreeSet<FileId>) -> Result<Vec<FileId>, StoreError> {
-        let all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
+        let mut all = self.values.list().map_err(|source| failed(self.log.files(), "", source))?;
+        // A file that somebody has deleted keeps its space until it is closed.
+        all.extend(self.values.list_open());
         Ok(all.difference(used).copied().filter(|file| !self.is_in_log(*file)).collect())
     }
 

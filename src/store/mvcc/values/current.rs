@@ -1,6 +1,7 @@
 //! Tells the threads that check a member's files which ones the log's thread uses now.
 
-use std::sync::Mutex;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 
 use laconic_raft::Index;
 
@@ -15,11 +16,21 @@ pub struct LastSegment {
     pub bytes: u64,
 }
 
-/// The current state file and the log's last segment.
+/// The other files that the next start needs, as of the last snapshot.
+#[derive(Debug, Default)]
+pub struct OlderFiles {
+    /// The number of the log's first segment.
+    pub first_segment: u64,
+    /// The files with the values of the state file.
+    pub with_values: BTreeSet<FileId>,
+}
+
+/// The files that the next start needs.
 #[derive(Debug, Default)]
 pub struct CurrentFiles {
     saved_index: Mutex<Option<Index>>,
     last_segment: Mutex<Option<LastSegment>>,
+    older: Mutex<Arc<OlderFiles>>,
 }
 
 impl CurrentFiles {
@@ -30,6 +41,15 @@ impl CurrentFiles {
 
     pub fn set_saved_index(&self, index: Option<Index>) {
         *locked(&self.saved_index) = index;
+    }
+
+    pub fn older(&self) -> Arc<OlderFiles> {
+        locked(&self.older).clone()
+    }
+
+    /// Call this before the files that are no longer among them can be removed.
+    pub fn set_older(&self, first_segment: u64, with_values: BTreeSet<FileId>) {
+        *locked(&self.older) = Arc::new(OlderFiles { first_segment, with_values });
     }
 
     /// `None` until the log is open.

@@ -188,6 +188,11 @@ impl ValueFiles {
         let _ = self.opened(id);
     }
 
+    /// The files that are open. Somebody may have deleted some of them.
+    pub(crate) fn list_open(&self) -> Vec<FileId> {
+        locked(&self.open).keys().copied().collect()
+    }
+
     fn opened(&self, id: FileId) -> io::Result<Arc<dyn ReadAt>> {
         if let Some(file) = locked(&self.open).get(&id) {
             return Ok(file.clone());

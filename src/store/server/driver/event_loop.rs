@@ -306,6 +306,10 @@ impl Driver {
         while self.node.is_repairing() {
             self.turn();
             self.handle_next(&mut arrived).await?;
+            if !self.node.is_repairing() {
+                // Writes during that repair may have put further values into a deleted segment.
+                self.workers.check_files(&self.handle).await;
+            }
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{Disk, Front, SaveJob, SaveResult, Saved, WriteJob, check_last_segment};
+use laconic_mvcc::disk::{Disk, Front, SaveJob, SaveResult, Saved, WriteJob, check_needed_files};
 use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::state::Members;
@@ -232,13 +232,13 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
     }
 }
 
-/// Looks for a folder or a last segment that was deleted. Returns whether the folder is still
+/// Looks for a folder or a needed file that was deleted. Returns whether the folder is still
 /// there.
 fn check_files(folder: &OwnFolder, handle: &Handle) -> bool {
     if is_lost(folder, handle) {
         return false;
     }
-    check_last_segment(&handle.view().state.keys);
+    check_needed_files(&handle.view().state.keys);
     true
 }
 

@@ -22,6 +22,11 @@ const MAX_LOST_KEYS: usize = 100;
 
 pub async fn alarm(api: Arc<Api>, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let alarms = if request.action == alarm_action::GET {
+        // `etcdctl endpoint health` only reads a key and the alarms. If it passed here, an operator
+        // might stop a member that the majority needs (rule R89).
+        if DiskFigures::get().lacks_folder {
+            return Err(Error::FilesGone);
+        }
         // Health checks list the alarms all the time, so this must not cost a log entry.
         api.admission.linearizable().await?.state.alarms.list(request.alarm)
     } else {
