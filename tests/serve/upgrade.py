@@ -183,6 +183,11 @@ def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> Non
         left = set(os.listdir(member.folder))
         if not data <= left:
             assert "identity" in run(*earlier, status=4)
+        elif "identity.copy" in left:
+            # The operator goes back, and tries the upgrade again later.
+            member.command[0] = earlier[0]
+            assert_serves(member, values)
+            member.command[0] = LACONIC
         assert_serves(member, values)
         if left == {"identity", "laconic", "member"}:
             break

@@ -120,7 +120,8 @@ impl DataFolder {
         }
     }
 
-    /// Two stores must not be mixed. An interrupted move has put only the identity there.
+    /// Two stores must not be mixed. While an earlier version can still start, an interrupted move
+    /// has put only the identity and its copy there.
     fn check_subfolder_is_free(&self) -> Result<(), Failure> {
         let subfolder = self.path.join(SUBFOLDER);
         let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
@@ -130,7 +131,8 @@ impl DataFolder {
             return Err(Failure::environment(subfolder.display(), cause));
         }
         let mut entries = fs::read_dir(&subfolder).into_iter().flatten().flatten();
-        if entries.all(|entry| entry.file_name() == IDENTITY || entry.file_name() == "lost+found") {
+        let allowed = [IDENTITY, IDENTITY_COPY, "lost+found"];
+        if entries.all(|entry| allowed.iter().any(|name| entry.file_name() == *name)) {
             return Ok(());
         }
         let cause = format!(
