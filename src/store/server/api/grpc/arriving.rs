@@ -16,8 +16,8 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::call::Call;
-use super::codec::PREFIX_BYTES;
 use super::errors::status;
+use super::messages::PREFIX_BYTES;
 use crate::api::context::Api;
 use crate::api::outlet::SMALL_BYTES;
 use crate::member::gate::Ticket;
@@ -94,7 +94,7 @@ impl Arriving {
         }
         let Some(bytes) = self.learn_size(data) else { return };
         self.size = Size::Counted;
-        // tonic refuses a message that is too large without reading it.
+        // A message that is too large is refused without being read.
         if (SMALL_BYTES..=self.max_bytes).contains(&bytes) {
             let ticket = self.api.admission.request(&self.account, bytes as u64);
             self.counted = Some((ticket, Box::pin(sleep(STALL))));

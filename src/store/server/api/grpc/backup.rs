@@ -81,6 +81,9 @@ pub async fn snapshot(
     responses: Responses<SnapshotResponse>,
 ) -> Result<(), Error> {
     while requests.next().await.is_some() {}
+    if requests.has_failed() {
+        return Ok(());
+    }
     let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = take(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.

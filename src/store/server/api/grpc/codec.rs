@@ -1,8 +1,6 @@
-//! gRPC's framing and compression.
+//! Chooses a call's compression, and frames its responses.
 //!
-//! tonic splits the body of a request into messages. It passes them on as bytes, because the
-//! compiler would copy its code for each type. Responses are framed here, each batch in a buffer of
-//! its exact size. tonic would keep a stream's largest buffer until the stream ends.
+//! Each batch of responses gets a buffer of its own, so an idle stream holds no memory.
 
 use std::io::Write;
 
@@ -10,18 +8,15 @@ use flate2::write::GzEncoder;
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use prost::Message;
-use prost::bytes::{Buf, Bytes};
+use prost::bytes::Bytes;
 use tokio::sync::Semaphore;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::codec::CompressionEncoding::Gzip;
-use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
-use tonic::{Status, Streaming};
 
+use super::messages::{Messages, PREFIX_BYTES};
 use crate::telemetry::metrics::SERIES;
 
-/// A message begins with a flag, and its length in four bytes.
-pub const PREFIX_BYTES: usize = 5;
 /// Smaller responses are encoded in less than a millisecond.
 const COSTLY_BYTES: usize = 1 << 20;
 const COSTLY_GZIP_BYTES: usize = 16 << 10;
@@ -93,12 +88,11 @@ impl Codec {
     }
 
     /// The messages in the `body` of a request. Each may have at most `max_bytes`.
-    pub fn split<B>(self, body: B, max_bytes: usize) -> Streaming<Bytes>
+    pub fn split<B>(self, body: B, max_bytes: usize) -> Messages<B>
     where
-        B: hyper::body::Body<Error = Status> + Send + 'static,
+        B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin,
     {
-        let compression = self.receives_gzip.then_some(Gzip);
-        Streaming::new_request(RawDecoder, body, compression, Some(max_bytes))
+        Messages::new(body, self.receives_gzip, max_bytes)
     }
 
     /// Frames `responses`, which have this many `bytes` together. For a large response, gzip takes
@@ -166,24 +160,6 @@ pub fn trailers(result: Result<(), Status>) -> Result<HeaderMap, Status> {
     Ok(trailers)
 }
 
-/// Hands out each message's bytes without copying them.
-struct RawDecoder;
-
-impl Decoder for RawDecoder {
-    type Item = Bytes;
-    type Error = Status;
-
-    /// tonic would take 8 KiB for each call. A small buffer is much cheaper to allocate, and grows
-    /// as needed. The second number matters only to an encoder.
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(512, 0)
-    }
-
-    fn decode(&mut self, input: &mut DecodeBuf) -> Result<Option<Bytes>, Status> {
-        Ok(Some(input.copy_to_bytes(input.remaining())))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
@@ -201,7 +177,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tonic_reads_the_responses_with_and_without_gzip() {
+    async fn responses_use_gzip_only_if_the_client_sends_and_accepts_it() {
         let responses = ["one", "", "three"].map(String::from);
         for (encoding, accepted, flag) in
             [("identity", "gzip", 0), ("gzip", "deflate", 0), ("gzip", "deflate, gzip", 1)]
@@ -211,9 +187,9 @@ mod tests {
             assert_eq!(encoded[0], flag);
             let mut messages = codec.split(Body::new(Full::new(encoded)), 100);
             for response in &responses {
-                assert_eq!(messages.message().await.unwrap().unwrap(), response.encode_to_vec());
+                assert_eq!(messages.next().await.unwrap().unwrap(), response.encode_to_vec());
             }
-            assert_eq!(messages.message().await.unwrap(), None);
+            assert_eq!(messages.next().await.unwrap(), None);
         }
         assert_eq!(codec("zstd", "").err().unwrap().code(), tonic::Code::Unimplemented);
     }

@@ -79,8 +79,8 @@ pub fn status(error: Error) -> Status {
     Status::new(code, error.to_string())
 }
 
-/// The status for a request that could not be read. tonic and Go's gRPC library have different
-/// codes for a message that is too large, and clients know Go's.
+/// The status for a request that could not be read. A message that is too large gets the code and
+/// the text of Go's gRPC library, because clients know those.
 pub fn unreadable_request(status: Status) -> Status {
     if status.code() != Code::OutOfRange {
         return status;

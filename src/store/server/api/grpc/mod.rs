@@ -2,7 +2,8 @@
 //!
 //! `routes` finds the handler of a `call`, and `unary` or `stream` runs it. `access` checks the
 //! client's permissions against the current `users`. `meter` enforces its deadline, `parts` limits
-//! its operations, and `errors` gives each error its status. `codec` frames the messages.
+//! its operations, and `errors` gives each error its status. `messages` splits the body of a
+//! request, and `codec` frames the responses.
 //! `arriving` counts the memory of large requests, and `backlog` that of large responses. A stream
 //! sends its responses in `batches`.
 
@@ -22,6 +23,7 @@ mod kv;
 mod lease;
 mod limits;
 mod maintenance;
+mod messages;
 mod meter;
 mod parts;
 mod range_stream;

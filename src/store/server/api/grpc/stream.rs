@@ -6,14 +6,14 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use laconic_mvcc::Error;
 use prost::Message;
-use prost::bytes::Bytes;
 use tokio::sync::mpsc;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Status, Streaming};
 
 use super::batches::{Batch, Batches};
 use super::call::{Answer, Call};
 use super::codec::{Codec, decode};
+use super::messages::Messages;
 use super::meter::CallKind;
 use crate::api::answers::{Answers, Room};
 use crate::api::context::Api;
@@ -69,7 +69,7 @@ type ReadFailure = Arc<OnceLock<Status>>;
 
 /// The requests of a stream.
 pub struct Requests<Q> {
-    messages: Streaming<Bytes>,
+    messages: Messages<Body>,
     failure: ReadFailure,
     request: PhantomData<fn() -> Q>,
 }
@@ -80,7 +80,7 @@ impl<Q: Message + Default> Requests<Q> {
         if self.has_failed() {
             return None;
         }
-        let request = match self.messages.message().await {
+        let request = match self.messages.next().await {
             Ok(message) => decode(message?),
             // Only a broken connection or a cancellation has a source. Neither needs an answer.
             Err(status) if status.source().is_some() => return None,

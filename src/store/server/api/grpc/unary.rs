@@ -136,7 +136,7 @@ impl Unary<'_> {
     async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
         let body = Arriving::of_grpc(body, self.call);
         let mut requests = self.codec.split(body, self.call.max_message_bytes());
-        let message = requests.message().await.map_err(|cause| self.call.unreadable(cause))?;
+        let message = requests.next().await.map_err(|cause| self.call.unreadable(cause))?;
         let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
         self.call.account().set_request_bytes(message.len() as u64);
         let api = self.call.api();
@@ -144,7 +144,7 @@ impl Unary<'_> {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
         // The body ends first, so that a call that never ends holds only its bytes.
-        requests.trailers().await?;
+        while requests.next().await?.is_some() {}
         let handler = (self.start)(Input { api, backlog: self.backlog, meter, message })?;
         self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
     }
