@@ -12,6 +12,9 @@ use super::failure::Failure;
 #[derive(Args, Clone)]
 #[command(next_help_heading = "A running cluster")]
 pub struct Endpoints {
+    // This field comes first, because clap forgets a flag's source when it takes the flag's values.
+    #[command(flatten)]
+    source: EndpointsSource,
     /// The client URLs of one member or more; the others are found
     #[arg(long, value_name = "URLS", value_delimiter = ',', env = "ETCDCTL_ENDPOINTS")]
     pub endpoints: Vec<String>,
@@ -30,8 +33,6 @@ pub struct Endpoints {
     /// Its password
     #[arg(long, value_name = "TEXT", env = "ETCDCTL_PASSWORD", hide_env_values = true)]
     pub password: Option<String>,
-    #[command(flatten)]
-    source: EndpointsSource,
 }
 
 /// Where clap has found the endpoints. Its derive macro cannot fill such a field.

@@ -79,12 +79,13 @@ def test_r64_others_are_served_while_a_large_response_is_compressed(lab: Lab) ->
         member.client.put(b"%d" % key, os.urandom(MB))
     everything = rpc_pb2.RangeRequest(**ALL).SerializeToString()
     nothing = rpc_pb2.RangeRequest(key=b"missing").SerializeToString()
+    handled = member.metric("grpc_server_handled_total", "Range")
     connection = http2.Connection(lab, member.address)
     connection.send(http2.call(1, "KV/Range", ("grpc-encoding", "gzip"), ACCEPTS_GZIP))
     connection.send(http2.message(1, everything, http2.END_STREAM))
-    # The headers leave when the range is read, and its compression begins.
+    # The call counts as handled when the range is read, and its compression begins.
+    until(lambda: member.metric("grpc_server_handled_total", "Range") > handled)
     frames = connection.frames()
-    assert (http2.HEADERS, 1) in ((kind, stream) for kind, stream, _ in frames)
     connection.send(http2.call(3, "KV/Range"), http2.message(3, nothing, http2.END_STREAM))
     answered = (stream for kind, stream, _ in frames if kind == http2.DATA)
     assert (next(answered), next(answered)) == (3, 1)

@@ -113,15 +113,7 @@ pub struct Unary<'a> {
 impl Unary<'_> {
     /// Reads the request from `body`, and answers it.
     pub async fn serve(&self, body: Body) -> Result<Answer, Status> {
-        let meter = self.call.meter(CallKind::Unary);
-        let handled = pin!(async {
-            tokio::select! {
-                biased;
-                output = self.handle(body, &meter) => output,
-                status = self.call.until_evicted() => Err(status),
-            }
-        });
-        let output = meter.run(handled).await.inspect_err(|it| self.call.count_bad_request(it))?;
+        let output = self.run(body).await.inspect_err(|it| self.call.count_bad_request(it))?;
         SERIES.client_bytes_sent.increment(output.bytes as u64);
         self.call.account().on_answered(output.bytes);
         let encoded = self.codec.encode([output.response], output.bytes).await?;
@@ -131,6 +123,19 @@ impl Unary<'_> {
             answer.extensions_mut().insert(reservation.into_delivery(self.call.account().clone()));
         }
         Ok(answer)
+    }
+
+    /// Handles the call within its deadline, and counts it in the metrics.
+    async fn run(&self, body: Body) -> Result<Output, Status> {
+        let meter = self.call.meter(CallKind::Unary);
+        let handled = pin!(async {
+            tokio::select! {
+                biased;
+                output = self.handle(body, &meter) => output,
+                status = self.call.until_evicted() => Err(status),
+            }
+        });
+        meter.run(handled).await
     }
 
     async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
