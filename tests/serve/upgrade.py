@@ -162,6 +162,8 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     assert "repairing" not in member.process.log()
     # An earlier version would wait for ever for somebody to write into this pipe.
     (member.folder / "snapshot-20261230").unlink()
+    # The oldest release stops at this marker, which an interrupted conversion has not written yet.
+    (member.folder / "member").unlink()
     for flags in [], ["--initial-cluster-state=existing"], [f"--restore={backup}"]:
         assert "identity" in run(*earlier, *flags, status=4)
     assert_serves(member, values)

@@ -13,8 +13,8 @@ use crate::values::{FileId, ValueFiles};
 /// The file that a save must replace, and the text that tells the operator why.
 type Finding = (FileId, String);
 
-/// Starts the repair of each needed file that is missing, and of a shortened last segment. Call this
-/// every second or so, and before a stop. `keys` are the member's current ones.
+/// Starts the repair of each needed file that is missing, and of a shortened last segment. Call
+/// this every second or so, and before a stop. `keys` are the member's current ones.
 pub fn check_needed_files(keys: &Keys) {
     let Some(storage) = keys.values().storage() else { return };
     let suspected = findings(storage.files()).unwrap_or_default();

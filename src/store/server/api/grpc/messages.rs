@@ -74,7 +74,7 @@ impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
     }
 }
 
-/// gzip data may consist of several members (RFC 1952, section 2.2), which together are the message.
+/// gzip data may have several members (RFC 1952, section 2.2), which together are the message.
 fn unpack(packed: &[u8], max_bytes: usize) -> Result<Bytes, Status> {
     let mut message = Vec::new();
     let read = MultiGzDecoder::new(packed).take(max_bytes as u64 + 1).read_to_end(&mut message);
