@@ -12,8 +12,8 @@ import pytest
 from disks import PAGE, add_foreign_files, used_bytes, zero
 from load import Load
 from members import (
-    TOOLS,
     LACONIC,
+    TOOLS,
     Lab,
     Member,
     assert_same_keys,
