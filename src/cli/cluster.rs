@@ -21,8 +21,9 @@ use super::output::{complain, print};
 use member::{Member, POLL_INTERVAL};
 
 const MEMBERS: u16 = 3;
-/// A member needs up to 6 s to answer its last requests and to transfer leadership.
-const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+/// A member needs up to 11 s to transfer leadership, to answer its last requests, and to find out
+/// whether it must ask for more time.
+const STOP_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// Start a served cluster of three members on this machine
 #[derive(Args)]

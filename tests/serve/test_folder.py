@@ -5,6 +5,7 @@ import mmap
 import os
 import shutil
 import signal
+import socket
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from disks import PAGE, add_foreign_files, used_bytes, zero
 from load import Load
 from members import (
     LACONIC,
+    PORTS,
     TOOLS,
     Lab,
     Member,
@@ -24,7 +26,7 @@ from members import (
     stop,
     until,
 )
-from rpc import fails, put
+from rpc import PATIENCE, fails, put
 from snapshots import restored, save
 from users import CHEAP, add_user
 
@@ -177,6 +179,34 @@ def test_r89_a_clean_stop_writes_a_deleted_log_again(lab: Lab) -> None:
     assert member.process.wait() == 0
     member.start()
     assert count(member) == 51
+
+
+@pytest.mark.extended
+def test_r89_a_stop_and_its_supervisors_wait_for_a_slow_repair(lab: Lab) -> None:
+    systemd = lab.cleanup.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+    systemd.bind(path := str(lab.folder / "notify"))
+    systemd.settimeout(PATIENCE)
+    port = next(PORTS)
+    command = LACONIC, "cluster", "data", "--port", port
+    cluster = lab.spawn("first", *command, env={"NOTIFY_SOCKET": path})
+    cluster.wait_for("is ready")
+    lab.connect(f"127.0.0.1:{port}").put(b"key", b"value")
+    for name in "m1", "m2", "m3":
+        pid = (lab.folder / f"data/{name}.pid").read_text().strip()
+        threads = Path(f"/proc/{pid}/task").iterdir()
+        saver = next(it.name for it in threads if (it / "comm").read_text() == "snapshot\n")
+        # The first sync of the repair takes longer than any other wait of a stop.
+        delay = "inject=fdatasync:delay_enter=20s:when=1"
+        lab.spawn(name, "strace", "-e", delay, "-p", saver).wait_for("attached")
+    for file in lab.folder.glob("data/m?/laconic/log-*"):
+        file.unlink()
+    cluster.signal(signal.SIGINT)
+    assert cluster.wait() == 0
+    lab.spawn("second", *command).wait_for("is ready")
+    assert until(lambda: lab.connect(f"127.0.0.1:{port}").get(b"key")) == b"value"
+    assert "m1 repairs its files before it stops" in cluster.log()
+    notices = [systemd.recv(100).strip() for _ in range(6)]
+    assert notices.count(b"EXTEND_TIMEOUT_USEC=3600000000") == 3
 
 
 def deleted_but_open(member: Member) -> list[str]:

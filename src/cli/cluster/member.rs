@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use laconic_util::supervision::Notice;
+use laconic_util::supervision::{Notice, REPAIR_TIMEOUT};
 use laconic_util::text_file::shell_word;
 
 use crate::cli::failure::{ExitStatus, Failure};
@@ -123,7 +123,9 @@ impl Member {
                 return None;
             }
             Some(Notice::Failed(reason)) => reason,
-            Some(Notice::Ready) | None => format!("{status}; see {}", self.file("log").display()),
+            Some(Notice::Ready | Notice::Repairing) | None => {
+                format!("{status}; see {}", self.file("log").display())
+            }
         };
         let line = format!("{name}: {reason}");
         if status.code() == Some(ExitStatus::BadInput as i32) {
@@ -140,10 +142,15 @@ impl Member {
         }
     }
 
-    /// Waits until the member has exited. Kills it at the `deadline`.
-    pub fn wait(&mut self, deadline: Instant) {
-        let State::Running { child, .. } = &mut self.state else { return };
+    /// Waits until the member has exited. Kills it at the `deadline`, which a repair extends.
+    pub fn wait(&mut self, mut deadline: Instant) {
+        let State::Running { child, notices } = &mut self.state else { return };
         while child.try_wait().is_ok_and(|status| status.is_none()) {
+            // `supervise` has the notice if a signal had stopped this member before.
+            if notices.try_iter().chain(self.notice.take()).any(|it| it == Notice::Repairing) {
+                complain(format!("{} repairs its files before it stops", self.name));
+                deadline += REPAIR_TIMEOUT;
+            }
             if Instant::now() > deadline {
                 // This fails if it has just exited.
                 let _ = child.kill();

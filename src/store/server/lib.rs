@@ -27,6 +27,7 @@ mod member;
 mod peers;
 mod reply;
 mod security;
+mod supervisor;
 mod tasks;
 mod telemetry;
 #[cfg(test)]

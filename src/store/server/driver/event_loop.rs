@@ -12,6 +12,7 @@ use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node, RequestId};
 use laconic_mvcc::repair::DamageEvent;
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, OperationKind, Record};
+use laconic_util::supervision::REPAIR_TIMEOUT;
 use laconic_wal::{Flag, Folder};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -29,10 +30,10 @@ use crate::member::contact::Contact;
 use crate::member::events::{DriverEvent, LinkState, Waiter};
 use crate::member::handle::{DriverChannels, Handle};
 use crate::peers::Peers;
-use crate::tasks;
 use crate::telemetry::account::name_of;
 use crate::telemetry::sensors::kernel;
 use crate::telemetry::{Telemetry, damage, spans};
+use crate::{supervisor, tasks};
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 256;
@@ -48,9 +49,8 @@ const RECENT_RECORDS: usize = 1 << 15;
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long it waits for a repair. Kubernetes kills a pod 30 s after it has asked it to stop.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);
 const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
+const UNREPAIRED: &str = "a repair has not ended in time, so the next start may lack data";
 
 /// Why a member has stopped without a failure.
 pub enum Exit {
@@ -291,9 +291,11 @@ impl Driver {
         if !has_folder {
             return Ok(());
         }
-        match timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await {
-            Ok(repaired) => repaired?,
-            Err(_) => tracing::error!("stopping before a repair has ended"),
+        if self.node.is_repairing() {
+            tracing::warn!("the stop waits for a repair; killing this member now can lose data");
+            supervisor::ask_for_time_to_repair(&self.flags);
+            let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
+            repaired.map_err(|_| self.failure(UNREPAIRED))??;
         }
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
         synced.map_err(|_| self.failure(STALLED))??;

@@ -40,8 +40,8 @@ use crate::member::view::View;
 use crate::peers::{Peers, Unapplied, report_failed_start};
 use crate::security::auth::Tokens;
 use crate::security::tls::Tls;
-use crate::tasks;
 use crate::telemetry::{Telemetry, logging, metrics};
+use crate::{supervisor, tasks};
 
 /// The most connections on the peer ports, and on the metrics ports.
 const OTHER_CONNECTIONS: usize = 128;
@@ -361,8 +361,7 @@ impl ClientPorts {
 
 /// Publishes this member's name and URLs. Once that is applied, it has caught up and may serve.
 async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
-    let Flags { name, advertise_client_urls: advertised, listen_client_urls, supervised, .. } =
-        &*flags;
+    let Flags { name, advertise_client_urls: advertised, listen_client_urls, .. } = &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
     let member = Member {
         id: handle.identity.member_id,
@@ -390,10 +389,5 @@ async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
     }
     handle.inbox.send(DriverEvent::Ready).await;
     tracing::info!("ready to serve client requests at {}", sorted(listen_client_urls).join(","));
-    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
-        tracing::warn!("cannot notify systemd: {error}");
-    }
-    if *supervised {
-        Notice::Ready.send();
-    }
+    supervisor::report_ready(&flags);
 }
