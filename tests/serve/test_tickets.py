@@ -1,5 +1,6 @@
 """A request counts until its work has ended, and its answer until it is read (R87)."""
 
+import gzip
 import itertools
 import os
 import select
@@ -78,6 +79,31 @@ def test_r87_unfinished_requests_share_one_bound_and_block_nobody(lab: Lab) -> N
     assert len(set(itertools.islice(refused, 150 - 128))) == 150 - 128
     assert member.metric("grpc_server_handled_total", "ResourceExhausted") == 150 - 128
     assert member.client.put(b"a", bytes(MB))
+
+
+@pytest.mark.parametrize("kind", ["packed", "second message"])
+def test_r87_an_unfinished_request_holds_only_what_its_ticket_counts(lab: Lab, kind: str) -> None:
+    member = lab.single()
+    before = member.process.memory("VmHWM")
+    connection = http2.Connection(lab, member.address)
+    packed = gzip.compress(rpc_pb2.PutRequest(key=b"a", value=bytes(MB)).SerializeToString())
+    small = rpc_pb2.PutRequest(key=b"a").SerializeToString()
+    if kind == "packed":
+        parts = [struct.pack(">BI", 1, len(packed)) + packed]
+    else:
+        first = struct.pack(">BI", 0, len(small)) + small
+        parts = [first, struct.pack(">BI", 0, MB), *[bytes(16_000)] * 32]
+    for stream in range(1, 800, 4):
+        frames = (http2.frame(http2.DATA, stream, part) for part in parts)
+        connection.send(http2.call(stream, "KV/Put", ("grpc-encoding", "gzip")), *frames)
+        # The wait for this answer keeps the test within the connection's window.
+        other = stream + 2
+        connection.send(http2.call(other, "KV/Put"), http2.message(other, small, http2.END_STREAM))
+        next(connection.messages(other))
+    assert member.process.memory("VmHWM") < before + 50 * MB
+    connection.send(http2.frame(http2.DATA, 1, flags=http2.END_STREAM))
+    next(connection.messages(1))
+    assert member.client.get(b"a") == (bytes(MB) if kind == "packed" else b"")
 
 
 def test_r87_unfinished_requests_of_the_gateway_share_that_bound(lab: Lab) -> None:

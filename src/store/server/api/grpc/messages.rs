@@ -27,24 +27,50 @@ impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
     /// The next message; `None` if the client has ended or cancelled its call. Dropping this future
     /// loses no bytes.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        let message = self.next_raw().await?;
+        message.map(|message| message.unpack(self.max_bytes)).transpose()
+    }
+
+    /// The message of a unary call, once its body has ended. Until then the call holds only the
+    /// bytes that its first prefix announces, because its ticket counts only those (rule R87).
+    pub async fn single(&mut self) -> Result<Bytes, Status> {
+        let message = self.next_raw().await?;
+        let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
+        // Any further messages are ignored.
+        self.unread.clear();
+        while self.read_frame().await? {
+            self.unread.clear();
+        }
+        message.unpack(self.max_bytes)
+    }
+
+    async fn next_raw(&mut self) -> Result<Option<RawMessage>, Status> {
         loop {
             if let Some(message) = self.take()? {
                 return Ok(Some(message));
             }
-            match self.body.frame().await {
-                Some(Ok(frame)) => {
-                    self.unread.extend_from_slice(&frame.into_data().unwrap_or_default());
-                }
-                Some(Err(status)) if status.code() == Code::Cancelled => return Ok(None),
-                Some(Err(status)) => return Err(status),
-                None if self.unread.is_empty() => return Ok(None),
-                None => return Err(Status::internal("the request ends inside a message")),
+            if !self.read_frame().await? {
+                return Ok(None);
             }
         }
     }
 
+    /// Adds the body's next frame to the unread bytes. Returns whether there was a frame.
+    async fn read_frame(&mut self) -> Result<bool, Status> {
+        match self.body.frame().await {
+            Some(Ok(frame)) => {
+                self.unread.extend_from_slice(&frame.into_data().unwrap_or_default());
+                Ok(true)
+            }
+            Some(Err(status)) if status.code() == Code::Cancelled => Ok(false),
+            Some(Err(status)) => Err(status),
+            None if self.unread.is_empty() => Ok(false),
+            None => Err(Status::internal("the request ends inside a message")),
+        }
+    }
+
     /// Takes the next message, if all of it has arrived.
-    fn take(&mut self) -> Result<Option<Bytes>, Status> {
+    fn take(&mut self) -> Result<Option<RawMessage>, Status> {
         let Some(&[flag, ref length @ ..]) = self.unread.first_chunk::<PREFIX_BYTES>() else {
             return Ok(None);
         };
@@ -70,20 +96,34 @@ impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
             self.unread.split_to(size)
         };
         message.advance(PREFIX_BYTES);
-        Ok(Some(if is_packed { unpack(&message, self.max_bytes)? } else { message.freeze() }))
+        Ok(Some(RawMessage { bytes: message.freeze(), is_packed }))
     }
 }
 
-/// gzip data may have several members (RFC 1952, section 2.2), which together are the message.
-fn unpack(packed: &[u8], max_bytes: usize) -> Result<Bytes, Status> {
-    let mut message = Vec::new();
-    let read = MultiGzDecoder::new(packed).take(max_bytes as u64 + 1).read_to_end(&mut message);
-    read.map_err(|error| Status::internal(format!("cannot decompress the request: {error}")))?;
-    if message.len() > max_bytes {
-        let sizes = format!("it exceeds the size limit of {max_bytes} bytes after decompression");
-        return Err(Status::out_of_range(sizes));
+/// A message as the client has sent it, without its prefix.
+struct RawMessage {
+    bytes: Bytes,
+    is_packed: bool,
+}
+
+impl RawMessage {
+    fn unpack(self, max_bytes: usize) -> Result<Bytes, Status> {
+        if !self.is_packed {
+            return Ok(self.bytes);
+        }
+        // gzip data may have several members (RFC 1952, section 2.2), which together are the
+        // message.
+        let mut decoder = MultiGzDecoder::new(&self.bytes[..]).take(max_bytes as u64 + 1);
+        let mut message = Vec::new();
+        let read = decoder.read_to_end(&mut message);
+        read.map_err(|error| Status::internal(format!("cannot decompress the request: {error}")))?;
+        if message.len() > max_bytes {
+            let sizes =
+                format!("it exceeds the size limit of {max_bytes} bytes after decompression");
+            return Err(Status::out_of_range(sizes));
+        }
+        Ok(message.into())
     }
-    Ok(message.into())
 }
 
 #[cfg(test)]

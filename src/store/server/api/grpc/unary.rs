@@ -141,15 +141,12 @@ impl Unary<'_> {
     async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
         let body = Arriving::of_grpc(body, self.call);
         let mut requests = self.codec.split(body, self.call.max_message_bytes());
-        let message = requests.next().await.map_err(|cause| self.call.unreadable(cause))?;
-        let message = message.ok_or_else(|| Status::internal("the request is missing"))?;
+        let message = requests.single().await.map_err(|cause| self.call.unreadable(cause))?;
         self.call.account().set_request_bytes(message.len() as u64);
         let api = self.call.api();
         if parts::are_too_many(self.call.path(), &message, api.flags.max_txn_ops) {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
-        // The body ends first, so that a call that never ends holds only its bytes.
-        while requests.next().await?.is_some() {}
         let handler = (self.start)(Input { api, backlog: self.backlog, meter, message })?;
         self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
     }
