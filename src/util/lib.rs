@@ -2,6 +2,7 @@
 
 pub mod columns;
 pub mod http;
+pub mod http_client;
 pub mod interrupt;
 pub mod journal;
 pub mod local_page;

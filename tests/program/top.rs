@@ -219,6 +219,14 @@ fn one_that_dies_and_comes_back_is_an_event_and_a_small_screen_does_no_harm() {
 }
 
 #[test]
+fn a_silent_replica_does_not_stop_the_view() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("localhost:{}", silent.local_addr().unwrap().port());
+    let target = Target { name: "0001".into(), address };
+    assert_eq!(scrape(&target).reading.unwrap_err(), "no answer within 500 ms");
+}
+
+#[test]
 fn a_port_with_another_program_is_gone_and_a_bad_discovery_file_is_named() {
     let target = Target { name: "0001".into(), address: "127.0.0.1:1".into() };
     assert!(scrape(&target).reading.is_err());

@@ -5,16 +5,23 @@ use serde_json::Value;
 
 pub use laconic_util::words::{count, counted, number};
 
+/// The name of a unit, and how many microseconds or bytes it has.
+pub type Unit = (&'static str, f64);
+
+/// The units of time, from the smallest.
+pub const TIME_UNITS: [Unit; 3] = [("µs", 1.0), ("ms", 1e3), ("s", 1e6)];
+/// The units of size, from the smallest.
+pub const BYTE_UNITS: [Unit; 4] = [("B", 1.0), ("kB", 1e3), ("MB", 1e6), ("GB", 1e9)];
+
+/// `value` in the largest of the `units` that it reaches, or else in the first.
+pub fn in_unit(value: f64, units: &[Unit], decimals: usize) -> String {
+    let (name, size) = units.iter().rfind(|(_, size)| value.abs() >= *size).unwrap_or(&units[0]);
+    format!("{} {name}", number(value / size, decimals))
+}
+
 /// Microseconds in a fitting unit: µs, ms or s.
 pub fn time(us: f64) -> String {
-    let size = us.abs();
-    if size >= 1e6 {
-        format!("{} s", number(us / 1e6, 2))
-    } else if size >= 1e3 {
-        format!("{} ms", number(us / 1e3, 2))
-    } else {
-        format!("{} µs", number(us, 0))
-    }
+    in_unit(us, &TIME_UNITS, if us.abs() < 1e3 { 0 } else { 2 })
 }
 
 /// A number with its unit: `1 batch`, `311 batches`. A time gets a fitting unit. Units are named in
@@ -59,13 +66,9 @@ pub fn percent(share: f64) -> String {
     format!("{} %", number(share * 100.0, if share < 0.1 { 1 } else { 0 }))
 }
 
-/// Bytes in a fitting unit.
+/// Bytes in a fitting unit: B, kB or MB.
 pub fn bytes(count: u64) -> String {
-    match count {
-        1_000_000.. => format!("{} MB", number(count as f64 / 1e6, 2)),
-        1_000.. => format!("{} kB", number(count as f64 / 1e3, 1)),
-        _ => format!("{count} B"),
-    }
+    in_unit(count as f64, &BYTE_UNITS[..3], if count < 1_000_000 { 1 } else { 2 })
 }
 
 /// A name of the schema in words: `catch_up` is `catch up`.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use laconic_budget::words::{bytes, counted, number, percent};
+use laconic_budget::words::{BYTE_UNITS, TIME_UNITS, bytes, counted, in_unit, number, percent};
 use laconic_history::counts::{Tally, part};
 use laconic_history::{Sign, Slice, Use};
 use laconic_raft::Micros;
@@ -10,15 +10,14 @@ use laconic_raft::Micros;
 /// If the writes come from everywhere, naming one writer would mislead.
 const MAIN_WRITER_SHARE: f64 = 0.3;
 
-/// A delay in microseconds, with two or three digits.
+/// A delay in microseconds, written with two or three digits and never in µs.
 pub fn time(us: u64) -> String {
-    match us {
-        120_000_000.. => about(us as f64 / 1e6),
-        10_000_000.. => format!("{} s", number(us as f64 / 1e6, 0)),
-        1_000_000.. => format!("{} s", number(us as f64 / 1e6, 1)),
-        10_000.. => format!("{} ms", number(us as f64 / 1e3, 0)),
-        _ => format!("{} ms", number(us as f64 / 1e3, 1)),
-    }
+    let decimals = match us {
+        120_000_000.. => return about(us as f64 / 1e6),
+        ..10_000 | 1_000_000..10_000_000 => 1,
+        _ => 0,
+    };
+    in_unit(us as f64, &TIME_UNITS[1..], decimals)
 }
 
 /// A long time in the largest unit of which it has two.
@@ -66,8 +65,8 @@ pub fn rate(count: u64, seconds: f64) -> String {
 /// A number of bytes, also a large one.
 pub fn size(count: u64) -> String {
     match count {
-        1_000_000_000.. => format!("{} GB", number(count as f64 / 1e9, 1)),
-        10_000_000.. => format!("{} MB", number(count as f64 / 1e6, 0)),
+        1_000_000_000.. => in_unit(count as f64, &BYTE_UNITS, 1),
+        10_000_000.. => in_unit(count as f64, &BYTE_UNITS, 0),
         _ => bytes(count),
     }
 }

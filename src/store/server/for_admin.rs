@@ -4,6 +4,7 @@
 //! exactly as the new member will.
 
 pub use crate::api::evidence::{HISTORY, OBSERVATION, QUORUM, RECORDS};
+pub use crate::api::operation;
 pub use crate::connections::listen::VISIT;
 pub use crate::flags::{
     Environment, Flags, Invocation, Program, Url, environment, merged_variables,

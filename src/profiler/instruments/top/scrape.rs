@@ -1,10 +1,12 @@
 //! Asks a replica for its status and its metrics.
 
 use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use laconic_util::text_file;
+use laconic_util::{http_client, text_file};
 use serde::Deserialize;
 
 use crate::metrics::exposition::{Series, by_series};
@@ -12,7 +14,7 @@ use crate::metrics::exposition::{Series, by_series};
 /// How long to wait for an answer. A dead replica must not stop the view.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// The longest answer that is read, in bytes.
-const LONGEST_ANSWER: u64 = 4 << 20;
+const LONGEST_ANSWER: usize = 4 << 20;
 
 /// A replica to ask.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,24 +98,53 @@ pub fn scrape(target: &Target) -> Scrape {
 }
 
 fn get(target: &Target, what: &str) -> Result<String, String> {
-    let agent: ureq::Agent =
-        ureq::Agent::config_builder().timeout_global(Some(PATIENCE)).build().into();
-    let url = format!("http://{}/{what}", target.address);
-    let mut answer = agent.get(&url).call().map_err(|error| reason(&error))?;
-    let body = answer.body_mut().with_config().limit(LONGEST_ANSWER);
-    body.read_to_string().map_err(|error| reason(&error))
+    let request = http_client::request(&target.address, &format!("/{what}"));
+    let response = exchange(&target.address, &request).map_err(|error| reason(&error))?;
+    http_client::page(&response).map_err(|cause| cause.to_string())
+}
+
+fn connect(address: &str) -> io::Result<TcpStream> {
+    // As in a URL, an address without a port means port 80.
+    let has_port = address.contains(':') && !address.ends_with(']');
+    let address = if has_port { address } else { &format!("{address}:80") };
+    let mut connected = Err(io::Error::other("no connection"));
+    for address in address.to_socket_addrs()? {
+        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, PATIENCE));
+    }
+    connected
+}
+
+/// Sends `request`, and reads until the replica closes the connection.
+fn exchange(address: &str, request: &str) -> io::Result<Vec<u8>> {
+    let mut stream = connect(address)?;
+    let began = Instant::now();
+    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.write_all(request.as_bytes())?;
+    let mut response = Vec::new();
+    let mut buffer = [0; 16 << 10];
+    while began.elapsed() < PATIENCE {
+        match stream.read(&mut buffer) {
+            Ok(0) => return Ok(response),
+            Ok(count) => response.extend(&buffer[..count]),
+            // A change of the terminal's size is a signal.
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+        if response.len() > LONGEST_ANSWER {
+            return Err(io::Error::other("its answer is too large"));
+        }
+    }
+    Err(ErrorKind::TimedOut.into())
 }
 
 /// A short reason for the failure, to show beside the replica's name.
-fn reason(error: &ureq::Error) -> String {
-    match error {
-        ureq::Error::Io(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-            "connection refused: no process listens there".to_owned()
+fn reason(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::ConnectionRefused => "connection refused: no process listens there".to_owned(),
+        ErrorKind::TimedOut | ErrorKind::WouldBlock => {
+            format!("no answer within {} ms", PATIENCE.as_millis())
         }
-        ureq::Error::ConnectionFailed => "no connection".to_owned(),
-        ureq::Error::Timeout(_) => format!("no answer within {} ms", PATIENCE.as_millis()),
-        ureq::Error::StatusCode(status) => format!("answers with HTTP status {status}"),
-        other => other.to_string(),
+        _ => error.to_string(),
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use laconic_doctor::time_of_day;
 use laconic_raft::Micros;
 use laconic_server::for_admin::{Url, VISIT};
+use laconic_util::http_client;
 use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -112,7 +113,7 @@ pub async fn fetch_page(
     };
     let url = url.to_string();
     let host = url.rsplit('/').next().unwrap_or_default();
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").as_bytes()).await?;
+    stream.write_all(http_client::request(host, path).as_bytes()).await?;
     stream.flush().await?;
     let mut bytes = Vec::new();
     match stream.take(MAX_ANSWER_BYTES as u64).read_to_end(&mut bytes).await {
@@ -120,15 +121,7 @@ pub async fn fetch_page(
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error.into()),
         _ => {}
     }
-    let mut headers = [httparse::EMPTY_HEADER; 64];
-    let mut response = httparse::Response::new(&mut headers);
-    match (response.parse(&bytes), response.code) {
-        (Ok(httparse::Status::Complete(start)), Some(200)) => {
-            Ok(String::from_utf8_lossy(&bytes[start..]).into_owned())
-        }
-        (Ok(_), Some(code)) => Err(format!("it answers with the status {code}").into()),
-        _ => Err("it does not answer in HTTP".into()),
-    }
+    Ok(http_client::page(&bytes).map_err(|cause| format!("it {cause}"))?)
 }
 
 async fn start_http(stream: impl Stream + 'static) -> Result<Sender, Error> {

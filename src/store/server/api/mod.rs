@@ -15,3 +15,5 @@ mod grpc;
 mod outlet;
 mod pages;
 mod scrape;
+
+pub use grpc::operation;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
 use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Slice, Stock, Use};
+use laconic_server::for_admin;
 
 use crate::etcd::metrics::{Metrics, label};
 use crate::etcd::roster::{Roster, parse_id};
@@ -19,23 +20,8 @@ pub struct Pages<'a> {
 
 /// What the history calls a `method` of gRPC; `None` for the doctor's own calls.
 fn operation(method: &str) -> Option<&'static str> {
-    Some(match method {
-        "Range" | "RangeStream" => "range",
-        "Put" => "put",
-        "DeleteRange" => "delete",
-        "Txn" => "txn",
-        "Compact" => "compact",
-        "Watch" => "watch",
-        "LeaseGrant" => "lease grant",
-        "LeaseRevoke" => "lease revoke",
-        "LeaseKeepAlive" => "keep-alive stream",
-        "LeaseTimeToLive" | "LeaseLeases" => "lease query",
-        "Authenticate" => "login",
-        "Snapshot" => "backup",
-        "Defragment" => "defragment",
-        "Check" | "Status" | "MemberList" => return None,
-        _ => "maintenance",
-    })
+    let is_own = matches!(method, "Check" | "Status" | "MemberList");
+    (!is_own).then(|| for_admin::operation(method))
 }
 
 /// The class of the gRPC `code` of an `operation`; `None` if it is no error of the cluster's. A
