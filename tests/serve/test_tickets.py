@@ -69,6 +69,20 @@ def test_r87_waiting_reads_count_with_their_size(lab: Lab) -> None:
     assert follower.metric(WAITING, "read") <= 64
 
 
+@pytest.mark.parametrize("method", ["Watch/Watch", "Lease/LeaseKeepAlive"])
+def test_r87_unfinished_messages_of_streams_have_tickets(lab: Lab, method: str) -> None:
+    member = lab.single()
+    connection = http2.Connection(lab, member.address)
+    for stream in range(1, 300, 2):
+        prefix = struct.pack(">BI", 0, MB)
+        connection.send(http2.call(stream, method), http2.frame(http2.DATA, stream, prefix))
+    # Each stream gets its headers, and a refused stream also gets its status.
+    headers = (stream for kind, stream, _ in connection.frames() if kind == http2.HEADERS)
+    assert len(list(itertools.islice(headers, 150 + 22))) == 150 + 22
+    assert member.metric("grpc_server_handled_total", "ResourceExhausted") == 22
+    assert member.client.put(b"a", bytes(MB))
+
+
 def test_r87_unfinished_requests_share_one_bound_and_block_nobody(lab: Lab) -> None:
     member = lab.single()
     connection = http2.Connection(lab, member.address)

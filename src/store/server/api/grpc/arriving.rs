@@ -17,7 +17,7 @@ use tonic::body::Body;
 
 use super::call::Call;
 use super::errors::status;
-use super::messages::PREFIX_BYTES;
+use super::messages::CountedBody;
 use crate::api::context::Api;
 use crate::api::outlet::SMALL_BYTES;
 use crate::member::gate::Ticket;
@@ -26,23 +26,20 @@ use crate::telemetry::account::Account;
 /// While memory is short, a request is refused if none of its bytes has arrived for this long.
 const STALL: Duration = Duration::from_secs(10);
 
-/// How a body tells its size.
-enum Size {
-    /// The bytes of a gRPC prefix so far, as a number, and how many they are.
-    Prefix(u64, usize),
-    /// How much JSON has arrived, and the most that will.
-    Json { arrived: usize, most: usize },
-    /// The body has its ticket, or needs none.
-    Counted,
+/// How much of a body in JSON has arrived, and the most that will.
+struct JsonSize {
+    arrived: usize,
+    most: usize,
 }
 
-/// The body of a unary call. The call keeps it, and so the ticket, until its work has ended.
+/// The body of a call. A unary call keeps it, and so the ticket, until its work has ended. A stream
+/// has a ticket only while a message arrives.
 pub struct Arriving {
     body: Body,
     api: Arc<Api>,
     account: Arc<Account>,
-    max_bytes: usize,
-    size: Size,
+    /// `None` for gRPC, whose prefix has the size.
+    json: Option<JsonSize>,
     /// Its ticket, and the end of the wait for its next bytes.
     counted: Option<(Ticket, Pin<Box<Sleep>>)>,
 }
@@ -53,8 +50,7 @@ impl Arriving {
             body,
             api: call.api().clone(),
             account: call.account().clone(),
-            max_bytes: call.max_message_bytes(),
-            size: Size::Prefix(0, 0),
+            json: None,
             counted: None,
         }
     }
@@ -63,41 +59,18 @@ impl Arriving {
     pub fn of_json(body: Body, call: &Call, max_bytes: usize) -> Arriving {
         let stated = hyper::body::Body::size_hint(&body).upper();
         let most = stated.map_or(max_bytes, |bytes| max_bytes.min(bytes as usize));
-        Arriving {
-            max_bytes,
-            size: Size::Json { arrived: 0, most },
-            ..Arriving::of_grpc(body, call)
-        }
-    }
-
-    /// The size of the request, as soon as `data` shows it.
-    fn learn_size(&mut self, data: &[u8]) -> Option<usize> {
-        match &mut self.size {
-            Size::Prefix(number, count) => {
-                for byte in data.iter().take(PREFIX_BYTES - *count) {
-                    *number = *number << 8 | u64::from(*byte);
-                    *count += 1;
-                }
-                (*count == PREFIX_BYTES).then_some(*number as u32 as usize)
-            }
-            Size::Json { arrived, most } => {
-                *arrived += data.len();
-                (*arrived >= SMALL_BYTES).then_some(*most)
-            }
-            Size::Counted => None,
-        }
+        Arriving { json: Some(JsonSize { arrived: 0, most }), ..Arriving::of_grpc(body, call) }
     }
 
     fn on_data(&mut self, data: &[u8]) {
         if let Some((_, stall)) = &mut self.counted {
             stall.as_mut().reset(Instant::now() + STALL);
         }
-        let Some(bytes) = self.learn_size(data) else { return };
-        self.size = Size::Counted;
-        // A message that is too large is refused without being read.
-        if (SMALL_BYTES..=self.max_bytes).contains(&bytes) {
-            let ticket = self.api.admission.request(&self.account, bytes as u64);
-            self.counted = Some((ticket, Box::pin(sleep(STALL))));
+        if let Some(json) = &mut self.json {
+            json.arrived += data.len();
+        }
+        if let Some(json) = self.json.take_if(|json| json.arrived >= SMALL_BYTES) {
+            self.count(json.most);
         }
     }
 
@@ -112,6 +85,19 @@ impl Arriving {
             stall.as_mut().reset(Instant::now() + STALL);
         }
         matches!(ticket.poll_turn(context), Poll::Ready(Err(_)))
+    }
+}
+
+impl CountedBody for Arriving {
+    fn count(&mut self, bytes: usize) {
+        if bytes >= SMALL_BYTES && self.counted.is_none() {
+            let ticket = self.api.admission.request(&self.account, bytes as u64);
+            self.counted = Some((ticket, Box::pin(sleep(STALL))));
+        }
+    }
+
+    fn release(&mut self) {
+        self.counted = None;
     }
 }
 

@@ -14,7 +14,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
-use super::messages::{Messages, PREFIX_BYTES};
+use super::messages::{CountedBody, Messages, PREFIX_BYTES};
 use crate::telemetry::metrics::SERIES;
 
 /// Smaller responses are encoded in less than a millisecond.
@@ -88,10 +88,7 @@ impl Codec {
     }
 
     /// The messages in the `body` of a request. Each may have at most `max_bytes`.
-    pub fn split<B>(self, body: B, max_bytes: usize) -> Messages<B>
-    where
-        B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin,
-    {
+    pub fn split<B: CountedBody>(self, body: B, max_bytes: usize) -> Messages<B> {
         Messages::new(body, self.receives_gzip, max_bytes)
     }
 

@@ -10,6 +10,15 @@ use tonic::{Code, Status};
 /// A message begins with a flag for compression, and its length in four bytes.
 pub const PREFIX_BYTES: usize = 5;
 
+/// A body whose messages count towards the bound on the memory of requests (rule R87).
+pub trait CountedBody: hyper::body::Body<Data = Bytes, Error = Status> + Unpin {
+    /// Counts the arriving message, which will have this many `bytes`, unless it counts already.
+    fn count(&mut self, bytes: usize);
+
+    /// That message no longer counts.
+    fn release(&mut self);
+}
+
 /// The messages in the body `B`, not decoded yet.
 pub struct Messages<B> {
     body: B,
@@ -19,7 +28,7 @@ pub struct Messages<B> {
     max_bytes: usize,
 }
 
-impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
+impl<B: CountedBody> Messages<B> {
     pub fn new(body: B, allows_gzip: bool, max_bytes: usize) -> Messages<B> {
         Messages { body, unread: BytesMut::new(), allows_gzip, max_bytes }
     }
@@ -27,8 +36,13 @@ impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
     /// The next message; `None` if the client has ended or cancelled its call. Dropping this future
     /// loses no bytes.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Status> {
-        let message = self.next_raw().await?;
-        message.map(|message| message.unpack(self.max_bytes)).transpose()
+        let message = self.next_raw().await;
+        self.body.release();
+        if !matches!(message, Ok(Some(_))) {
+            // The stream may stay open until its client has read the last responses.
+            self.unread = BytesMut::new();
+        }
+        message?.map(|message| message.unpack(self.max_bytes)).transpose()
     }
 
     /// The message of a unary call, once its body has ended. Until then the call holds only the
@@ -84,6 +98,7 @@ impl<B: hyper::body::Body<Data = Bytes, Error = Status> + Unpin> Messages<B> {
             let sizes = format!("found {length} bytes, the limit is {} bytes", self.max_bytes);
             return Err(Status::out_of_range(sizes));
         }
+        self.body.count(length);
         let size = PREFIX_BYTES + length;
         if self.unread.len() < size {
             self.unread.reserve(size - self.unread.len());
@@ -131,8 +146,14 @@ mod tests {
     use flate2::bufread::GzEncoder;
     use http_body_util::StreamBody;
     use hyper::body::Frame;
+    use tonic::body::Body;
 
     use super::*;
+
+    impl CountedBody for Body {
+        fn count(&mut self, _: usize) {}
+        fn release(&mut self) {}
+    }
 
     fn framed(flag: u8, message: &[u8]) -> Vec<u8> {
         [&[flag], &(message.len() as u32).to_be_bytes()[..], message].concat()
@@ -145,8 +166,10 @@ mod tests {
     }
 
     async fn read(body: &[u8], piece: usize, allows_gzip: bool) -> Result<Vec<Bytes>, Code> {
-        let frames = body.chunks(piece).map(|part| Ok(Frame::data(Bytes::copy_from_slice(part))));
-        let body = StreamBody::new(tokio_stream::iter(frames));
+        let frames = body
+            .chunks(piece)
+            .map(|part| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(part))));
+        let body = Body::new(StreamBody::new(tokio_stream::iter(Vec::from_iter(frames))));
         let mut messages = Messages::new(body, allows_gzip, 100);
         let mut all = Vec::new();
         while let Some(message) = messages.next().await.map_err(|status| status.code())? {

@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::arriving::Arriving;
 use super::batches::{Batch, Batches};
 use super::call::{Answer, Call};
 use super::codec::{Codec, decode};
@@ -43,7 +44,7 @@ impl Input {
     {
         let Input { call, codec, body } = self;
         let failure = ReadFailure::default();
-        let messages = codec.split(body, call.max_message_bytes());
+        let messages = codec.split(Arriving::of_grpc(body, &call), call.max_message_bytes());
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
         let outlet = Arc::<Outlet>::default();
         // With room for one batch, a client that does not read stops its handler.
@@ -69,7 +70,7 @@ type ReadFailure = Arc<OnceLock<Status>>;
 
 /// The requests of a stream.
 pub struct Requests<Q> {
-    messages: Messages<Body>,
+    messages: Messages<Arriving>,
     failure: ReadFailure,
     request: PhantomData<fn() -> Q>,
 }
