@@ -78,7 +78,7 @@ pub use owner::Owner;
 pub use pages::{PAGE_BYTES, Pages};
 pub use room::Room;
 pub use snapshot::Snapshot;
-pub use volume::{ReadAt, Reads, Volume, max_open_files, take_reads};
+pub use volume::{ReadAt, Reads, Stamp, Volume, max_open_files, take_reads};
 
 /// Bytes of a segment. One that has no room for a batch is followed by another.
 pub const SEGMENT_BYTES: usize = 4 << 20;

@@ -64,6 +64,8 @@ pub const TOKENS: &str = "tokens";
 pub const RESERVE: &str = "reserve";
 /// The readable entries behind a gap in the log.
 pub const FRAGMENTS: &str = "salvage";
+/// The copy of a deleted file has this name until it is complete.
+pub const COPIED_BACK: &str = "copy.new";
 
 /// See [`Flag::Doubt`](crate::Flag::Doubt).
 pub const DOUBT: &str = "doubt";

@@ -1,8 +1,8 @@
 //! A folder for several threads, which read parts of its files while others are written.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, IoSliceMut};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -14,6 +14,21 @@ use super::blocks::Uncached;
 use super::files::{Files, Folder};
 use super::room::Room;
 
+/// Tells a file from another that has taken its name, and shows whether it has become shorter.
+#[derive(Clone, Copy, Debug)]
+pub struct Stamp {
+    /// No other file gets this number while this file is open.
+    pub inode: u64,
+    /// The file's length.
+    pub bytes: u64,
+}
+
+impl Stamp {
+    fn of(metadata: io::Result<Metadata>) -> Option<Stamp> {
+        metadata.ok().map(|found| Stamp { inode: found.ino(), bytes: found.len() })
+    }
+}
+
 /// A file that is open for reading.
 pub trait ReadAt: Send + Sync {
     /// Fills `buffer` from the byte `at` on.
@@ -24,6 +39,11 @@ pub trait ReadAt: Send + Sync {
 
     /// Like `read_at`, but never waits for the disk. Returns whether it has filled `buffer`.
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool;
+
+    /// The stamp of this file, if it has one.
+    fn stamp(&self) -> Option<Stamp> {
+        None
+    }
 }
 
 /// A folder for several threads. Each method can fail with any I/O error.
@@ -43,6 +63,11 @@ pub trait Volume: Send + Sync {
 
     /// The length of a file.
     fn size(&self, name: &str) -> io::Result<u64>;
+
+    /// The stamp of the file with this name, if it has one.
+    fn stamp(&self, _name: &str) -> Option<Stamp> {
+        None
+    }
 
     /// How much room the disk has.
     fn room(&self) -> io::Result<Room>;
@@ -93,6 +118,10 @@ impl ReadAt for File {
         let length = buffer.len();
         preadv2(self, &mut [IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT) == Ok(length)
     }
+
+    fn stamp(&self) -> Option<Stamp> {
+        Stamp::of(self.metadata())
+    }
 }
 
 impl ReadAt for Uncached {
@@ -134,11 +163,44 @@ impl Volume for Folder {
         Ok(self.private(name).metadata()?.len())
     }
 
+    fn stamp(&self, name: &str) -> Option<Stamp> {
+        Stamp::of(self.private(name).metadata())
+    }
+
     fn room(&self) -> io::Result<Room> {
         Folder::room(self)
     }
 
     fn path_of(&self, name: &str) -> String {
         self.path(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r61_a_read_from_the_device_can_begin_and_end_anywhere() {
+        let folder = tempfile::tempdir().unwrap();
+        let content = Vec::from_iter((0..10_000).map(|at| (at % 251) as u8));
+        std::fs::write(folder.path().join("file"), &content).unwrap();
+        let device = Folder::take(folder.path()).unwrap().uncached().unwrap();
+        let file = device.open("file").unwrap();
+        for part in [0..1, 4_095..4_097, 4_096..8_192, 5_000..10_000] {
+            let mut found = vec![0; part.len()];
+            file.read_at(part.start as u64, &mut found).unwrap();
+            assert_eq!(found, content[part]);
+        }
+        assert!(file.read_at(9_999, &mut [0; 2]).is_err());
+        let has_direct_reads = Uncached::open(&folder.path().join("file")).is_ok();
+        assert!(!has_direct_reads || !file.read_cached(0, &mut [0]));
+    }
+
+    #[test]
+    fn the_free_space_is_a_part_of_the_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        let room = Folder::take(folder.path()).unwrap().room().unwrap();
+        assert!((1..=room.size).contains(&room.free), "{room:?}");
     }
 }

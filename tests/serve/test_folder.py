@@ -3,6 +3,7 @@
 import json
 import mmap
 import os
+import re
 import shutil
 import signal
 import socket
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from budget import trace_syncs
 from disks import PAGE, add_foreign_files, used_bytes, zero
 from load import Load
 from members import (
@@ -239,6 +241,77 @@ def test_r89_every_deleted_file_is_written_again(
     stop(member, how=how)
     member.start()
     assert count(member) == 50
+
+
+@pytest.mark.parametrize("pattern", ["log-*", "state-*", "snapshot-*"])
+@pytest.mark.parametrize("change", ["replaced", "shorter"])
+def test_r89_a_replaced_or_truncated_file_is_written_again(
+    lab: Lab, pattern: str, change: str
+) -> None:
+    fill(member := lab.single(), 10, 200_000)
+    member.client.call("Defragment")
+    for file in list(member.files.glob(pattern)):
+        if change == "replaced":
+            os.rename(shutil.copy(file, lab.folder), file)
+        else:
+            os.truncate(file, 0)
+    member.process.wait_for(change)
+    member.client.put(b"k-late", b"value")
+    stop(member, how=signal.SIGTERM)
+    member.start()
+    assert count(member) == 11
+
+
+def test_r89_a_stop_waits_for_the_room_that_its_repair_needs(lab: Lab) -> None:
+    member = Member(lab)
+    # A disk of this size has no reserve.
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.folder)
+    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    found([member])
+    fill(member, 10, 200_000)
+    filler = member.folder / "filler"
+    run("dd", "if=/dev/zero", f"of={filler}", "bs=4K", "count=6000", status=1)
+    for file in member.files.glob("log-*"):
+        file.unlink()
+    until(lambda: re.search("cannot save a snapshot|too full to clean up", member.process.log()))
+    member.process.signal(signal.SIGTERM)
+    member.process.wait_for("the stop waits for a repair")
+    filler.unlink()
+    assert member.process.wait() == 0
+    member.start()
+    assert count(member) == 10
+
+
+def test_r89_a_repair_ends_although_an_entry_cannot_be_committed(lab: Lab) -> None:
+    leader, *followers = lab.cluster()
+    fill(leader)
+    stop(*followers)
+    leader.client.method("Put").future({"key": b"uncommitted"}, 1).exception()
+    for file in leader.files.glob("log-*"):
+        file.unlink()
+    leader.process.signal(signal.SIGTERM)
+    assert leader.process.wait() == 0
+    for member in leader, *followers:
+        member.start()
+    assert count(leader) == 50
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_r89_a_folder_that_returns_gets_its_deleted_files_back(lab: Lab, is_stopped: bool) -> None:
+    fill(member := lab.single(), 20, 200_000)
+    member.client.call("Defragment")
+    away = member.files.rename(lab.folder / "away")
+    member.process.wait_for("the data folder was deleted or moved")
+    for file in away.glob("*-0*"):
+        file.unlink()
+    if is_stopped:
+        trace_syncs(lab, member, "-e", "inject=fdatasync:delay_enter=400ms")
+    away.rename(member.files)
+    if is_stopped:
+        stop(member, how=signal.SIGTERM)
+        member.start()
+    until(lambda: member.client.put(b"k-back"))
+    assert count(member) == 21
 
 
 def test_r89_writes_during_the_repair_of_a_deleted_log_are_kept(lab: Lab) -> None:

@@ -1,66 +1,181 @@
-//! Notices when a file that the next start needs is deleted under a running member (rule R89).
+//! Notices when a file that the next start needs is deleted, replaced or truncated under a running
+//! member, and repairs that (rule R89).
 //!
 //! Reads and writes of an open file still succeed then, so nothing else would report the loss until
-//! the member has stopped, and has closed the only copy.
+//! the member has stopped, and has closed the only copy. There are two repairs:
+//!
+//! - A deleted file that nothing writes any more is copied back from its open descriptor. That
+//!   needs neither a working log nor a majority.
+//! - Any other file is condemned, and so is each segment of the log. A save then writes its
+//!   contents elsewhere.
 
 use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::sync::Mutex;
 
-use laconic_wal::names::{SNAPSHOT, STATE};
+use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 
+use crate::lock::locked;
 use crate::state::Keys;
-use crate::values::{FileId, ValueFiles};
+use crate::values::{FileId, OpenFile, Storage, ValueFiles};
 
-/// The file that a save must replace, and the text that tells the operator why.
-type Finding = (FileId, String);
+/// Whether the log may still write to its last segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogState {
+    /// A copy of that segment would miss the next write.
+    Writing,
+    /// The log has failed, or its folder was away.
+    Stopped,
+}
 
-/// Starts the repair of each needed file that is missing, and of a shortened last segment. Call
-/// this every second or so, and before a stop. `keys` are the member's current ones.
-pub fn check_needed_files(keys: &Keys) {
-    let Some(storage) = keys.values().storage() else { return };
-    let suspected = findings(storage.files()).unwrap_or_default();
-    if suspected.is_empty() {
-        return;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Fault {
+    #[error("the file was deleted")]
+    Deleted,
+    #[error("the file was replaced")]
+    Replaced,
+    #[error("it is shorter than its {0} bytes")]
+    Truncated(u64),
+}
+
+/// A needed file that the next start could not use.
+struct Finding {
+    name: String,
+    fault: Fault,
+    /// The log's last segment. A save that replaces that also writes the state file and the front.
+    last_segment: FileId,
+}
+
+/// Looks after the files that the next start needs. All threads of a member share it.
+#[derive(Debug, Default)]
+pub struct NeededFiles {
+    /// A thread holds this lock until its copies are synced.
+    repairing: Mutex<()>,
+}
+
+impl NeededFiles {
+    /// Whether the member could exit without losing a file. `keys` are its current ones.
+    pub fn are_whole(&self, keys: &Keys) -> bool {
+        findings(storage_of(keys).files()).is_empty() && self.repairing.try_lock().is_ok()
     }
-    // A save may have replaced a file during the first look. A real loss shows in both.
-    for (file, text) in &suspected & &findings(storage.files()).unwrap_or_default() {
-        storage.damage().condemn(file, text);
+
+    /// Copies back or condemns each faulty file. Call this every second or so.
+    ///
+    /// # Errors
+    /// A copy has failed. Its file is condemned, and the next call tries the copy again.
+    pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
+        let storage = storage_of(keys);
+        if findings(storage.files()).is_empty() {
+            return Ok(());
+        }
+        let _repairing = locked(&self.repairing);
+        let mut result = Ok(());
+        for finding in findings(storage.files()) {
+            let path = storage.files().volume().path_of(&finding.name);
+            let text = format!("{path}: {}", finding.fault);
+            let copied = copy_back_if_possible(storage.files(), &finding, log);
+            let file = FileId::of(&finding.name);
+            // The log cannot close a deleted segment, so a start would take its copy for damaged.
+            let first_segment = storage.files().current().older().first_segment;
+            let is_in_log = file.is_some_and(|it| it.is_segment() && it.number() >= first_segment);
+            if matches!(copied, Ok(true)) && !is_in_log {
+                storage.damage().note(text);
+            } else {
+                storage.damage().condemn(file.unwrap_or(finding.last_segment), text);
+            }
+            result = result.and(copied.map(drop));
+        }
+        result
     }
 }
 
+fn storage_of(keys: &Keys) -> &Storage {
+    keys.values().storage().expect("a member's state has files")
+}
+
+fn open_file(files: &ValueFiles, name: &str) -> Option<OpenFile> {
+    match FileId::of(name) {
+        Some(file) => files.if_open(file),
+        None => files.current().if_open(name),
+    }
+}
+
+/// Returns whether the file is back in its place.
+fn copy_back_if_possible(files: &ValueFiles, finding: &Finding, log: LogState) -> io::Result<bool> {
+    let Finding { name, fault, last_segment } = finding;
+    // The log opens its segment by name, so a replacement can have writes that the original lacks.
+    if *fault != Fault::Deleted || (*name == last_segment.name() && log == LogState::Writing) {
+        return Ok(false);
+    }
+    let Some(file) = open_file(files, name) else { return Ok(false) };
+    let Some(bytes) = file.whole_size() else { return Ok(false) };
+    if files.space().make_room(bytes)? < bytes {
+        return Err(ErrorKind::StorageFull.into());
+    }
+    let mut folder = files.volume().files()?;
+    if let Err(error) = file.copy_to(&mut *folder, COPIED_BACK, bytes as usize) {
+        // The log may need the space.
+        let _ = folder.remove(COPIED_BACK);
+        return Err(error);
+    }
+    let copy = OpenFile::open(files.volume(), COPIED_BACK)?;
+    folder.rename(COPIED_BACK, name)?;
+    match FileId::of(name) {
+        Some(id) => files.set_open(id, copy),
+        None => files.current().set_open(name, copy),
+    }
+    // A file system with a journal reuses the original's space only after a sync.
+    drop(file);
+    folder.sync_folder()?;
+    files.space().restore_reserve();
+    Ok(true)
+}
+
+fn findings(files: &ValueFiles) -> Vec<Finding> {
+    let suspected = look(files).unwrap_or_default();
+    if suspected.is_empty() {
+        return suspected;
+    }
+    // A save may have replaced a file during the first look. A real loss shows in both.
+    let mut found = look(files).unwrap_or_default();
+    found.retain(|finding| suspected.iter().any(|earlier| earlier.name == finding.name));
+    found
+}
+
 /// `None` if the log is not open yet, or the folder cannot be listed.
-fn findings(files: &ValueFiles) -> Option<BTreeSet<Finding>> {
-    let volume = files.volume();
-    let last = files.current().last_segment()?;
+fn look(files: &ValueFiles) -> Option<Vec<Finding>> {
+    let last_segment = files.current().last_segment()?;
     let saved_index = files.current().saved_index();
     let older = files.current().older();
     let open = files.list_open();
-    let names = volume.files().and_then(|mut folder| folder.names()).ok()?;
-    let deleted = |name: String| format!("{}: the file was deleted", volume.path_of(&name));
-    let mut found = BTreeSet::new();
+    let mut names = files.volume().files().and_then(|mut folder| folder.names()).ok()?;
+    names.sort_unstable();
 
     // Only an open file can still give its values. The scrub finds the others.
     let with_values = open.into_iter().filter(|file| older.with_values.contains(file));
-    let in_log = (older.first_segment..=last.file.number()).map(FileId::segment);
-    let present = BTreeSet::from_iter(names.iter().filter_map(|name| FileId::of(name)));
-    for file in with_values.chain(in_log).filter(|file| !present.contains(file)) {
-        found.insert((file, deleted(file.name())));
-    }
-
-    // The save that replaces the last segment also writes these two files again.
+    let in_log = (older.first_segment..=last_segment.number()).map(FileId::segment);
+    let mut needed = BTreeSet::from_iter(with_values.chain(in_log).map(FileId::name));
     let front = Some(older.first_segment).filter(|first| *first > 1);
-    for (kind, needed) in [(STATE, saved_index), (SNAPSHOT, front)] {
-        if let Some(number) = needed
-            && kind.numbers(&names).iter().all(|other| *other < number)
-        {
-            found.insert((last.file, deleted(kind.name(number))));
-        }
+    for (kind, number) in [(STATE, saved_index), (SNAPSHOT, front)] {
+        // A save in progress may have written a newer file.
+        let is_newest = kind.numbers(&names).last().copied() <= number;
+        needed.extend(number.filter(|_| is_newest).map(|number| kind.name(number)));
     }
 
-    if let Ok(size) = volume.size(&last.file.name())
-        && size < last.bytes
-    {
-        let path = volume.path_of(&last.file.name());
-        found.insert((last.file, format!("{path}: it is shorter than its {} bytes", last.bytes)));
+    let finding = |name: String| {
+        let is_present = names.binary_search(&name).is_ok();
+        let fault = if is_present { change_of(files, &name)? } else { Fault::Deleted };
+        Some(Finding { name, fault, last_segment })
+    };
+    Some(needed.into_iter().filter_map(finding).collect())
+}
+
+/// How the file `name` differs from the file that the member has opened under that name.
+fn change_of(files: &ValueFiles, name: &str) -> Option<Fault> {
+    let opened = open_file(files, name)?.stamp?;
+    let found = files.volume().stamp(name)?;
+    if found.inode != opened.inode {
+        return Some(Fault::Replaced);
     }
-    Some(found)
+    (found.bytes < opened.bytes).then_some(Fault::Truncated(opened.bytes))
 }

@@ -10,7 +10,7 @@
 //! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
 //!   it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
-//!   `missing` notices files that are deleted under a running member.
+//!   `missing` repairs files that are deleted or changed under a running member.
 //! - [`conversion`] moves the files of an earlier version into the member's subfolder.
 
 mod checking;
@@ -33,7 +33,7 @@ pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
 pub use front::Front;
 pub use laconic_wal::names;
-pub use missing::check_needed_files;
+pub use missing::{LogState, NeededFiles};
 pub use opening::{LogGrowth, Recovered};
 pub use repair::readable_end;
 pub(crate) use restart::may_repeat;

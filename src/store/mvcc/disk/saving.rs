@@ -97,6 +97,7 @@ fn save_for(snapshot: &Snapshot, purpose: Purpose) -> Result<Saved, StoreError> 
     let mut saved = copied.map_err(|source| failed("", source))?;
     let written = state_file::write(files, snapshot);
     saved.bytes += written.map_err(|source| failed(&STATE.name(snapshot.state.index), source))?;
+    files.current().close();
     // Retiring would remove the older state files too. But that takes time, which the log's thread
     // does not have.
     state_file::remove_before(files, snapshot.state.index).map_err(|source| failed("", source))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use laconic_raft::message::Position;
 use laconic_raft::{Incarnation, Index, Stored, Unstored};
-use laconic_wal::names::STATE;
+use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
 use super::cleaning::Purpose;
@@ -15,7 +15,7 @@ use super::front::{Front, Installs};
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file;
 use crate::snapshot::Snapshot;
-use crate::values::{FileId, LastSegment, LogPositions, Place, ValueFiles};
+use crate::values::{FileId, LogPositions, OpenFile, Place, ValueFiles};
 
 /// A segment has up to this many times the least size.
 const MAX_GROWTH: usize = 16;
@@ -138,7 +138,7 @@ impl<F: Files> Disk<F> {
         // A crash may have left files that the last snapshot had replaced. No view needs them.
         disk.remove(|name| {
             let is_replaced = STATE.number(name).is_some_and(|index| index != saved_index);
-            is_replaced || state_file::is_unfinished(name)
+            is_replaced || state_file::is_unfinished(name) || name == COPIED_BACK
         })?;
         let unused = disk.unused_files(used)?;
         disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
@@ -215,16 +215,21 @@ impl<F: Files> Disk<F> {
 
     fn note_last_segment(&self) {
         let (_, last) = self.log.segments();
-        let bytes = self.log.segment_size() as u64;
-        self.values.current().set_last_segment(LastSegment { file: FileId::segment(last), bytes });
+        self.values.current().set_last_segment(FileId::segment(last));
         self.values.keep_open(FileId::segment(last));
     }
 
     fn measure(&mut self) -> Result<(), StoreError> {
         self.note_last_segment();
-        let (_, last) = self.log.segments();
+        let (first, last) = self.log.segments();
         let saved_index = self.saved_index;
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
+        for name in [STATE.name(saved_index), SNAPSHOT.name(first)] {
+            // A new store has neither file.
+            if let Ok(file) = OpenFile::open(self.values.volume(), &name) {
+                self.values.current().set_open(&name, file);
+            }
+        }
         let measured = self.values.space().measure(|| {
             let with_values = self.values.list_needed()?;
             // A segment after the last one has no values yet, and may be made anew.

@@ -80,9 +80,18 @@ impl Node {
         let backlog = self.damage().backlog();
         let has_work =
             backlog.has_condemned || backlog.repaired_bytes > 0 || self.saver.is_storing_repair();
-        let needs_others = self.repairs.has_round() || self.raft.loss().is_some();
-        let can_save = !self.writer.has_lost_folder() && !self.saver.is_backing_off(self.now);
-        has_work && can_save && !needs_others
+        let must_wait = self.repairs.has_round() || self.saver.is_backing_off(self.now);
+        has_work && !must_wait && self.can_save_alone()
+    }
+
+    /// Whether this member has a state and a folder for a save, and needs no entries from others.
+    pub fn can_save_alone(&self) -> bool {
+        self.state.index > 0 && !self.writer.has_lost_folder() && self.raft.loss().is_none()
+    }
+
+    /// Tries a failed repair again at once, because a stop waits for that repair.
+    pub const fn hurry_repair(&mut self) {
+        self.saver.end_pause();
     }
 
     pub(super) fn repair_deadline(&self) -> Micros {

@@ -94,6 +94,8 @@ impl Copier {
         file.write_buffer(&mut *self.folder)?;
         self.folder.sync(&file.id.name())?;
         self.folder.sync_folder()?;
+        // If somebody has deleted the new file, the versions must keep their places (rule R89).
+        self.files.opened(file.id)?;
         for (version, place) in &file.moves {
             version.move_to(*place);
         }

@@ -1,22 +1,15 @@
 //! Tells the threads that check a member's files which ones the log's thread uses now.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use laconic_raft::Index;
 
+use super::open_file::OpenFile;
 use super::place::FileId;
 use crate::lock::locked;
 
-/// The segment that the log writes to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LastSegment {
-    pub file: FileId,
-    /// The size with which it was made.
-    pub bytes: u64,
-}
-
-/// The other files that the next start needs, as of the last snapshot.
+/// The older files that the next start needs, as of the last snapshot.
 #[derive(Debug, Default)]
 pub struct OlderFiles {
     /// The number of the log's first segment.
@@ -29,8 +22,10 @@ pub struct OlderFiles {
 #[derive(Debug, Default)]
 pub struct CurrentFiles {
     saved_index: Mutex<Option<Index>>,
-    last_segment: Mutex<Option<LastSegment>>,
+    last_segment: Mutex<Option<FileId>>,
     older: Mutex<Arc<OlderFiles>>,
+    /// The state file and the log's front, by name.
+    open: Mutex<BTreeMap<String, OpenFile>>,
 }
 
 impl CurrentFiles {
@@ -52,12 +47,26 @@ impl CurrentFiles {
         *locked(&self.older) = Arc::new(OlderFiles { first_segment, with_values });
     }
 
-    /// `None` until the log is open.
-    pub fn last_segment(&self) -> Option<LastSegment> {
+    /// The segment that the log writes to; `None` until the log is open.
+    pub fn last_segment(&self) -> Option<FileId> {
         *locked(&self.last_segment)
     }
 
-    pub fn set_last_segment(&self, segment: LastSegment) {
+    pub fn set_last_segment(&self, segment: FileId) {
         *locked(&self.last_segment) = Some(segment);
+    }
+
+    pub fn if_open(&self, name: &str) -> Option<OpenFile> {
+        locked(&self.open).get(name).cloned()
+    }
+
+    pub fn set_open(&self, name: &str, file: OpenFile) {
+        locked(&self.open).insert(name.to_owned(), file);
+    }
+
+    /// Closes the state file and the front, because a save replaces them and needs their space.
+    pub fn close(&self) {
+        // Closing may wait for the disk, so it happens after the lock is released.
+        let _closed = std::mem::take(&mut *locked(&self.open));
     }
 }

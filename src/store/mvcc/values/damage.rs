@@ -123,6 +123,11 @@ impl Damage {
         locked(&self.0).condemn(file, finding);
     }
 
+    /// Reports a `finding` whose repair needs no save.
+    pub fn note(&self, finding: String) {
+        locked(&self.0).findings.push(finding);
+    }
+
     /// `version` was read and is sound, so an earlier failure has passed.
     pub(super) fn on_sound(&self, version: &Version) {
         let name = name_of(version);

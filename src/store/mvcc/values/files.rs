@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::{fmt, io};
 
-use laconic_wal::{ReadAt, Volume};
+use laconic_wal::Volume;
 
 use super::current::CurrentFiles;
+use super::open_file::OpenFile;
 use super::place::{FileId, Place};
 use super::retention::{Generation, Pinned, Retention, Unused};
 use super::space::Space;
@@ -24,7 +25,7 @@ pub struct ValueFiles {
     /// The highest number of a file of copies. A number is not used twice in one run.
     last_copies: AtomicU64,
     /// The files that are open for reading.
-    open: Mutex<BTreeMap<FileId, Arc<dyn ReadAt>>>,
+    open: Mutex<BTreeMap<FileId, OpenFile>>,
     retention: Mutex<Retention>,
     /// Whoever lists unused files or deletes them holds this, so that no list gets outdated.
     clean_up: Mutex<()>,
@@ -161,8 +162,8 @@ impl ValueFiles {
 
     /// Reads bytes that the operating system has in memory, and returns whether it had them.
     pub(super) fn read_cached(&self, place: Place, buffer: &mut [u8]) -> bool {
-        let file = locked(&self.open).get(&place.file()).cloned();
-        file.is_some_and(|file| file.read_cached(place.offset(), buffer))
+        let file = self.if_open(place.file());
+        file.is_some_and(|file| file.reader.read_cached(place.offset(), buffer))
     }
 
     /// Like [`ValueFiles::read`], but no cache can hide what the device has.
@@ -178,7 +179,7 @@ impl ValueFiles {
     pub(crate) fn read(&self, place: Place, buffer: &mut [u8]) -> io::Result<()> {
         // The read itself holds no lock, so a slow one does not delay the others.
         let file = self.opened(place.file())?;
-        file.read_at(place.offset(), buffer)
+        file.reader.read_at(place.offset(), buffer)
     }
 
     /// Opens a file ahead of any read, so that a repair or a backup gets its values even after
@@ -193,19 +194,28 @@ impl ValueFiles {
         locked(&self.open).keys().copied().collect()
     }
 
-    fn opened(&self, id: FileId) -> io::Result<Arc<dyn ReadAt>> {
-        if let Some(file) = locked(&self.open).get(&id) {
-            return Ok(file.clone());
-        }
-        // Opening and closing may wait for the disk, so neither holds the lock.
-        let file = self.volume.open(&id.name())?;
+    pub(crate) fn if_open(&self, id: FileId) -> Option<OpenFile> {
+        locked(&self.open).get(&id).cloned()
+    }
+
+    /// Reads the values of `id` from `file` from now on.
+    pub(crate) fn set_open(&self, id: FileId, file: OpenFile) {
         let mut open = locked(&self.open);
         // The lowest number is an old file, which is the least likely to be read again.
-        let is_full = open.len() >= self.volume.max_open();
-        let closed = if is_full { open.pop_first() } else { None };
-        open.insert(id, file.clone());
+        let is_full = open.len() >= self.volume.max_open() && !open.contains_key(&id);
+        let oldest = if is_full { open.pop_first() } else { None };
+        let replaced = open.insert(id, file);
+        // Closing may wait for the disk, so it happens after the lock is released.
         drop(open);
-        drop(closed);
+        drop((oldest, replaced));
+    }
+
+    pub(super) fn opened(&self, id: FileId) -> io::Result<OpenFile> {
+        if let Some(file) = self.if_open(id) {
+            return Ok(file);
+        }
+        let file = OpenFile::open(self.volume(), &id.name())?;
+        self.set_open(id, file.clone());
         Ok(file)
     }
 

@@ -22,7 +22,7 @@ use super::instruments::Instruments;
 use super::publisher::Publisher;
 use super::tracer::Tracer;
 use super::waiting::Waiting;
-use super::workers::{self, Workers};
+use super::workers::{self, FolderState, Workers};
 use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::audience::Audience;
@@ -49,6 +49,8 @@ const RECENT_RECORDS: usize = 1 << 15;
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often it tries a repair again, and looks whether its files are whole.
+const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
 const UNREPAIRED: &str = "a repair has not ended in time, so the next start may lack data";
 
@@ -286,16 +288,16 @@ impl Driver {
     /// Finishes a repair, syncs what this member has served but not synced yet (rule R47), and
     /// seals its log.
     async fn flush(&mut self) -> Result<(), Failure> {
-        let checked = timeout(FLUSH_TIMEOUT, self.workers.check_files(&self.handle)).await;
-        let has_folder = checked.map_err(|_| self.failure(STALLED))?;
-        if !has_folder {
-            return Ok(());
-        }
-        if self.node.is_repairing() {
+        let folder = timeout(FLUSH_TIMEOUT, self.workers.folder_state(&self.handle)).await;
+        let folder = folder.map_err(|_| self.failure(STALLED))?;
+        if self.needs_repair(folder) {
             tracing::warn!("the stop waits for a repair; killing this member now can lose data");
             supervisor::ask_for_time_to_repair(&self.flags);
             let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
             repaired.map_err(|_| self.failure(UNREPAIRED))??;
+        }
+        if matches!(folder, FolderState::Lost | FolderState::ReturnedWithoutFiles) {
+            return Ok(());
         }
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
         synced.map_err(|_| self.failure(STALLED))??;
@@ -303,17 +305,36 @@ impl Driver {
         Ok(sealed.map_err(|_| self.failure(STALLED))??)
     }
 
+    /// Whether a stop must wait. If files are lacking, it also waits for room on a full disk.
+    fn needs_repair(&self, folder: FolderState) -> bool {
+        match folder {
+            FolderState::Whole => self.node.is_repairing(),
+            FolderState::LacksFiles => self.node.can_save_alone(),
+            FolderState::ReturnedWithoutFiles => true,
+            FolderState::Lost => false,
+        }
+    }
+
     async fn run_until_repaired(&mut self) -> Result<(), Failure> {
         let mut arrived = Vec::new();
-        while self.node.is_repairing() {
-            self.turn();
-            self.handle_next(&mut arrived).await?;
-            if !self.node.is_repairing() {
-                // Writes during that repair may have put further values into a deleted segment.
-                self.workers.check_files(&self.handle).await;
+        loop {
+            self.node.hurry_repair();
+            let check_at = Instant::now() + REPAIR_PAUSE;
+            while Instant::now() < check_at || self.node.is_repairing() {
+                self.turn();
+                self.handle_next(&mut arrived).await?;
+            }
+            let folder = self.workers.folder_state(&self.handle).await;
+            let has_ended = match folder {
+                FolderState::ReturnedWithoutFiles => {
+                    self.workers.copy_files_back(&self.handle).await
+                }
+                _ => !self.needs_repair(folder),
+            };
+            if has_ended {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     async fn run_until_synced(&mut self) -> Result<(), Failure> {

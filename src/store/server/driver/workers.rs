@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{Disk, Front, SaveJob, SaveResult, Saved, WriteJob, check_needed_files};
+use laconic_mvcc::disk::{Disk, Front, LogState, SaveJob, SaveResult, Saved, WriteJob};
 use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::state::Members;
@@ -32,7 +32,7 @@ use crate::telemetry::{Telemetry, damage};
 /// A write that takes this long is logged.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 
-/// How often the files that an old view still needs are looked at again.
+/// How often the needed files, and the files that an old view keeps, are looked at again.
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// A save waits this long for the views that keep its unused files, and looks that often.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
@@ -42,6 +42,17 @@ const CHECKED_BYTES: usize = 256 << 10;
 /// Puts are refused when a disk has less free than this, and less than an eighth. The rest is for
 /// deleting, compacting and cleaning up.
 const RESERVED_BYTES: u64 = 128 << 20;
+
+/// Whether a member's folder has all that its next start needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum FolderState {
+    Whole,
+    /// A needed file was deleted, replaced or truncated, and its repair has not ended.
+    LacksFiles,
+    /// The same, in a folder that was away. The log has stopped, so no save can help.
+    ReturnedWithoutFiles,
+    Lost,
+}
 
 enum LogJob {
     Write(Box<WriteJob>),
@@ -232,14 +243,19 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
     }
 }
 
-/// Looks for a folder or a needed file that was deleted. Returns whether the folder is still
-/// there.
-fn check_files(folder: &OwnFolder, handle: &Handle) -> bool {
-    if is_lost(folder, handle) {
-        return false;
+/// Repairs the needed files that were deleted or changed. Returns false if a copy has failed.
+fn repair_files(folder: &OwnFolder, handle: &Handle, log: LogState) -> bool {
+    let repaired = folder.needed_files.repair(&handle.view().state.keys, log);
+    repaired.inspect_err(|error| tracing::warn!("cannot copy a deleted file back: {error}")).is_ok()
+}
+
+/// Looks for a folder that was lost or has returned, and for faulty files (rule R89).
+fn check_folder(folder: &OwnFolder, handle: &Handle) {
+    if !is_lost(folder, handle) {
+        repair_files(folder, handle, LogState::Writing);
+    } else if folder.has_returned() && repair_files(folder, handle, LogState::Stopped) {
+        handle.inbox.blocking_send(DriverEvent::FolderReturned);
     }
-    check_needed_files(&handle.view().state.keys);
-    true
 }
 
 /// Stores the current members in the identity. A member that loses its state then still knows who
@@ -265,15 +281,17 @@ fn keep_snapshots(
 ) {
     let values = handle.value_files().expect("a member's state has files");
     let mut identity = handle.identity.clone();
+    let mut check_at = Instant::now();
     loop {
-        let has_folder = check_files(folder, handle);
-        if !has_folder && folder.has_returned() {
-            handle.inbox.blocking_send(DriverEvent::FolderReturned);
+        // A check can cause a save, so a check after each save could keep the disk busy for ever.
+        if Instant::now() >= check_at {
+            check_folder(folder, handle);
+            check_at = Instant::now() + REMOVAL_PAUSE;
         }
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
-        if has_folder {
+        if !is_lost(folder, handle) {
             remember_members(&mut identity, handle, &values);
         }
         let job = match next {
@@ -340,6 +358,8 @@ impl Workers {
             if let Err(error) = keep_log(disk, jobs, &own, &timing, &watched)
                 && !is_lost(&watched, &own)
             {
+                // A deleted segment may have caused the failure, and the exit would close it.
+                repair_files(&watched, &own, LogState::Stopped);
                 own.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
             }
         })?;
@@ -352,10 +372,27 @@ impl Workers {
         Ok(Workers { log, save, repair, apply, folder })
     }
 
-    /// Looks for deleted files at once. Returns whether the folder is still there.
-    pub async fn check_files(&self, handle: &Arc<Handle>) -> bool {
+    /// What the next start would find.
+    pub async fn folder_state(&self, handle: &Arc<Handle>) -> FolderState {
         let (folder, handle) = (self.folder.clone(), handle.clone());
-        tasks::blocking(move || check_files(&folder, &handle)).await.unwrap_or(true)
+        let look = move || {
+            let is_whole = || folder.needed_files.are_whole(&handle.view().state.keys);
+            if !is_lost(&folder, &handle) {
+                if is_whole() { FolderState::Whole } else { FolderState::LacksFiles }
+            } else if folder.has_returned() && !is_whole() {
+                FolderState::ReturnedWithoutFiles
+            } else {
+                FolderState::Lost
+            }
+        };
+        tasks::blocking(look).await.unwrap_or(FolderState::Whole)
+    }
+
+    /// Copies the deleted files back into a folder that was away. Returns false if that fails.
+    pub async fn copy_files_back(&self, handle: &Arc<Handle>) -> bool {
+        let (folder, handle) = (self.folder.clone(), handle.clone());
+        let copy = move || repair_files(&folder, &handle, LogState::Stopped);
+        tasks::blocking(copy).await.unwrap_or(false)
     }
 
     pub fn write(&self, job: Box<WriteJob>) {

@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use laconic_mvcc::disk::NeededFiles;
 use laconic_wal::names::{IDENTITY, IDENTITY_COPY};
 
 /// How a folder was lost.
@@ -24,6 +25,7 @@ pub struct OwnFolder {
     inode: (u64, u64),
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
     loss: OnceLock<Loss>,
+    pub needed_files: NeededFiles,
 }
 
 fn inode_at(path: &Path) -> io::Result<(u64, u64)> {
@@ -38,7 +40,12 @@ pub fn is_emptied(path: &Path) -> bool {
 
 impl OwnFolder {
     pub fn at(path: PathBuf) -> io::Result<OwnFolder> {
-        Ok(OwnFolder { inode: inode_at(&path)?, path, loss: OnceLock::new() })
+        Ok(OwnFolder {
+            inode: inode_at(&path)?,
+            path,
+            loss: OnceLock::new(),
+            needed_files: NeededFiles::default(),
+        })
     }
 
     /// What is wrong with the folder now. A disk that fails to answer does not count.

@@ -1,7 +1,7 @@
 //! Bad pages of 4 KiB, torn writes and old folders.
 
 use laconic_campaign::BadPage;
-use laconic_mvcc::disk::check_needed_files;
+use laconic_mvcc::disk::{LogState, NeededFiles};
 use laconic_raft::log::Log;
 use laconic_raft::{Entry, Micros};
 use laconic_wal::{Files, Flag, PAGE_BYTES};
@@ -106,7 +106,7 @@ fn r89_a_clean_stop_finishes_the_repair_of_a_deleted_log() {
     let (name, _) = cluster.end_of_log(0);
     cluster.hosts[0].files.clone().remove(&name).unwrap();
     assert!(!cluster.node(0).is_repairing());
-    check_needed_files(&cluster.node(0).state().keys);
+    NeededFiles::default().repair(&cluster.node(0).state().keys, LogState::Writing).unwrap();
     assert!(cluster.input(0, |node, _| node.is_repairing()));
     assert!(cluster.run_until(seconds(1), |it| !it.node(0).is_repairing()));
     cluster.switch_off(&[0]);

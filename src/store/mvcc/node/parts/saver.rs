@@ -133,6 +133,11 @@ impl Saver {
         self.paused_until > now + SHORTEST_PAUSE
     }
 
+    /// Lets a requested save begin at once, even if the last save has failed.
+    pub const fn end_pause(&mut self) {
+        self.paused_until = Micros(0);
+    }
+
     /// Asks for a clean-up, unless one is on its way.
     fn request_clean_up(&mut self, keys: &Keys) {
         if self.request.is_none() && matches!(self.stage, Stage::None) {

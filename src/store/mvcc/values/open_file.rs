@@ -1,0 +1,48 @@
+//! A file that a member keeps open. It stays readable if somebody deletes or replaces it.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use laconic_wal::{Files, ReadAt, Stamp, Volume};
+
+/// A copy is made in pieces of this size.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// An open file, and what it was like when it was opened.
+#[derive(Clone)]
+pub struct OpenFile {
+    pub reader: Arc<dyn ReadAt>,
+    /// `None` on a simulated disk.
+    pub stamp: Option<Stamp>,
+}
+
+impl OpenFile {
+    pub fn open(volume: &dyn Volume, name: &str) -> io::Result<OpenFile> {
+        let reader = volume.open(name)?;
+        Ok(OpenFile { stamp: reader.stamp(), reader })
+    }
+
+    /// Its size now; `None` if that is unknown, or if the file was truncated.
+    pub fn whole_size(&self) -> Option<u64> {
+        let bytes = self.reader.stamp()?.bytes;
+        (bytes >= self.stamp?.bytes).then_some(bytes)
+    }
+
+    /// Copies its first `bytes` into the new file `name`, and syncs that file.
+    pub fn copy_to(&self, folder: &mut dyn Files, name: &str, bytes: usize) -> io::Result<()> {
+        folder.create(name, bytes)?;
+        let mut buffer = vec![0; PIECE_BYTES];
+        for at in (0..bytes).step_by(PIECE_BYTES) {
+            let piece = &mut buffer[..PIECE_BYTES.min(bytes - at)];
+            self.reader.read_at(at as u64, piece)?;
+            folder.write(name, at, piece)?;
+        }
+        folder.sync(name)
+    }
+}
+
+impl fmt::Debug for OpenFile {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "OpenFile({:?})", self.stamp)
+    }
+}
