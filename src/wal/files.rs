@@ -434,3 +434,9 @@ impl Files for Folder {
         }
     }
 }
+
+#[test]
+fn a_refusal_to_reserve_space_is_no_error() {
+    // Every file system refuses a length of 0.
+    assert!(!reserve(&tempfile::tempfile().unwrap(), 0).unwrap());
+}

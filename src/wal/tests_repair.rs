@@ -10,6 +10,7 @@ use laconic_raft::{Loss, Member};
 use super::checking::check_log;
 use super::repair::bit_correction::{bit_flips, correct_batch};
 use super::repair::fragment_scan::Salvage;
+use super::repair::page_reconstruction::{Chain, restore_header};
 use super::repair::parity_repair::repair_from_parity;
 use super::tests::{entry, fill, owner};
 use super::*;
@@ -240,5 +241,111 @@ fn r44_a_segment_that_is_made_in_advance_is_used_ignored_or_made_again() {
         drop(store);
         let (_, opened) = open(folder.path()).unwrap();
         assert_eq!((opened.stored.log, opened.torn), (stored.log, None), "{fate}");
+    }
+}
+
+fn salvage(store: &mut Store<Folder>) -> Salvage {
+    Salvage::read(store.files(), &owner(1), 0).unwrap().unwrap()
+}
+
+#[test]
+fn r67_only_a_damaged_segment_is_reported_and_kept_aside() {
+    let (_folder, mut store, _) = filled();
+    assert_eq!(repair_from_parity(store.files(), &owner(1)).unwrap().torn, None);
+    store.overwrite(2, FIRST + 600, &[0xAA; 64]).unwrap();
+    assert_eq!(salvage(&mut store).damaged_segments, [2]);
+    let mut kept = store.files().names().unwrap();
+    kept.retain(|name| name.starts_with(names::DAMAGED));
+    assert_eq!(kept, ["damaged-log-00000002"]);
+}
+
+#[test]
+fn r67_a_log_has_its_beginning_only_with_the_segment_that_its_front_names() {
+    let (folder, mut store, stored) = filled();
+    let row = stored.log.range(30, 30)[0].clone();
+    let front = store.snapshot(vec![(30, row)]).unwrap();
+    front.write(store.files()).unwrap();
+    assert!(salvage(&mut store).has_beginning);
+    fs::remove_file(segment_path(folder.path(), front.header.segment)).unwrap();
+    assert!(!salvage(&mut store).has_beginning);
+}
+
+#[test]
+fn r67_a_second_repair_keeps_the_entries_that_the_first_has_found() {
+    let (folder, store, _) = filled();
+    drop(store);
+    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
+    let (_, loss) = rebuilt(folder.path());
+    let (mut store, _) = open(folder.path()).unwrap();
+    let again = salvage(&mut store).rebuild(Log::default(), 0).unwrap();
+    let mut files: Box<dyn Files> = Box::new(store.into_files());
+    again.write(&mut files, 0, 4_096).unwrap();
+    drop(files);
+    assert_eq!(open(folder.path()).unwrap().0.read_loss(), loss);
+}
+
+#[test]
+fn r67_the_term_file_of_a_clean_stop_shows_a_shorter_log() {
+    let (_folder, mut store, _) = filled();
+    store.note_end().unwrap();
+    let file = TermFile::read(store.files()).unwrap();
+    let knows_more = [ENTRIES - 1, ENTRIES, ENTRIES + 1].map(|end| file.knows_more_than(1, end));
+    assert_eq!(knows_more, [true, false, false]);
+}
+
+fn last_segment(store: &mut Store<Folder>) -> Vec<u8> {
+    let (_, last) = store.segments();
+    store.files().read(&SEGMENT.name(last)).unwrap()
+}
+
+#[test]
+fn r78_whole_batches_are_found_behind_a_damaged_batch() {
+    let folder = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(folder.path()).unwrap();
+    fill(&mut store, (1..=5).map(|index| entry(index, TERM)));
+    let mut content = last_segment(&mut store);
+    assert_eq!(Chain::of(&store.header, &content).last_behind(&content), None);
+    content[FIRST + 300] ^= 0xFF;
+    let (_, at) = store.last_batch();
+    assert_eq!(Chain::of(&store.header, &content).last_behind(&content), Some(at..store.end));
+}
+
+#[test]
+fn r78_a_header_is_restored_after_a_kill_between_a_batch_and_its_parity() {
+    let (folder, mut store, mut stored) = filled();
+    store.set_segment_bytes(64 << 10);
+    store.end_segment().unwrap();
+    // Only a batch at the beginning of a page shares its parity with the header.
+    while store.end < FIRST + 2 * PAGE_BYTES {
+        let earlier = last_segment(&mut store);
+        write_next(&mut store, folder.path(), &mut stored);
+        store.sync().unwrap();
+        let killed = [&earlier[..FIRST], &last_segment(&mut store)[FIRST..]].concat();
+        let mut content = killed.clone();
+        content[..segment::HEADER_BYTES].fill(0);
+        assert!(restore_header(&mut content, PAGE_BYTES));
+        assert!(content == killed);
+    }
+}
+
+#[test]
+fn r88_a_conversion_keeps_a_last_segment_that_has_lost_its_header() {
+    let (_folder, mut store, _) = filled();
+    let (_, last) = store.segments();
+    store.overwrite(last, 0, &[0; segment::HEADER_BYTES]).unwrap();
+    let names = store.files().names().unwrap();
+    assert_eq!(claims::of_log(store.files(), &names).unwrap().possible, [SEGMENT.name(last)]);
+}
+
+#[test]
+fn r88_a_file_that_cannot_be_opened_stops_a_conversion_only_if_the_log_may_need_it() {
+    let (folder, mut store, _) = filled();
+    let (_, last) = store.segments();
+    for (number, may_be_needed) in [(last + 2, false), (last + 1, true)] {
+        // Not even root can open a link to itself.
+        let path = segment_path(folder.path(), number);
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        let names = store.files().names().unwrap();
+        assert_eq!(claims::of_log(store.files(), &names).is_err(), may_be_needed);
     }
 }

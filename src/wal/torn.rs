@@ -77,3 +77,15 @@ fn has_cut_checksum(batch: &[u8], at: usize, id: u64) -> bool {
         && kept < CHECKSUM_BYTES
         && xxh3_64_with_seed(rest, id).to_le_bytes().starts_with(&found[..kept])
 }
+
+#[test]
+fn r55_a_checksum_can_be_cut_only_at_the_end_of_a_sector() {
+    let mut batch = [&xxh3_64_with_seed(b"batch", 7).to_le_bytes()[..], b"batch"].concat();
+    let at_end = SECTOR_BYTES - CHECKSUM_BYTES;
+    assert!(!has_cut_checksum(&batch, at_end, 7));
+    batch[5..CHECKSUM_BYTES].fill(0);
+    assert!(has_cut_checksum(&batch, at_end, 7));
+    assert!(!has_cut_checksum(&batch, 0, 7));
+    batch[0] ^= 1;
+    assert!(!has_cut_checksum(&batch, at_end, 7));
+}

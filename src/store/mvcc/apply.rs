@@ -316,3 +316,17 @@ pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
     applied.apply_all(decoded);
     applied.state
 }
+
+#[test]
+fn r51_a_lost_value_excuses_only_the_members_own_digests() {
+    let state = State::new(Default::default());
+    let me = Some(Origin { member: Member(1), incarnation: 1 });
+    for (origin, has_lost_value, contradicts) in
+        [(1, true, false), (1, false, true), (2, true, true), (2, false, true)]
+    {
+        let mut digests = Digests { has_lost_value, ..Digests::default() };
+        digests.push(&state);
+        let command = Command { origin, seen_digest: !state.keys.digest(), ..Command::default() };
+        assert_eq!(digests.contradict(&command, me), contradicts);
+    }
+}

@@ -76,7 +76,9 @@ pub struct Mutant {
 impl Mutant {
     /// The crate's folder: `src/raft` of `src/raft/log.rs`.
     pub fn folder(&self) -> &str {
-        let is_nested = ["src/course/", "src/profiler/"].iter().any(|at| self.file.starts_with(at));
+        let is_nested = ["src/course/", "src/profiler/", "src/store/"]
+            .iter()
+            .any(|at| self.file.starts_with(at));
         let depth = 1 + usize::from(is_nested);
         let end = self.file.match_indices('/').nth(depth).map_or(self.file.len(), |(at, _)| at);
         &self.file[..end]

@@ -7,10 +7,12 @@ mod problem;
 mod reach;
 mod results;
 mod schemata;
+mod subject;
 mod tree;
 mod trials;
 
 use std::collections::{HashMap, HashSet};
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -35,6 +37,12 @@ const MEMORY_BYTES: u64 = 4 << 30;
 struct Arguments {
     /// Only mutants whose names contain one of these.
     only: Vec<String>,
+    /// Mutate the log and the store's state machine, in place of the core and the budget.
+    #[arg(long)]
+    store: bool,
+    /// Take only every Nth mutant, as a sample.
+    #[arg(long, value_name = "N", default_value = "1")]
+    every: NonZeroUsize,
     /// Try again those that survived or were not reached.
     #[arg(long)]
     again: bool,
@@ -65,10 +73,14 @@ fn run(arguments: &Arguments) -> Result<(), Problem> {
     let project = project
         .canonicalize()
         .map_err(|error| Problem(format!("{}: {error}", project.display())))?;
-    let place = project.join("target/schemata");
+    let subject = if arguments.store { &subject::STORE } else { &subject::CORE };
+    let place = project.join("target").join(subject.name);
     std::fs::create_dir_all(&place)
         .map_err(|error| Problem(format!("{}: {error}", place.display())))?;
-    let (mut mutants, texts) = list::list(&project)?;
+    let (listed, mut texts) = list::list(&project)?;
+    let listed = listed.into_iter().filter(|mutant| subject.crates.contains(&mutant.folder()));
+    let mut mutants: Vec<Mutant> = listed.step_by(arguments.every.get()).collect();
+    texts.retain(|file, _| mutants.iter().any(|mutant| mutant.file == *file));
     let mut idle = HashMap::new();
     for (file, text) in &texts {
         idle.insert(file.clone(), schemata::idle(file, text)?);
@@ -84,7 +96,7 @@ fn run(arguments: &Arguments) -> Result<(), Problem> {
     );
     let mut results = Results::open(&place.join("results.jsonl"))?;
     if !arguments.show {
-        let tree = Tree::copy(&project, place.join("tree"), place.join("build"), texts)?;
+        let tree = Tree::copy(&project, subject, place.join("tree"), place.join("build"), texts)?;
         try_all(arguments, tree, &place, &mutants, &mut results)?;
     }
     for mutant in &mutants {

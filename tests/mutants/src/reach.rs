@@ -13,11 +13,6 @@ use crate::problem::{Problem, output_of, read};
 use crate::tree::Tree;
 use crate::trials::{End, Test};
 
-/// The targets whose tests are deterministic and in one process. Those that spawn processes or use
-/// sockets have one of the words in their name that are left out.
-const TARGETS: [&str; 7] =
-    ["lib", "consensus", "course", "budget", "program", "html_report", "project"];
-
 /// What the names of left out tests contain: sockets, processes and the machine's clock.
 const LEFT_OUT: [&str; 3] = ["real::", "service::", "_real_"];
 
@@ -94,7 +89,7 @@ pub fn reach_all(tree: &Tree, place: &Path) -> Result<(Vec<Test>, Vec<Reach>), P
     let open = File::options().append(true).create(true).open(&path);
     let mut out = open.map_err(|error| problem(&path, error))?;
     let mut found = Vec::new();
-    for (target, program) in tree.programs(&TARGETS)? {
+    for (target, program) in tree.programs()? {
         let built = std::fs::metadata(&program).and_then(|data| data.modified());
         let built = built.map_err(|error| problem(&program, error))?;
         let built_ns = built.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();

@@ -9,11 +9,13 @@ use serde::Deserialize;
 use crate::list::Mutant;
 use crate::problem::{Problem, output_of, read, write};
 use crate::schemata;
+use crate::subject::Subject;
 
 /// The copy, and what is known of the mutants in it.
 pub struct Tree {
     /// Where the copy is.
     pub root: PathBuf,
+    subject: &'static Subject,
     /// Where cargo builds.
     target: PathBuf,
     /// The files that have mutants, as they are without.
@@ -64,16 +66,34 @@ struct Said {
 
 /// The options of every build: without debug information, and a program that runs quickly, since it
 /// is built once.
-const PROFILE: [&str; 5] =
-    ["--locked", "--profile", "mutants", "--config", "profile.mutants.codegen-units=16"];
-
-/// The roots of the crates with mutants, and how each gets the switch.
-const ROOTS: [(&str, &str); 4] = [
-    ("src/raft/lib.rs", "pub mod mutant;"),
-    ("src/control/lib.rs", "use laconic_raft::mutant;"),
-    ("src/course/replica/lib.rs", "use laconic_raft::mutant;"),
-    ("src/profiler/budget/lib.rs", "use laconic_raft::mutant;"),
+const PROFILE: [&str; 5] = [
+    "--locked",
+    "--profile=mutants",
+    "--config=profile.mutants.codegen-units=16",
+    "--config=profile.mutants.package.laconic-mvcc.opt-level=1",
+    "--config=profile.mutants.package.laconic-store-sim.opt-level=1",
 ];
+
+/// The root of the crate that has the switch. All other crates with mutants depend on it.
+const ROOT_WITH_SWITCH: &str = "src/raft/lib.rs";
+
+/// What the file `name` needs to reach the switch, if it is the root of a crate that does.
+fn import_of_switch(subject: &Subject, name: &str) -> Option<&'static str> {
+    if name == ROOT_WITH_SWITCH {
+        return Some("pub mod mutant;");
+    }
+    let folder = name.strip_suffix("/lib.rs")?;
+    subject.crates.contains(&folder).then_some("use laconic_raft::mutant;")
+}
+
+/// Writes the file `name` into the copy at `root`.
+fn write_copy(root: &Path, subject: &Subject, name: &str, content: &[u8]) -> Result<(), Problem> {
+    const ALLOWED: &[u8] = b"#![allow(warnings, arithmetic_overflow, unconditional_panic)]\n";
+    match import_of_switch(subject, name) {
+        Some(import) => write(&root.join(name), &[ALLOWED, content, import.as_bytes()].concat()),
+        None => write(&root.join(name), content),
+    }
+}
 
 impl Tree {
     /// Copies the project at `project` to `root`: what git knows, and what it would add.
@@ -82,6 +102,7 @@ impl Tree {
     /// git fails, or a file cannot be read or written.
     pub fn copy(
         project: &Path,
+        subject: &'static Subject,
         root: PathBuf,
         target: PathBuf,
         texts: HashMap<String, String>,
@@ -91,22 +112,16 @@ impl Tree {
         let names = output_of(command.current_dir(project))?;
         let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
         for name in names.split_terminator('\0').filter(|name| project.join(name).is_file()) {
-            let changed = texts.contains_key(name) || ROOTS.iter().any(|(root, _)| *root == name);
-            if !changed {
+            if !texts.contains_key(name) {
                 let bytes = std::fs::read(project.join(name));
                 let bytes = bytes.map_err(|error| Problem(format!("{name}: {error}")))?;
-                write(&root.join(name), &bytes)?;
+                write_copy(&root, subject, name, &bytes)?;
             }
-        }
-        let allowed = "#![allow(warnings, arithmetic_overflow, unconditional_panic)]";
-        for (name, switch) in ROOTS {
-            let lib = format!("{allowed}\n{}\n{switch}\n", read(&project.join(name))?);
-            write(&root.join(name), lib.as_bytes())?;
         }
         let path = root.with_file_name("constant.txt");
         let known = if path.exists() { read(&path)? } else { String::new() };
         let constant = known.lines().map(str::to_owned).collect();
-        Ok(Self { root, target, texts, constant })
+        Ok(Self { root, subject, target, texts, constant })
     }
 
     /// Writes the files that have mutants with those that are `taken`: behind switches if
@@ -129,7 +144,7 @@ impl Tree {
             } else {
                 schemata::in_place(text, of_file)
             };
-            write(&self.root.join(file), text.as_bytes())?;
+            write_copy(&self.root, self.subject, file, text.as_bytes())?;
         }
         let switch = include_str!("switch.rs").replace("MUTANTS]", &format!("{}]", mutants.len()));
         write(&self.root.join("src/raft/mutant.rs"), switch.as_bytes())
@@ -138,7 +153,8 @@ impl Tree {
     /// What cargo says of a build, and whether it succeeded.
     fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Said>, Result<(), String>), Problem> {
         let mut command = Command::new("cargo");
-        command.args(arguments).args(PROFILE).arg("--message-format=json").arg("--target-dir");
+        command.args(arguments).args(self.subject.packages);
+        command.args(PROFILE).arg("--message-format=json").arg("--target-dir");
         command.arg(&self.target).current_dir(&self.root);
         let output = command.output().map_err(|error| Problem(format!("cargo: {error}")))?;
         let text = String::from_utf8_lossy(&output.stdout);
@@ -190,7 +206,9 @@ impl Tree {
     ) -> Result<(), Problem> {
         loop {
             self.write(mutants, &|number| taken.contains(&number), switched)?;
-            let (said, success) = self.cargo(&["check", "--lib"])?;
+            // A test's constant may need a function to stay `const` too.
+            let targets = if switched { "--tests" } else { "--lib" };
+            let (said, success) = self.cargo(&["check", targets])?;
             let Err(other) = success else {
                 return Ok(());
             };
@@ -226,13 +244,13 @@ impl Tree {
         }
     }
 
-    /// Builds the tests of `targets` (`lib`, or names of integration tests): the programs.
+    /// Builds the subject's tests, and returns their programs.
     ///
     /// # Errors
     /// They do not build.
-    pub fn programs(&self, targets: &[&str]) -> Result<Vec<(String, PathBuf)>, Problem> {
+    pub fn programs(&self) -> Result<Vec<(String, PathBuf)>, Problem> {
         let mut arguments = vec!["test".to_owned(), "--no-run".to_owned()];
-        arguments.extend(targets.iter().map(|target| match *target {
+        arguments.extend(self.subject.targets.iter().map(|target| match *target {
             "lib" => "--lib".to_owned(),
             name => format!("--test={name}"),
         }));

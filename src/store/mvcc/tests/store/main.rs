@@ -9,3 +9,4 @@ mod limits;
 mod moving;
 mod permissions;
 mod size;
+mod state;

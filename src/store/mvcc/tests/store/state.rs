@@ -1,0 +1,169 @@
+//! Single rules of the state machine, which the campaign's seeds reach only rarely.
+
+use std::fs;
+
+use laconic_mvcc::Error;
+use laconic_mvcc::api::*;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::state::{Alarms, Members, NEVER_COMPACTED, Outcome, Restorer, State};
+use laconic_mvcc::values::ValueFiles;
+use laconic_wal::Folder;
+use tempfile::TempDir;
+
+fn put(key: &'static str) -> PutRequest {
+    PutRequest { key: key.into(), ..Default::default() }
+}
+
+fn range(key: &'static str, end: &'static str) -> Request {
+    Request::Range(RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() })
+}
+
+fn txn(requests: impl IntoIterator<Item = Request>) -> Request {
+    let success = requests.into_iter().map(Into::into).collect();
+    Request::Txn(TxnRequest { success, ..Default::default() })
+}
+
+fn apply(state: &mut State, request: Request) -> Result<Outcome, Error> {
+    state.apply(Write::Keys(request.into()))
+}
+
+/// A state with the lease 7, and with the key `a` under that lease.
+fn with_leased_key() -> State {
+    let mut state = State::new(Members::default());
+    state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();
+    apply(&mut state, Request::Put(PutRequest { lease: 7, ..put("a") })).unwrap();
+    state
+}
+
+/// A restorer that has written the keys `a` and `b`, each into a file of its own.
+fn restorer() -> (TempDir, Restorer) {
+    let folder = tempfile::tempdir().unwrap();
+    let files = ValueFiles::open(Folder::take(folder.path()).unwrap(), 1).unwrap();
+    let mut restorer = Restorer::new(NEVER_COMPACTED, Some(&files)).unwrap();
+    for (key, revision) in [("a", 2), ("b", 3)] {
+        restorer.add(first_version(key, revision, 100)).unwrap();
+    }
+    (folder, restorer)
+}
+
+fn first_version(key: &'static str, revision: i64, bytes: usize) -> KeyValue {
+    KeyValue {
+        key: key.into(),
+        value: key.repeat(bytes).into(),
+        create_revision: revision,
+        mod_revision: revision,
+        version: 1,
+        lease: 0,
+    }
+}
+
+fn with_values_on_disk() -> (TempDir, State) {
+    let (folder, restorer) = restorer();
+    (folder, State { keys: restorer.finish().unwrap(), ..State::new(Members::default()) })
+}
+
+#[test]
+fn each_lease_and_each_member_counts_towards_the_quota() {
+    let mut state = State::new(Members::initial(vec![Member::default(); 3]));
+    state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();
+    assert_eq!(state.size() - State::new(Members::default()).size(), 4 * 28);
+}
+
+#[test]
+fn a_closed_store_can_be_read_unless_it_is_corrupt_too() {
+    let mut state = State { alarms: Alarms::closed_if(true), ..with_leased_key() };
+    assert!(state.read(&range("a", "")).is_ok());
+    assert_eq!(apply(&mut state, Request::Put(put("a"))), Err(Error::Corrupt));
+    let corrupt = AlarmMember { member_id: 5, alarm: alarm::CORRUPT };
+    state.alarms = Alarms::from_iter([AlarmMember::CLOSED, corrupt]);
+    assert_eq!(state.read(&range("a", "")), Err(Error::Corrupt));
+}
+
+#[test]
+fn the_last_running_voter_cannot_be_removed() {
+    let running = Member { id: 1, name: "first".into(), ..Member::default() };
+    let learner = Member { id: 2, is_learner: true, ..running.clone() };
+    let not_started = Member { id: 2, ..Member::default() };
+    for other in [learner, not_started] {
+        let members = Members::initial([running.clone(), other]);
+        let mut state = State { index: 1, ..State::new(members) };
+        assert_eq!(state.apply(Write::RemoveMember(1)), Err(Error::NotEnoughStarted));
+        state.apply(Write::RemoveMember(2)).unwrap();
+        assert_eq!(state.members.current().count(), 1);
+    }
+}
+
+#[test]
+fn a_transaction_is_undone_if_its_put_needs_a_key_that_it_has_deleted() {
+    for (ignore_value, ignore_lease) in [(true, false), (false, true)] {
+        let mut state = with_leased_key();
+        let before = state.read(&range("a", ""));
+        let delete = DeleteRangeRequest { key: "a".into(), ..Default::default() };
+        let update = PutRequest { ignore_value, ignore_lease, ..put("a") };
+        let request = txn([Request::DeleteRange(delete), Request::Put(update)]);
+        assert_eq!(apply(&mut state, request), Err(Error::KeyNotFound));
+        assert_eq!(state.read(&range("a", "")), before);
+    }
+}
+
+#[test]
+fn a_transaction_compares_leases() {
+    for (key, lease, is_equal) in [("a", 7, true), ("a", 8, false), ("b", 0, true), ("b", 7, false)]
+    {
+        let target = compare_target::LEASE;
+        let compare = vec![Compare { key: key.into(), target, lease, ..Default::default() }];
+        let request = Request::Txn(TxnRequest { compare, ..Default::default() });
+        let Ok(Response::Txn(response)) = with_leased_key().read(&request) else { panic!() };
+        assert_eq!(response.succeeded, is_equal, "{key} and {lease}");
+    }
+}
+
+#[test]
+fn r64_a_transaction_leaves_only_its_ranges_of_several_keys_to_the_clients_thread() {
+    let state = with_leased_key();
+    assert!(state.draft(&txn([range("a", "")])).unwrap().is_complete());
+    let list = txn([range("a", "z")]);
+    let whole = state.read(&list).unwrap().into();
+    let mut draft = state.draft(&list).unwrap();
+    assert_ne!(draft, whole);
+    draft.read().unwrap();
+    assert_eq!(draft, whole);
+}
+
+#[test]
+fn r64_a_put_needs_the_disk_only_if_it_keeps_the_old_value() {
+    let (_folder, state) = with_values_on_disk();
+    for (ignore_value, count) in [(false, 0), (true, 1)] {
+        let request = Request::Put(PutRequest { ignore_value, ..put("a") });
+        assert_eq!(state.values_on_disk(&request).len(), count);
+    }
+}
+
+#[test]
+fn a_read_from_the_cache_leaves_no_value_out() {
+    let (_folder, state) = with_values_on_disk();
+    for request in [range("a", ""), range("a", "z"), txn([range("a", ""), range("a", "z")])] {
+        let mut draft = state.draft(&request).unwrap();
+        draft.read_cached();
+        draft.read().unwrap();
+        assert_eq!(Ok(draft.into_response()), state.read(&request));
+    }
+}
+
+#[test]
+fn an_abandoned_snapshot_leaves_no_files() {
+    let (folder, restorer) = restorer();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 2);
+    drop(restorer);
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+}
+
+#[test]
+fn r89_no_value_moves_into_a_file_that_was_deleted_while_it_was_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = ValueFiles::open(Folder::take(folder.path()).unwrap(), 1 << 20).unwrap();
+    let mut restorer = Restorer::new(NEVER_COMPACTED, Some(&files)).unwrap();
+    restorer.add(first_version("a", 2, 1 << 20)).unwrap();
+    fs::remove_file(folder.path().join("values-00000001")).unwrap();
+    assert_eq!(restorer.finish().unwrap_err().kind(), std::io::ErrorKind::NotFound);
+}
