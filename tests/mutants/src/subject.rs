@@ -31,5 +31,5 @@ pub const STORE: Subject = Subject {
         "--package=laconic-mvcc",
         "--package=laconic-store-sim",
     ],
-    targets: &["lib", "store"],
+    targets: &["lib", "store", "value_files"],
 };
