@@ -116,9 +116,15 @@ fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
         let held = raft.log().encoded_bytes(raft.commit() + 1, raft.log().last_index());
         assert!(held <= MAX_UNCOMMITTED_BYTES, "a leader holds {held} bytes of abandoned puts");
     }
-    cluster.patience = Micros(SYNCS_AFTER_A_FLOOD * sync.0);
-    let served = cluster.call(pick(&[0, 1, 2]) as usize, put_of(0));
-    served.expect("a quiet client waits long after a flood has ended");
+    // `Cluster::call` would return with the next answer, which is that of an abandoned put.
+    let host = pick(&[0, 1, 2]) as usize;
+    let quiet = cluster.ask_now(host, put_of(0), Sender::Member);
+    let is_answered = |cluster: &Cluster| {
+        cluster.hosts[host].process.as_ref().is_some_and(|it| !it.asked.contains_key(&quiet))
+    };
+    let is_served = cluster.run_until(Micros(SYNCS_AFTER_A_FLOOD * sync.0), is_answered);
+    assert!(is_served, "a quiet client waits long after a flood has ended");
+    assert!(cluster.answer.is_some_and(|it| it.is_ok()), "a put fails after a flood has ended");
     cluster.counts = old.counts;
     cluster.count("floods of slow disks");
 }
@@ -191,6 +197,16 @@ fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
     for number in 0..laconic_campaign::test_seeds::count(20) {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
         check(&mut cluster, number * EVERY + 57);
+        assert_eq!(cluster.counted("floods of slow disks"), 1);
+    }
+}
+
+/// The members save snapshots just when a flood of large puts ends.
+#[test]
+fn r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
+    for seed in [24_857, 60_457, 77_957] {
+        let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
+        check(&mut cluster, seed);
         assert_eq!(cluster.counted("floods of slow disks"), 1);
     }
 }

@@ -13,6 +13,10 @@ const SYNCS_IN_A_ROW: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
+/// A write's *bulk* is its cost beyond that of a small write. This much is about the 7 MB that can
+/// be on their way to a follower (rule R52). More would only wait at the leader for a further sync,
+/// ahead of every quiet client.
+const MAX_BULK: u64 = 1_200;
 /// The size is chosen anew after this time.
 const PERIOD: Micros = Micros::from_millis(100);
 /// Under a flood, an admitted request is assumed to take at most this many times as long as its
@@ -40,13 +44,15 @@ pub struct Ended {
 pub struct Window {
     min: u64,
     max: u64,
+    max_bulk: u64,
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
     /// How long a write takes when it waits behind no other.
     path: Micros,
-    /// The cost of the requests that have ended in this period.
+    /// The cost of the requests that have ended in this period, and their bulk.
     ended: u64,
+    ended_bulk: u64,
     period_began: Micros,
 }
 
@@ -57,10 +63,12 @@ impl Window {
         Window {
             min,
             max,
+            max_bulk: max,
             size: min,
             quickest: never,
             path: never,
             ended: 0,
+            ended_bulk: 0,
             period_began: Micros(0),
         }
     }
@@ -72,7 +80,8 @@ impl Window {
 
     /// The window for the writes of a member with this many `cpus`.
     pub fn for_writes(cpus: u64) -> Window {
-        Window::new(MAX_WRITES.min(cpus * WRITES_PER_CPU), MAX_WRITES)
+        let min = MAX_WRITES.min(cpus * WRITES_PER_CPU);
+        Window { max_bulk: MAX_BULK, ..Window::new(min, MAX_WRITES) }
     }
 
     /// Its size now.
@@ -85,6 +94,7 @@ impl Window {
         let Ended { cost, took, batch_time } = ended;
         self.quickest = self.quickest.min(took);
         self.ended += cost;
+        self.ended_bulk += cost.saturating_sub(1);
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
         if period < PERIOD.max(self.quickest) {
@@ -97,10 +107,13 @@ impl Window {
         let for_syncs = SYNCS_IN_A_ROW * batch_time.min(LONGEST_BACKLOG).0;
         let wanted = self.min.saturating_mul(self.path.0 + for_syncs) / SHORT_PATH.0;
         let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
+        let for_bulk =
+            (self.max_bulk * self.ended).checked_div(self.ended_bulk).unwrap_or(self.max);
         // One stall must not let a whole flood in.
-        self.size = wanted.min(backlog).min(2 * self.size).clamp(self.min, self.max);
+        self.size = wanted.min(backlog).min(for_bulk).min(2 * self.size).clamp(self.min, self.max);
         self.quickest = Micros::NEVER;
         self.ended = 0;
+        self.ended_bulk = 0;
         self.period_began = now;
     }
 }

@@ -93,6 +93,22 @@ fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() 
 }
 
 #[test]
+fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
+    let sync = Micros::from_millis(300);
+    // A cost of 11 is a put of 60 kB.
+    for (cost, most_writes) in [(1, 4_096), (11, 120)] {
+        let mut window = Window::for_writes(2);
+        for round in 1..=100 {
+            for _ in 0..window.size().div_ceil(2 * cost) {
+                let ended = Ended { batch_time: sync, ..write(cost, 600) };
+                window.on_ended(Micros(round * sync.0), ended, true);
+            }
+        }
+        assert_eq!(window.size() / cost, most_writes);
+    }
+}
+
+#[test]
 fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
     let mut window = Window::new(100, 4_000);
     window.on_ended(Micros::from_millis(100), write(1, 3), false);
