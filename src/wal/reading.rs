@@ -71,6 +71,8 @@ impl<F: Files> Store<F> {
             let read = self.files.read(&name);
             let mut content = read.map_err(|source| self.failed(&name, source))?;
             self.begin_reading(expected, expected == first, &path, &content)?;
+            // This segment may have no batch: the next one can be made during its first sync.
+            is_closed = false;
             let mut fits = [0, 1].map(|number| self.has_parity_of(number, &content));
             while let Some((batch, length)) = self.find(&content) {
                 let whole_through = gap_after.unwrap_or(stored.log.last_index());
@@ -93,7 +95,7 @@ impl<F: Files> Store<F> {
             }
             torn = (!is_clean).then_some((path, self.end));
         }
-        if is_closed && self.last.0 == self.header.segment {
+        if is_closed {
             let file = self.files.path(&SEGMENT.name(self.last.0 + 1));
             return Err(StoreError::Missing { file });
         }

@@ -244,6 +244,26 @@ fn r44_a_segment_that_is_made_in_advance_is_used_ignored_or_made_again() {
     }
 }
 
+#[test]
+fn r44_a_power_loss_can_leave_an_empty_segment_before_a_half_made_one() {
+    for has_header in [false, true] {
+        let (folder, mut store, stored) = filled();
+        store.begin_segment(1_000).unwrap();
+        let (_, last) = store.segments();
+        let as_new = last_segment(&mut store);
+        store.write(&entry(ENTRIES + 1, TERM)).unwrap();
+        store.sync_and_prepare().unwrap();
+        store.overwrite(last, 0, &as_new).unwrap();
+        if !has_header {
+            store.overwrite(last + 1, 0, &[0; FIRST]).unwrap();
+        }
+        repair_from_parity(store.files(), &owner(1)).unwrap();
+        drop(store);
+        let (store, opened) = open(folder.path()).unwrap();
+        assert_eq!((opened.stored, store.segments().1), (stored, last));
+    }
+}
+
 fn salvage(store: &mut Store<Folder>) -> Salvage {
     Salvage::read(store.files(), &owner(1), 0).unwrap().unwrap()
 }

@@ -137,3 +137,9 @@ fn r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// A segment's first sync fails while the next segment is being made.
+#[test]
+fn r44_a_half_made_segment_is_no_damage() {
+    assert_eq!(Case::draw(38_862).run().err(), None);
+}
