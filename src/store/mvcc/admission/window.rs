@@ -107,6 +107,7 @@ impl Window {
         let for_syncs = SYNCS_IN_A_ROW * batch_time.min(LONGEST_BACKLOG).0;
         let wanted = self.min.saturating_mul(self.path.0 + for_syncs) / SHORT_PATH.0;
         let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
+        // A window of this size holds `max_bulk`, if its writes are like those of this period.
         let for_bulk =
             (self.max_bulk * self.ended).checked_div(self.ended_bulk).unwrap_or(self.max);
         // One stall must not let a whole flood in.

@@ -42,7 +42,8 @@ enum Fault {
 struct Finding {
     name: String,
     fault: Fault,
-    /// The log's last segment. A save that replaces that also writes the state file and the front.
+    /// The log's last segment. A save that replaces this segment also writes the state file and
+    /// the front.
     last_segment: FileId,
 }
 
@@ -65,6 +66,7 @@ impl NeededFiles {
     /// A copy has failed. Its file is condemned, and the next call tries the copy again.
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
+        // `are_whole` takes a held lock for a repair in progress, so a mere check takes no lock.
         if findings(storage.files()).is_empty() {
             return Ok(());
         }

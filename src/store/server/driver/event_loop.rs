@@ -49,7 +49,7 @@ const RECENT_RECORDS: usize = 1 << 15;
 const LEAVE_AFTER: Micros = Micros::from_seconds(1);
 /// How long a member that stops waits for each of its last two syncs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
-/// How often it tries a repair again, and looks whether its files are whole.
+/// How often a stopping member tries a repair again, and looks whether its files are whole.
 const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 const STALLED: &str = "the disk has stalled, so the last entries may not be synced";
 const UNREPAIRED: &str = "a repair has not ended in time, so the next start may lack data";
