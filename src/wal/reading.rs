@@ -96,8 +96,8 @@ impl<F: Files> Store<F> {
             torn = (!is_clean).then_some((path, self.end));
         }
         if is_closed {
-            let file = self.files.path(&SEGMENT.name(self.last.0 + 1));
-            return Err(StoreError::Missing { file });
+            let newest = self.files.path(&SEGMENT.name(self.last.0 + 1));
+            return Err(StoreError::Missing { file: newest });
         }
         if gap_after.is_some() {
             return Err(StoreError::Missing { file: self.files.path(&SNAPSHOT.name(first)) });
