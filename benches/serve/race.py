@@ -73,9 +73,9 @@ WORKLOADS = {
     "update-64-flash": Workload("update", 64, 2_048, sync_delay_ms=5),
     "put-64k-20ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=20),
     "put-64k-100ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=100),
-    "get-64": Workload("get", 64, 256, {"rate": 2.5}),
+    "get-64": Workload("get", 64, 256, {"rate": 2.8}),
     "watchers-10k": Workload("watchers", 16, 10_000, {"rate": 2.7}),
-    "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2.5}),
+    "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2.8}),
     "list-20k": Workload("list", 1, 20_000, {"rate": 3}, members_asked=1),
     "list-200k": Workload("list", 1, 200_000, members_asked=1),
     "put-100k": Workload("put", 8, 100_000, {"rate": 3.5}),
@@ -212,11 +212,15 @@ def print_costs(races: dict[str, Race]) -> None:
         print_row(f"`{name}`", *(f"{statistics.median(it):.2f}" if it else "" for it in ratios))
 
 
-def main() -> None:
-    rounds = int(sys.argv[1]) if sys.argv[1:] else 3
-    names = sys.argv[2:] or [name for name in WORKLOADS if name not in ONLY_IF_NAMED]
+def chosen_workloads(names: list[str]) -> list[str]:
     if unknown := [name for name in names if name not in WORKLOADS]:
         sys.exit(f"there is no workload {unknown[0]}; there are {', '.join(WORKLOADS)}")
+    return names or [name for name in WORKLOADS if name not in ONLY_IF_NAMED]
+
+
+def main() -> None:
+    rounds = int(sys.argv[1]) if sys.argv[1:] else 3
+    names = chosen_workloads(sys.argv[2:])
     isolate()
     sync_ms = bare_sync()
     print(f"A bare write and sync takes {sync_ms:.2f} ms.")

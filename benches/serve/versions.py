@@ -1,15 +1,18 @@
-"""Runs workloads alternately on another version and on this one: `versions PROGRAM [ROUNDS]`."""
+"""Runs the race's workloads alternately on another version and on this version.
+
+The arguments are `PROGRAM [ROUNDS [WORKLOAD...]]`.
+"""
 
 import os
 import statistics
 import sys
 
 from driving import Figures, cpu_seconds, new_lab, print_head, print_row, result, start, written
-from race import SECONDS, WORKLOADS, Workload, cluster
+from nodes import renewals
+from race import SECONDS, WORKLOADS, Workload, chosen_workloads, cluster
 
+from certificates import Authority
 from members import COMMANDS, LACONIC, Member, isolate
-
-NAMES = "put-1", "put-16", "put-256", "update-64", "put-100k", "get-64"
 
 
 def spent(members: list[Member]) -> Figures:
@@ -20,17 +23,21 @@ def spent(members: list[Member]) -> Figures:
 def one_round(program: str, load: Workload) -> Figures:
     """The rate, and the costs of one request."""
     COMMANDS["laconic"] = [program, "serve"]
+    if load.operation == "nodes":
+        row = renewals("laconic", load.size)
+        return {"p99": row["p99"], "CPU time": row["cpu"], "bytes": row["bytes"]}
     with new_lab() as lab:
-        members = cluster(lab, "laconic", load, None)
+        authority = Authority(lab, "ours") if load.has_tls else None
+        members = cluster(lab, "laconic", load, authority)
         asked = members[: load.members_asked]
-        client = start(load.operation, load.in_flight, SECONDS, load.size, asked)
+        client = start(load.operation, load.in_flight, SECONDS, load.size, asked, authority)
         before = spent(members)
         row = result(client)
         assert row["errors"] == 0, f"{program} failed {row['errors']} requests"
         costs = {name: (it - before[name]) / row["done"] for name, it in spent(members).items()}
-        if load.operation == "get":
+        if load.operation in ("get", "list"):
             del costs["bytes"]
-        return {"rate": row["rate"], **costs}
+        return {"rate": row["rate"], "p99": row["p99"], **costs}
 
 
 def cell(pairs: list[tuple[Figures, Figures]], figure: str) -> str:
@@ -45,10 +52,11 @@ def main() -> None:
         sys.exit("name the program of the other version")
     other = os.path.abspath(sys.argv[1])
     rounds = int(sys.argv[2]) if sys.argv[2:] else 3
+    names = chosen_workloads(sys.argv[3:])
     isolate()
-    figures = "rate", "CPU time", "bytes", "messages"
+    figures = "rate", "p99", "CPU time", "bytes", "messages"
     print_head("workload", *figures)
-    for name in NAMES:
+    for name in names:
         load = WORKLOADS[name]
         pairs = [(one_round(other, load), one_round(LACONIC, load)) for _ in range(rounds)]
         print_row(f"`{name}`", *(cell(pairs, figure) for figure in figures))

@@ -2,7 +2,10 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use crate::grpc::{Connection, Stream, call};
 use crate::protobuf::{bytes, fields, number};
@@ -20,6 +23,9 @@ const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
 static DRAWS: AtomicU64 = AtomicU64::new(0);
 /// The events that all watchers have received.
 static EVENTS: AtomicU64 = AtomicU64::new(0);
+/// [`ALL_ARRIVED`] is notified when [`EVENTS`] reaches this number.
+static AWAITED_EVENTS: AtomicU64 = AtomicU64::new(0);
+static ALL_ARRIVED: Notify = Notify::const_new();
 
 fn key(n: u64) -> Vec<u8> {
     format!("/registry/pods/default/pod-{n:09}").into()
@@ -64,7 +70,12 @@ async fn watch(to: &Connection, keys: Vec<u64>) -> Option<()> {
     }
     tokio::spawn(async move {
         while let Some(response) = stream.next().await {
-            EVENTS.fetch_add(fields(&response, 11).len() as u64, Relaxed);
+            for _event in fields(&response, 11) {
+                let received = EVENTS.fetch_add(1, Relaxed) + 1;
+                if received == AWAITED_EVENTS.load(Relaxed) {
+                    ALL_ARRIVED.notify_one();
+                }
+            }
         }
     });
     Some(())
@@ -157,14 +168,8 @@ impl Client {
     /// Puts the watched key, and waits until all `watchers` have the event.
     async fn put_for_watchers(&self, watchers: u64) -> Option<()> {
         let goal = EVENTS.load(Relaxed) + watchers;
-        let began = Instant::now();
+        AWAITED_EVENTS.store(goal, Relaxed);
         self.put(0, SMALL_BYTES).await?;
-        while EVENTS.load(Relaxed) < goal {
-            if began.elapsed() > EVENT_TIMEOUT {
-                return None;
-            }
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        Some(())
+        timeout(EVENT_TIMEOUT, ALL_ARRIVED.notified()).await.ok()
     }
 }
