@@ -13,6 +13,8 @@ spec:
   hostNetwork: true
   priorityClassName: system-node-critical
   securityContext: {seccompProfile: {type: RuntimeDefault}}
+  # A stopping member may need an hour to repair its files. A kill could lose their last copy.
+  terminationGracePeriodSeconds: 3660
   containers:
     - name: etcd
       image: localhost/laconic:0.3.0
@@ -37,10 +39,13 @@ spec:
       startupProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /livez}
         failureThreshold: 60
+        terminationGracePeriodSeconds: 30
       livenessProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /livez}
         timeoutSeconds: 15
         failureThreshold: 8
+        # A member that hangs is still restarted soon.
+        terminationGracePeriodSeconds: 30
       readinessProbe:
         httpGet: {host: 127.0.0.1, port: 2381, path: /readyz}
         timeoutSeconds: 15

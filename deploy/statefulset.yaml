@@ -52,6 +52,8 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      # A stopping member may need an hour to repair its files. A kill could lose their last copy.
+      terminationGracePeriodSeconds: 3660
       containers:
         - name: laconic
           image: localhost/laconic:0.3.0
@@ -83,10 +85,13 @@ spec:
           startupProbe:
             httpGet: {port: 2381, path: /livez}
             failureThreshold: 60
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: {port: 2381, path: /livez}
             timeoutSeconds: 15
             failureThreshold: 8
+            # A member that hangs is still restarted soon.
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: {port: 2381, path: /readyz}
             timeoutSeconds: 15

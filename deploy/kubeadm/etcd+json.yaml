@@ -7,3 +7,8 @@
 - op: add
   path: /spec/containers/0/command/2
   value: --marker-file=/etc/kubernetes/pki/etcd/laconic-marker
+# A stopping member may need an hour to repair its files. A kill could lose their last copy.
+- {op: add, path: /spec/terminationGracePeriodSeconds, value: 3660}
+# A member that hangs is still restarted soon.
+- {op: add, path: /spec/containers/0/livenessProbe/terminationGracePeriodSeconds, value: 30}
+- {op: add, path: /spec/containers/0/startupProbe/terminationGracePeriodSeconds, value: 30}

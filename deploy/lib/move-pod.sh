@@ -4,12 +4,24 @@
 # The pod can write there, and `kubeadm reset` deletes it together with the data.
 readonly POD_MARKER=/etc/kubernetes/pki/etcd/laconic-marker
 
+# The sed commands that add the grace periods of kubeadm/etcd+json.yaml, or remove them again.
+# Periods that the operator has chosen stay as they are.
+grace_edits() {
+    local key=terminationGracePeriodSeconds probes='/^    (liveness|startup)Probe:$/,/^    [a-z]/'
+    if [ "$target" = laconic ] && ! grep -q "$key" "$MANIFEST"; then
+        echo "s/^  volumes:/  $key: 3660\\n&/"
+        echo "$probes s/^      timeoutSeconds:/      $key: 30\\n&/"
+    elif [ "$target" = etcd ] && grep -qx "  $key: 3660" "$MANIFEST"; then
+        echo "/^ *$key: (3660|30)$/d"
+    fi
+}
+
 # The manifest of the running pod, with the new program and its image.
 new_manifest() {
     local program='s#^( *- )etcd$#\1laconic\n\1serve\n\1--marker-file='$POD_MARKER'#'
     [ "$target" = laconic ] ||
         program='/^ *- (serve|--marker-file=.*)$/d; s/^( *- )laconic$/\1etcd/'
-    sed -E "$program; s#^( *(- )?image: ).*#\\1$image#" "$MANIFEST"
+    sed -E -e "$(grace_edits)" -e "$program; s#^( *(- )?image: ).*#\\1$image#" "$MANIFEST"
 }
 
 pod_check_present() {

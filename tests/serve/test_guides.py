@@ -88,6 +88,9 @@ def accepted_pods(machines: Machines, kubectl: list[str]) -> list[Any]:
 def run_pod(machines: Machines, pod: Any, names: Sequence[str]) -> None:
     """Runs the pod's command on these machines, until it has passed the pod's probes."""
     (container,) = pod["containers"]
+    grace = "terminationGracePeriodSeconds"
+    assert pod[grace] > 3_600, "a stop would cut a repair short"
+    assert container["livenessProbe"][grace] == container["startupProbe"][grace] == 30
     ports = {it["name"]: it["containerPort"] for it in container.get("ports", [])}
     command = " ".join(container["command"])
     for variable in reversed(container.get("env", [])):
