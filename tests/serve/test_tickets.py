@@ -175,6 +175,22 @@ def test_an_idle_watcher_keeps_no_memory_of_its_largest_event(lab: Lab) -> None:
 
 
 @pytest.mark.extended
+def test_r87_watchers_that_are_up_to_date_share_the_bound_on_old_values(lab: Lab) -> None:
+    """The events have 1,440 MB."""
+    member = filled(lab, 24)
+    member.restart()
+    # The old values are then in the kernel's cache, from where a quick poll could copy them.
+    member.client.call("Range", **ALL)
+    request = rpc_pb2.WatchRequest(create_request={"prev_kv": True, **ALL}).SerializeToString()
+    for _ in range(60):
+        ask_without_reading(lab, member, "Watch/Watch", request)
+    until(lambda: member.metric("etcd_debugging_mvcc_watcher_total") == 60)
+    before = member.process.memory()
+    member.client.call("DeleteRange", **ALL)
+    until(lambda: "stalled streams are reset" in member.process.log())
+    assert member.process.memory() < before + 600 * MB
+
+
 def test_r87_watchers_of_old_values_share_one_bound(lab: Lab) -> None:
     """The events have 960 MB."""
     member = filled(lab, 24)

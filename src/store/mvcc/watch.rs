@@ -222,7 +222,7 @@ impl Watchers {
         self.respond(keys, through, Patience::WaitForDisk)
     }
 
-    /// The result of [`Watchers::poll`], if it takes little time (rule R62).
+    /// The result of [`Watchers::poll`], if it takes little time and memory (rule R62).
     pub fn poll_if_quick(&mut self, keys: &Keys) -> Option<Vec<WatchResponse>> {
         let through = self.collect_hits(keys);
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
@@ -357,7 +357,7 @@ impl Watchers {
 /// Whether a poll may wait for values.
 #[derive(Clone, Copy)]
 enum Patience {
-    /// A value that is not at hand counts as being repaired.
+    /// A value counts as being repaired if it is not at hand, or would make the response large.
     None,
     WaitForDisk,
 }
@@ -492,6 +492,10 @@ impl Watcher {
                 revisions += 1;
             }
             bytes += event.encoded_len();
+            // One revision can have any size, and only a patient poll has room reserved (rule R87).
+            if bytes > RESPONSE_BYTES && matches!(reading.patience, Patience::None) {
+                return Err(Error::Repairing);
+            }
             events.push(event);
         }
         cache.keep(wanted, &events);
