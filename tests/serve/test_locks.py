@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from members import Lab, Member, found, until
+from budget import trace_syncs
+from members import Lab, Member, found, stop, until
 from network import Network, links
 from rpc import PATIENCE, fails
 
@@ -77,3 +78,20 @@ def test_a_call_that_is_cancelled_during_its_first_write_leaves_no_key(lab: Lab,
     # The key is written, and then deleted.
     until(lambda: leader.client.call("Range", key=b"l/2").header.revision == before + 2)
     assert leader.client.get(b"l/2") is None
+
+
+def test_a_stopping_member_first_withdraws_the_keys_of_cancelled_calls(lab: Lab, path: str) -> None:
+    member = lab.single()
+    grant_leases(member)
+    queue_up(member, path, 1).result()
+    method: Any = member.client.channel.unary_unary(path)
+    # Each call gets a lease of its own. They are more than the write gate admits at once.
+    calls = [method.future(b"\x0a\x01l", PATIENCE) for _ in range(200)]
+    queue = {"key": b"l/", "range_end": b"l0", "count_only": True}
+    until(lambda: member.client.call("Range", **queue).count == 201)
+    trace_syncs(lab, member, "-e", "inject=fdatasync:delay_enter=100ms")
+    for call in calls:
+        call.cancel()
+    stop(member, how=signal.SIGTERM)
+    member.restart()
+    assert member.client.call("Range", **queue).count == 1

@@ -7,7 +7,7 @@ use laconic_history::Stock;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::ResponseHeader;
 use laconic_mvcc::state::State;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
@@ -39,6 +39,8 @@ pub struct Api {
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
     pub stopping: CancellationToken,
+    /// Each call that may have to withdraw its key from a lock's queue holds a receiver of this.
+    pub candidates: watch::Sender<()>,
     /// Room for watchers.
     watchers: Semaphore,
 }
@@ -61,6 +63,7 @@ impl Api {
             passwords: Passwords::new(flags.bcrypt_cost),
             tokens,
             stopping: CancellationToken::new(),
+            candidates: watch::Sender::new(()),
             watchers: Semaphore::new(flags.max_watchers as usize),
             flags,
         })

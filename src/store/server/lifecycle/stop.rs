@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use laconic_history::Event;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::token_file;
 use crate::api::context::Api;
@@ -41,9 +41,7 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
     transfer_leadership(&api).await;
     api.stopping.cancel();
     tokio::select! {
-        waited = timeout(DRAIN_TIMEOUT, drained) => if waited.is_err() {
-            tracing::warn!("closing the client connections that are still open");
-        },
+        () = finish_calls(&api, drained) => {}
         // The operator does not want to wait.
         _ = interrupt.recv() => {}
     }
@@ -54,6 +52,17 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
         async { tokio::join!(evidence::save(&api, storage), token_file::save(api.clone())) };
     let _ = timeout(SAVE_TIMEOUT, saved).await;
     api.node.inbox.send(DriverEvent::Stop(Ok(()))).await;
+}
+
+/// Waits for the calls in progress, and for the clean-up of the Lock calls that have not won.
+async fn finish_calls(api: &Api, drained: impl Future) {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    if timeout_at(deadline, drained).await.is_err() {
+        tracing::warn!("closing the client connections that are still open");
+    }
+    if timeout_at(deadline, api.candidates.closed()).await.is_err() {
+        tracing::warn!("the keys of some waiting locks may stay until their leases end");
+    }
 }
 
 /// Tells the history and the other members that this one ends, with this `failure` or without one.

@@ -11,7 +11,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Keys, Revision, Version};
 use laconic_mvcc::watch::Subscription;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::stream::{Requests, Responses};
@@ -159,6 +159,8 @@ struct Claim {
     candidate: LeaderKey,
     /// The revision of the write. A later one shows that another call has taken the key over.
     revision: Revision,
+    /// A stopping member waits for its claims, because a key that is left behind blocks the queue.
+    _delays_stop: watch::Receiver<()>,
 }
 
 impl Claim {
@@ -230,6 +232,7 @@ impl Drop for Withdrawal {
 /// Writes the candidate's key. One from an earlier call with the same lease keeps its place.
 async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Error> {
     let CampaignRequest { name, mut lease, value } = request;
+    let _delays_stop = api.candidates.subscribe();
     if lease == 0 {
         let request = LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 };
         lease = lease::grant(api.clone(), request).await?.id;
@@ -246,7 +249,7 @@ async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Erro
     let created = api.node.view().state.keys.get(&candidate.key).map(|own| own.create_revision());
     candidate.create_revision =
         created.filter(|it| *it <= revision).ok_or(Error::SessionExpired)?;
-    Ok(Claim { candidate, revision })
+    Ok(Claim { candidate, revision, _delays_stop })
 }
 
 /// Runs [`enqueue`] in a task of its own. If the client leaves meanwhile, the write may still take
