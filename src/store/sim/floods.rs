@@ -212,6 +212,31 @@ fn r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
 }
 
 #[test]
+fn r87_a_burst_of_small_puts_takes_few_syncs_on_a_slow_disk() {
+    let sync = Micros::from_millis(500);
+    for (members, host) in [(1, 0), (3, 0), (3, 1)] {
+        let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
+        let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
+        setup.set_delays(Micros(300), sync);
+        let mut cluster = Cluster::for_load(1, setup);
+        let gate = Gate::new(Window::for_writes(2));
+        let mut front = Front { host, gate, admitted: BTreeMap::new() };
+        for puts in [1, 1, 1, 1, 1, 1_000] {
+            let began = cluster.now;
+            for _ in 0..puts {
+                front.send(&mut cluster, GREEDY, 10);
+            }
+            while !front.admitted.is_empty() {
+                cluster.run_for(STEP);
+                front.take_answered(&mut cluster);
+            }
+            let syncs = cluster.now.since(began).0 / sync.0;
+            assert!(syncs <= SYNCS_AFTER_A_FLOOD, "{puts} puts take {syncs} syncs");
+        }
+    }
+}
+
+#[test]
 fn r52_one_sync_carries_all_large_writes_that_wait() {
     let settings = Settings::for_goals(Goals::FAILOVER, Micros(0));
     let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(3, settings) };

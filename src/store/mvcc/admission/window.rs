@@ -106,7 +106,12 @@ impl Window {
         // A disk that is slow for many bytes must not make the window grow without end.
         let for_syncs = SYNCS_IN_A_ROW * batch_time.min(LONGEST_BACKLOG).0;
         let wanted = self.min.saturating_mul(self.path.0 + for_syncs) / SHORT_PATH.0;
-        let backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
+        let mut backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
+        if self.quickest.0 <= for_syncs {
+            // The writes wait only for syncs, so their rate shows the window's size and not the
+            // cluster's speed. Assume that the cluster can finish the smallest window in a period.
+            backlog = backlog.max(self.max_bulk.min(self.min * for_syncs / PERIOD.0));
+        }
         // A window of this size holds `max_bulk`, if its writes are like those of this period.
         let for_bulk =
             (self.max_bulk * self.ended).checked_div(self.ended_bulk).unwrap_or(self.max);
