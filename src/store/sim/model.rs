@@ -214,6 +214,17 @@ impl Model {
         let revision = point.revision;
         let [.., before, after] = &self.keys[..] else { unreachable!("the first revision is 1") };
         for (prefix, max_bytes) in point.limits.clone() {
+            if let Some(drawn) = point.drawn.get_mut(&prefix) {
+                let refunds = |old: &&KeyValue| {
+                    let is_deleted =
+                        after.get(&old.key).is_none_or(|new| new.create_revision == revision);
+                    let is_older = old.create_revision < point.full_from[&prefix];
+                    old.key.starts_with(&prefix) && is_deleted && is_older
+                };
+                for old in before.values().filter(refunds) {
+                    *drawn = drawn.saturating_sub(cost(&old.key, &old.value).min(1_024));
+                }
+            }
             let is_put =
                 |it: &&KeyValue| it.mod_revision == revision && it.key.starts_with(&prefix);
             let puts = Vec::from_iter(after.values().filter(is_put));

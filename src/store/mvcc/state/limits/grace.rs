@@ -66,6 +66,14 @@ impl Grace {
         self.drawn += drawn;
     }
 
+    /// Deleting a key gives back what its last update may have drawn, so that a clean-up never
+    /// empties the pool. A key from the time of the grace gives nothing, or a loop could go on.
+    pub fn on_deleted(&mut self, old: &Version) {
+        if old.create_revision() <= self.since {
+            self.drawn = self.drawn.saturating_sub(quota_bytes(old).min(MAX_DRAWN_BYTES));
+        }
+    }
+
     pub const fn on_compaction(&mut self) {
         self.drawn = 0;
     }

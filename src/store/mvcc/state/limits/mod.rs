@@ -168,6 +168,11 @@ impl Limits {
             let old = by_key().flat_map(|changes| &changes[0].old);
             sums.on_revision(keys, kept, old.map(quota_bytes).sum());
 
+            let deletions = own.iter().filter(|change| change.new.numbers().is_deletion());
+            for old in deletions.flat_map(|change| &change.old) {
+                grace.on_deleted(old);
+            }
+
             let put_bytes: u64 = own.iter().map(added_by).sum();
             if put_bytes == 0 {
                 continue;

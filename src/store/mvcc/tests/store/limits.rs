@@ -95,6 +95,29 @@ fn r86_a_full_prefix_takes_a_few_small_keys_with_leases() {
 }
 
 #[test]
+fn r86_a_clean_up_never_empties_the_pool_but_a_loop_does() {
+    let update_and_delete = |state: &mut State, key: String, value_bytes| {
+        write(state, put_with(&key, value_bytes, 7))?;
+        let deletion = DeleteRangeRequest { key: key.into(), ..Default::default() };
+        write(state, Request::DeleteRange(deletion))
+    };
+    let mut state = limited(1 << 20, 0);
+    state.apply(Write::BeginGrace(())).unwrap();
+    state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
+    let keys = || (0..300).map(|number| format!("/a/{number}"));
+    for key in keys() {
+        write(&mut state, put_with(&key, 300, 0)).unwrap();
+    }
+    let limit = Limit { prefix: "/a/".into(), max_bytes: 1, writes_per_second: 0 };
+    state.apply(Write::Limit(limit)).unwrap();
+    for key in keys() {
+        assert_eq!(update_and_delete(&mut state, key, 900), Ok(()));
+    }
+    let rounds = (0..1_000).filter(|_| update_and_delete(&mut state, "/a/l".into(), 88).is_ok());
+    assert_eq!(rounds.count(), (16 << 10) / 128);
+}
+
+#[test]
 fn r86_the_running_sums_equal_a_new_count_after_each_compaction() {
     let delete = |key: &'static str| {
         Request::DeleteRange(DeleteRangeRequest { key: key.into(), ..Default::default() })
