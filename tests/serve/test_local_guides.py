@@ -57,7 +57,7 @@ def test_troubleshoot(lab: Lab) -> None:
         "The quota is full: 127.0.0.1 (quota_full, hurt)",
         "to the key /jobs/state",
         """etcdctl compact $(etcdctl endpoint status -w fields | awk '/"Revision"/ {print $3;""",
-        "contain it with `laconic limit /jobs/",
+        "contain it with `laconic limit /jobs/state ",
         "prefix limit exceeded: /jobs/ may hold 1000000 bytes with its history",
         "/jobs/ 1.3 MB 1 MB",
     ]

@@ -13,12 +13,26 @@ use crate::trend::Growth;
 
 /// A prefix may take this part of the room that the others leave. There may be several culprits.
 const SHARE_OF_ROOM: Percent = Percent(25);
+/// A key with this part of its prefix's writes is limited instead of that prefix.
+const MAIN_KEY: Percent = Percent(90);
 
 /// What a writer writes to.
 pub enum Target<'a> {
     Prefix(&'a str),
     /// One key, which it keeps rewriting.
     Key(&'a str),
+}
+
+impl<'a> Target<'a> {
+    /// The key that has nearly all writes to a prefix in `sum`, or else the same target. A member
+    /// checks a key against its whole store, but its history may miss a prefix's quiet writers.
+    fn narrowed(self, sum: &'a Slice) -> Target<'a> {
+        let Target::Prefix(prefix) = self else { return self };
+        let under = |rows: &'a [Use]| rows.iter().filter(move |row| row.what.starts_with(prefix));
+        let written = under(&sum.sources).map(|row| row.tally.bytes_written).sum();
+        let is_main = |key: &&Use| MAIN_KEY.is_reached(key.tally.bytes_written, written);
+        under(&sum.keys).find(is_main).map_or(self, |key| Target::Key(&key.what))
+    }
 }
 
 /// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
@@ -62,7 +76,7 @@ pub fn command(
     target: Target,
     sum: &Slice,
 ) -> Option<Vec<String>> {
-    let (prefix, rate) = match target {
+    let (prefix, rate) = match target.narrowed(sum) {
         Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
         Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
             (key, Some("--writes=1".to_owned()))
@@ -96,6 +110,15 @@ pub fn step(words: &[String]) -> String {
 
 fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
     context.evidence.authority().map_or(&[], |member| &member.prefix_limits)
+}
+
+/// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
+pub fn drop_contained(context: &Context, sum: &mut Slice, room: u64) {
+    let holds = |it: &&PrefixLimit| (1..it.bytes.saturating_add(room)).contains(&it.max_bytes);
+    for limit in limits(context).iter().filter(holds) {
+        sum.sources.retain(|row| !row.what.starts_with(&limit.prefix));
+        sum.keys.retain(|row| !row.what.starts_with(&limit.prefix));
+    }
 }
 
 /// In how many seconds the store's `growth` reaches the `quota`, if the limits let it get there.

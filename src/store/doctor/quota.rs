@@ -34,6 +34,8 @@ struct Filling {
     period: Period,
     bytes_per_second: f64,
     quota: u64,
+    /// What was left of the quota at the end.
+    room: u64,
 }
 
 impl Filling {
@@ -48,7 +50,8 @@ impl Filling {
         };
         let period = Period::new(from, end.until);
         let bytes_per_second = top.peak.saturating_sub(base) as f64 / period.seconds();
-        Some(Filling { period, bytes_per_second, quota: top.limit })
+        let room = top.limit.saturating_sub(top.value);
+        Some(Filling { period, bytes_per_second, quota: top.limit, room })
     }
 
     /// The longest retention whose history fits beside this many `live` bytes.
@@ -172,7 +175,10 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
     // History that a retention can hold needs no limit, and is no fault of its steady writers.
     let needs_limit =
         storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none());
-    let written = context.sum(filling.period.widened(SECOND, SECOND));
+    let mut written = context.sum(filling.period.widened(SECOND, SECOND));
+    if !is_full {
+        containment::drop_contained(context, &mut written, filling.room);
+    }
     let writer = match new_writes(context, &filling, &written) {
         Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| needs_limit)),
         None => top_writer(&written).filter(|_| needs_limit || stopped.is_none()),

@@ -44,6 +44,33 @@ fn a_prefix_is_limited_only_if_no_other_client_has_written_there() {
 }
 
 #[test]
+fn a_key_that_fills_its_prefix_alone_is_limited_instead_of_the_prefix() {
+    for (covers_other_keys, limited) in [(false, Some("/jobs/1")), (true, None)] {
+        let mut world = filling();
+        let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
+        let (who, what) = (CLIENT.into(), "/jobs/1".into());
+        let row = Use { who, what, covers_other_keys, tally, ..Use::default() };
+        world.each(LEADER, 0..100, |_, slice| row.add_to(&mut slice.keys));
+        world.each(LEADER, 99..100, |_, slice| slice.standing.no_space_us = 1);
+        world.level(Stock::Quota, |second| Level::new(second * 500_000, QUOTA / 2));
+        let troubles = world.diagnose().troubles;
+        let full = troubles.iter().find(|it| it.kind == Kind::QuotaFull).unwrap();
+        assert_eq!(full.containment.as_ref().map(|words| &*words[2]), limited);
+    }
+}
+
+#[test]
+fn the_forecast_blames_the_prefix_that_no_limit_holds() {
+    let mut world = filling();
+    let tally = Tally { commits: 10, bytes_written: 300_000, ..requests(10) };
+    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/mail/", tally));
+    let (prefix, bytes, max_bytes) = ("/jobs/".to_owned(), 30_000_000, 40_000_000);
+    let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
+    world.evidence.members[0].prefix_limits.push(limit);
+    assert_eq!(world.trouble().containment.unwrap()[2], "/mail/");
+}
+
+#[test]
 fn a_name_that_needs_quotes_gets_them() {
     let advice = |key| rewriting(key, false).trouble().advice;
     assert!(advice("my job's").contains(r"`laconic limit 'my job'\''s' --bytes=25MB --writes=1`"));
