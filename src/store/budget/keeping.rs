@@ -8,11 +8,14 @@ use laconic_doctor::{size, time_of_day};
 use laconic_history::counts::Observation;
 use laconic_history::{Event, Evidence, MemberHistory, Period, Slice};
 pub use laconic_mvcc::control::Resource;
-use laconic_mvcc::control::{Balance, BudgetDecision, BudgetNews, Choice, Obstacle, Shortfall};
+use laconic_mvcc::control::{
+    Balance, Budget, BudgetDecision, BudgetNews, Choice, Obstacle, Shortfall,
+};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::findings::Finding;
+use super::price::Settings;
 use super::shares::Share;
 use super::totals::{Totals, leader_of};
 
@@ -110,18 +113,34 @@ fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> Str
     format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
 }
 
+/// Names the one of the `settings` that keeps writes from waiting longer than `wait`.
+fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
+    // A write may wait for half of the latency goal, and for about a quarter of the timeout.
+    let suits_latency = 2 * wait.0 < settings.latency_goal.0;
+    let is_near_timeout = 5 * wait.0 >= settings.election_timeout.0;
+    if wait >= Budget::MAX_WAIT {
+        "Raise the budget, because no setting lets writes wait longer."
+    } else if wait == settings.goals.batch_wait && wait > Micros(0) {
+        "Raise the budget, or let writes wait longer by removing `--batch-wait`."
+    } else if !(suits_latency && is_near_timeout) {
+        "Raise the budget, or let writes wait longer with `--latency-goal`."
+    } else if settings.goals.failover.is_some() {
+        "Raise the budget, or let writes wait longer with `--failover-goal`."
+    } else {
+        "Raise the budget, or let writes wait longer with `--election-timeout`."
+    }
+}
+
 /// What the operator can do about `obstacle`.
-const fn remedy(obstacle: Obstacle, resource: Resource) -> &'static str {
+fn remedy(obstacle: Obstacle, resource: Resource, settings: &Settings) -> &'static str {
     match (obstacle, resource) {
-        (Obstacle::LongestWait(_), _) => {
-            "Raise the budget, or let writes wait longer with `--latency-goal`."
-        }
+        (Obstacle::LongestWait(wait), _) => remedy_for_wait(wait, settings),
         (Obstacle::SerialWrites, _) => {
             "Let that client write less often, or put several writes into one transaction."
         }
         (Obstacle::Forwarding, _) => "Send the writes to the leader, or raise the budget.",
         (Obstacle::Reads, _) => {
-            "Use serializable reads, renew leases less often, or send both to the leader."
+            "Use serializable reads, renew leases less often, or raise the budget."
         }
         (Obstacle::Heartbeats, _) => "Raise `--failover-goal`, or raise the budget.",
         (Obstacle::FixedCosts, Resource::Messages) => {
@@ -328,7 +347,12 @@ impl Keeping {
     }
 
     /// A finding for each limit that cannot be met, with who spends it.
-    pub(super) fn findings(&self, clients: &[Share], prefixes: &[Share]) -> Vec<Finding> {
+    pub(super) fn findings(
+        &self,
+        clients: &[Share],
+        prefixes: &[Share],
+        settings: &Settings,
+    ) -> Vec<Finding> {
         let finding = |balance: &Balance| {
             let outlook = outlook_words(balance);
             let mut words = if self.unmet_now.contains(&balance.resource) {
@@ -344,7 +368,7 @@ impl Keeping {
                 }
             }
             if let Some(shortfall) = balance.shortfall {
-                words += &format!(" {}", remedy(shortfall.obstacle, balance.resource));
+                words += &format!(" {}", remedy(shortfall.obstacle, balance.resource, settings));
             }
             Finding::new("budget_not_met", words)
         };
@@ -388,5 +412,25 @@ impl Keeping {
             blocks.push(Block::List(latest.iter().map(NewsRow::line).collect()));
         }
         blocks
+    }
+}
+
+#[test]
+fn the_remedy_names_the_setting_that_bounds_the_wait() {
+    let ms = Micros::from_millis;
+    for (wait, batch_wait, latency_goal, failover, expected) in [
+        (50, 0, 100, Some(3_000), "`--latency-goal`"),
+        (0, 0, 100, Some(3_000), "`--latency-goal`"),
+        (5, 5, 1_000, Some(3_000), "`--batch-wait`"),
+        (500, 0, 5_000, Some(3_000), "`--failover-goal`"),
+        (500, 0, 5_000, None, "`--election-timeout`"),
+        (1_000, 0, 5_000, None, "no setting"),
+    ] {
+        let mut settings = Settings::of(&[], &Evidence::default());
+        settings.goals.batch_wait = ms(batch_wait);
+        settings.goals.failover = failover.map(ms);
+        settings.latency_goal = ms(latency_goal);
+        settings.election_timeout = ms(2_000);
+        assert!(remedy_for_wait(ms(wait), &settings).contains(expected), "{expected}");
     }
 }

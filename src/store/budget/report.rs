@@ -272,14 +272,14 @@ impl Report {
         let budget = Keeping::of(all, &totals, evidence, period);
         let clients = totals.shares(totals.clients.clone());
         let prefixes = totals.shares(totals.busy_prefixes());
-        let mut found = budget.findings(&clients, &prefixes);
+        let settings = Settings::of(all, evidence);
+        let mut found = budget.findings(&clients, &prefixes, &settings);
         found.extend(findings(all, &totals, storage.as_ref()));
         let etcd = EtcdCosts::of(evidence, period);
         if etcd.is_some() {
             found.clear();
         }
         let latency = Latency::of(all, &totals);
-        let settings = Settings::of(all, evidence);
         let reported_limits = limit_rows(&settings.limits, &totals, &latency, &changes);
         Report {
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),

@@ -52,6 +52,9 @@ pub struct Budget {
 }
 
 impl Budget {
+    /// No write waits longer for a budget, whatever the goals allow.
+    pub const MAX_WAIT: Micros = Micros::from_seconds(1);
+
     /// Whether it limits nothing.
     pub fn is_empty(&self) -> bool {
         *self == Budget::default()

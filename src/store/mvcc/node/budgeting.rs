@@ -6,11 +6,8 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::Action;
-use crate::control::{Bounds, Pace, Steering};
+use crate::control::{Bounds, Budget, Pace, Steering};
 use crate::frame::{DiskMeter, Frame};
-
-/// No write waits longer for a budget, whatever the goals allow.
-const MAX_WAIT: Micros = Micros::from_seconds(1);
 
 impl Node {
     /// The state of the budget, if this member leads and has one.
@@ -87,7 +84,7 @@ impl Node {
         // A client that waits longer would make its member check on the leader.
         let for_stability = Micros(self.settings.patience().0 / 2);
         let stated = Some(self.settings.goals.batch_wait).filter(|wait| *wait > Micros(0));
-        for_latency.min(for_stability).min(stated.unwrap_or(MAX_WAIT))
+        for_latency.min(for_stability).min(stated.unwrap_or(Budget::MAX_WAIT))
     }
 
     fn record_wait(&mut self, Micros(before): Micros, Micros(after): Micros) {
