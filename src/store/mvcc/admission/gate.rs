@@ -2,6 +2,7 @@
 
 use laconic_raft::Micros;
 
+use super::cost::cost_of;
 use super::queue::{FairQueue, Flow, QueuePosition};
 use super::window::{Ended, Window};
 
@@ -63,7 +64,9 @@ impl<T> Gate<T> {
 
     /// Tells the window how long an admitted write has taken.
     pub fn on_ended(&mut self, now: Micros, ended: Ended) {
-        self.window.on_ended(now, ended, self.queue.count() > 0);
+        // A shorter queue is ordinary load, which gains from larger batches.
+        let waiting_cost = self.waiting() as u64 + cost_of(self.waiting_bytes);
+        self.window.on_ended(now, ended, waiting_cost > self.window.size());
     }
 
     /// An admitted request has turned out to have this much more `cost`.

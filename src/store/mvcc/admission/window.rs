@@ -19,7 +19,7 @@ const MAX_WRITES: u64 = 4_096;
 const MAX_BULK: u64 = 1_200;
 /// The size is chosen anew after this time.
 const PERIOD: Micros = Micros::from_millis(100);
-/// Under a flood, an admitted request is assumed to take at most this many times as long as its
+/// In the smallest window, a request is assumed to take at most this many times as long as its
 /// path. Any further delay shows that the path itself has become slower.
 const MAX_STRETCH: u64 = 4;
 
@@ -38,8 +38,9 @@ pub struct Ended {
 /// log. A slow disk, a long link or a batch wait delays even the quickest request, and needs that
 /// much more in progress for the same rate.
 ///
-/// Under a flood, even the quickest request waits behind the others in the window. A window that
-/// followed that time would grow on its own backlog, so it keeps the time from before the flood.
+/// Under a flood, even the quickest request waits behind the others in the window, and each sync
+/// has more bytes. A window that followed those times would grow on its own backlog, so it keeps
+/// the times from before the flood.
 #[derive(Debug)]
 pub struct Window {
     min: u64,
@@ -48,8 +49,11 @@ pub struct Window {
     size: u64,
     /// The quickest request that has ended in this period.
     quickest: Micros,
-    /// How long a write takes when it waits behind no other.
+    /// How long a write takes when it waits behind no other, and its [`Ended::batch_time`] then.
     path: Micros,
+    batch_time: Micros,
+    /// How long a write of the present flood would take in the smallest window.
+    flooded_path: Micros,
     /// The cost of the requests that have ended in this period, and their bulk.
     ended: u64,
     ended_bulk: u64,
@@ -59,14 +63,15 @@ pub struct Window {
 impl Window {
     /// A window of a size from `min` to `max`.
     pub const fn new(min: u64, max: u64) -> Window {
-        let never = Micros::NEVER;
         Window {
             min,
             max,
             max_bulk: max,
             size: min,
-            quickest: never,
-            path: never,
+            quickest: Micros::NEVER,
+            path: Micros(0),
+            batch_time: Micros(0),
+            flooded_path: Micros(0),
             ended: 0,
             ended_bulk: 0,
             period_began: Micros(0),
@@ -89,7 +94,7 @@ impl Window {
         self.size
     }
 
-    /// A write has ended `now`. The window `is_flooded` if other writes wait for their turn.
+    /// A write has ended `now`. The window `is_flooded` if more writes wait than it can hold.
     pub fn on_ended(&mut self, now: Micros, ended: Ended, is_flooded: bool) {
         let Ended { cost, took, batch_time } = ended;
         self.quickest = self.quickest.min(took);
@@ -100,12 +105,11 @@ impl Window {
         if period < PERIOD.max(self.quickest) {
             return;
         }
-        let shortest_path = Micros(self.quickest.0 / MAX_STRETCH);
-        self.path =
-            if is_flooded { self.path.clamp(shortest_path, self.quickest) } else { self.quickest };
+        self.learn_times(batch_time, is_flooded);
+        let path = self.path.0.max(self.flooded_path.0 / MAX_STRETCH);
         // A disk that is slow for many bytes must not make the window grow without end.
-        let for_syncs = SYNCS_IN_A_ROW * batch_time.min(LONGEST_BACKLOG).0;
-        let wanted = self.min.saturating_mul(self.path.0 + for_syncs) / SHORT_PATH.0;
+        let for_syncs = SYNCS_IN_A_ROW * self.batch_time.min(LONGEST_BACKLOG).0;
+        let wanted = self.min.saturating_mul(path + for_syncs) / SHORT_PATH.0;
         let mut backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
         if self.quickest.0 <= for_syncs {
             // The writes wait only for syncs, so their rate shows the window's size and not the
@@ -121,5 +125,21 @@ impl Window {
         self.ended = 0;
         self.ended_bulk = 0;
         self.period_began = now;
+    }
+
+    /// Under a flood, a time may fall freely. It rises only as far as the window's own growth
+    /// cannot explain.
+    fn learn_times(&mut self, batch_time: Micros, is_flooded: bool) {
+        let follow =
+            |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);
+        if is_flooded {
+            self.path = self.path.min(self.quickest);
+            self.flooded_path = follow(self.flooded_path, self.quickest);
+            self.batch_time = follow(self.batch_time, batch_time);
+        } else {
+            self.path = self.quickest;
+            self.flooded_path = Micros(0);
+            self.batch_time = batch_time;
+        }
     }
 }

@@ -124,3 +124,21 @@ fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
     assert_eq!(size_after(3), 100);
     assert_eq!(size_after(200), 500);
 }
+
+#[test]
+fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
+    let mut window = Window::for_writes(2);
+    let mut now = Micros(0);
+    // The cluster finishes a cost of 2 in a millisecond, and a sync takes an eighth of a write.
+    let mut size_after = |delay_millis: u64| {
+        for _ in 0..5_000 {
+            now += Micros::from_millis(8);
+            let took = window.size() / 2;
+            let batch_time = Micros::from_millis(delay_millis + took / 8);
+            window.on_ended(now, Ended { batch_time, ..write(16, delay_millis + took) }, true);
+        }
+        window.size()
+    };
+    assert_eq!(size_after(0), 128);
+    assert!(size_after(100) > 500, "the disk itself has become slow");
+}
