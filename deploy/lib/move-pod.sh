@@ -9,8 +9,8 @@ readonly POD_MARKER=/etc/kubernetes/pki/etcd/laconic-marker
 grace_edits() {
     local key=terminationGracePeriodSeconds probes='/^    (liveness|startup)Probe:$/,/^    [a-z]/'
     if [ "$target" = laconic ] && ! grep -q "$key" "$MANIFEST"; then
-        echo "s/^  volumes:/  $key: 3660\\n&/"
-        echo "$probes s/^      timeoutSeconds:/      $key: 30\\n&/"
+        printf '%s\n' "s/^  volumes:/  $key: 3660\\n&/"
+        printf '%s\n' "$probes s/^      timeoutSeconds:/      $key: 30\\n&/"
     elif [ "$target" = etcd ] && grep -qx "  $key: 3660" "$MANIFEST"; then
         echo "/^ *$key: (3660|30)$/d"
     fi
