@@ -87,7 +87,7 @@ def test_a_stopping_member_first_withdraws_the_keys_of_cancelled_calls(lab: Lab,
     method: Any = member.client.channel.unary_unary(path)
     # Each call gets a lease of its own. They are more than the write gate admits at once.
     calls = [method.future(b"\x0a\x01l", PATIENCE) for _ in range(200)]
-    queue = {"key": b"l/", "range_end": b"l0", "count_only": True}
+    queue: dict[str, Any] = {"key": b"l/", "range_end": b"l0", "count_only": True}
     until(lambda: member.client.call("Range", **queue).count == 201)
     trace_syncs(lab, member, "-e", "inject=fdatasync:delay_enter=100ms")
     for call in calls:
