@@ -64,7 +64,7 @@ impl<T> Gate<T> {
 
     /// Tells the window how long an admitted write has taken.
     pub fn on_ended(&mut self, now: Micros, ended: Ended) {
-        // A shorter queue is ordinary load, which gains from larger batches.
+        // A queue that would fit into the window is no flood: such load gains from larger batches.
         let waiting_cost = self.waiting() as u64 + cost_of(self.waiting_bytes);
         self.window.on_ended(now, ended, waiting_cost > self.window.size());
     }

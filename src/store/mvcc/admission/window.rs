@@ -127,8 +127,9 @@ impl Window {
         self.period_began = now;
     }
 
-    /// Under a flood, a time may fall freely. It rises only as far as the window's own growth
-    /// cannot explain.
+    /// Updates the estimated times. Under a flood, a window of twice the smallest size may itself
+    /// have doubled a measured time. So an estimate then rises only to the measurement divided by
+    /// the window's growth. A shorter measurement always lowers the estimate.
     fn learn_times(&mut self, batch_time: Micros, is_flooded: bool) {
         let follow =
             |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);
