@@ -61,9 +61,9 @@ class Requests:
 
 
 ALL = {
-    "put": Requests("KV/Put", put, KEYS, 96_000, 0.5),
-    "get": Requests("KV/Range", get, KEYS, 82_000, 0.5),
-    "page of 40": Requests("KV/Range", page, 1_024, 270_000, 5),
+    "put": Requests("KV/Put", put, KEYS, 88_000, 0.5),
+    "get": Requests("KV/Range", get, KEYS, 72_000, 0.5),
+    "page of 40": Requests("KV/Range", page, 1_024, 250_000, 5),
     "put of 100 kB": Requests("KV/Put", large_put, 512, 1_470_000, 12, wave=4),
 }
 
