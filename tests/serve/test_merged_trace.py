@@ -85,9 +85,11 @@ def test_every_message_has_its_arrow_although_spans_are_sampled(lab: Lab) -> Non
     spans = [it for it in trace.slices(f"{follower.name} spans") if "send forward" in it["name"]]
     assert 0 < len(spans) < forwards(trace, members)
     assert spans[0]["name"] == f"send forward (replicate) to {leader.name}"
-    # Spans and records have different clocks in a member's file.
-    sendings = [it["ts"] for it in trace.slices("forward (replicate)")]
-    assert min(abs(span["ts"] - at) for span in spans for at in sendings) < 5_000
+    # Spans and records have different clocks in a member's file. If they agree, a span begins
+    # while its message is in flight, however long the member was kept waiting.
+    flights = [(it["ts"], it["ts"] + it["dur"]) for it in trace.slices("forward (replicate)")]
+    gaps = [max(sent - it["ts"], it["ts"] - arrived) for it in spans for sent, arrived in flights]
+    assert min(gaps) < 5_000
     assert "secret" not in trace.file.read_text()
 
     own = json.loads((lab.folder / f"traces/{follower.name}.json").read_text())
@@ -167,8 +169,11 @@ def test_bad_input_gets_one_line_and_the_rest_is_drawn(lab: Lab) -> None:
     assert f"no file has records of {members[1].name}" in Merged(lab, leader, third).output
     assert refusal("merged.json") == "merged.json: not a member's file from --chrome-trace"
 
+    frames, broken = '"frames":"', '"frames":"AAAA'
     for damaged, reason in [
-        (text.replace('"frames":"', '"frames":"AAAA', 1), r"line \d+: its records are damaged"),
+        (text.replace(frames, broken, 1), r"line \d+: its records are damaged"),
+        # The records that are left begin after most of the puts.
+        (text.replace(frames, broken, text.count(frames) - 1), r"line \d+: its records are"),
         (text.replace("\n", "\n?", 3).replace("\n?", "\n", 2), "line 4: not an event of a trace"),
         ("", "not a member's file"),
     ]:

@@ -71,7 +71,7 @@ pub fn trace(endpoints: &Endpoints, last: Duration) -> Result<Recent, Failure> {
     let end = all.iter().filter_map(|one| aligned(one.rank, one.until)).max();
     let end = end.ok_or_else(|| Failure::environment(problems.join("; ")))?;
     let wanted_start = end.since(Micros(last.as_micros() as u64));
-    let start = wanted_start.max(complete_from(&rings).unwrap_or(end));
+    let start = wanted_start.max(complete_from(&rings, &[]).unwrap_or(end));
     let mut spans = Vec::new();
     for one in &all {
         let tree = |span: &Span| {

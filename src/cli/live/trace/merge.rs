@@ -27,6 +27,7 @@ impl MemberFiles {
         let mut notes = Vec::from_iter(note_on_old_files(&files));
         let mut rings = rings_of(&files)?;
         notes.extend(note_on_missing_members(&rings, &names));
+        let damaged = with_damaged_start(&rings, &files);
         let offsets = corrections(&rings);
         align(&mut rings, &offsets);
         let first_path = files.first().map(|file| file.path.clone()).unwrap_or_default();
@@ -34,7 +35,7 @@ impl MemberFiles {
 
         let times = || spans.values().flatten().flatten().map(|span| &span.time);
         let first_span = times().map(|time| Micros(time.start / 1_000)).min();
-        let start = complete_from(&rings).or(first_span);
+        let start = complete_from(&rings, &damaged).or(first_span);
         let start = start.ok_or_else(|| Failure::input_at(&first_path, "has no spans yet"))?;
         let last_span = times().map(|time| Micros(time.end / 1_000)).max();
         let last_records = rings.iter().filter_map(|ring| Some(ring.last()?.at));
@@ -92,6 +93,14 @@ fn rings_of(files: &[MemberFile]) -> Result<Vec<Vec<Record>>, Failure> {
         *earlier = file;
     }
     Ok(rings.into_values().map(|(_, ring)| ring).collect())
+}
+
+/// The members whose ring begins after a damaged line.
+fn with_damaged_start(rings: &[Vec<Record>], files: &[MemberFile]) -> Vec<Member> {
+    let damaged = files.iter().filter(|file| file.trace.has_damaged_start);
+    let firsts = damaged.filter_map(|file| file.trace.records.first());
+    let begins_a_ring = |first: &&Record| rings.iter().any(|ring| ring.first() == Some(first));
+    firsts.filter(begins_a_ring).map(|first| first.source).collect()
 }
 
 /// The spans of each member, by rank, with Unix times.

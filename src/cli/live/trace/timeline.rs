@@ -36,10 +36,14 @@ const fn has_wrapped(first: &Record) -> bool {
 }
 
 /// From when on no ring has lost a record. Before that, messages would lack one of their ends.
-pub fn complete_from(rings: &[Vec<Record>]) -> Option<Micros> {
+///
+/// The rings of the `damaged` members do not count, because a damaged line must not hide what the
+/// other members recorded.
+pub fn complete_from(rings: &[Vec<Record>], damaged: &[Member]) -> Option<Micros> {
     let firsts = || rings.iter().filter_map(|ring| ring.first());
-    let wrapped = firsts().filter(|first| has_wrapped(first)).map(|first| first.at).max();
-    wrapped.or_else(|| firsts().map(|first| first.at).min())
+    let wrapped = firsts().filter(|first| has_wrapped(first) && !damaged.contains(&first.source));
+    let latest = wrapped.map(|first| first.at).max();
+    latest.or_else(|| firsts().map(|first| first.at).min())
 }
 
 /// An event that gives a member the role that it had before the record `first` of its `ring`. The

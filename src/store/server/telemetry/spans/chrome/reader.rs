@@ -30,6 +30,8 @@ pub struct MemberTrace {
     pub spans: Vec<Vec<ClosedSpan>>,
     /// The first line that was skipped, and why. A last line that is cut off does not count.
     pub damage: Option<String>,
+    /// Whether a line before the first record was skipped.
+    pub has_damaged_start: bool,
 }
 
 /// One line of the file.
@@ -88,6 +90,7 @@ impl MemberTrace {
             }
             let added = Event::parse(&line).ok_or("not an event of a trace");
             let added = added.and_then(|event| trace.add(event, &mut trees));
+            trace.has_damaged_start |= added.is_err() && trace.records.is_empty();
             problem = added.err().map(|reason| format!("line {number}: {reason}"));
         }
         Ok(Some(trace))
@@ -106,6 +109,7 @@ impl MemberTrace {
             records: Vec::new(),
             spans: Vec::new(),
             damage: None,
+            has_damaged_start: false,
         })
     }
 
