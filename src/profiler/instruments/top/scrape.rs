@@ -70,7 +70,9 @@ impl Reading {
     /// # Errors
     /// If the status is not that of a replica.
     pub fn parse(status: &str, metrics: &str) -> Result<Reading, String> {
-        let status = serde_json::from_str(status).map_err(|error| format!("/status: {error}"))?;
+        let status = serde_json::from_str(status).map_err(|error| {
+            format!("/status: not the status of a replica: {}", text_file::json_reason(&error))
+        })?;
         Ok(Reading { status, metrics: by_series(metrics) })
     }
 
