@@ -651,7 +651,11 @@ fn perfetto_takes_a_members_own_file_and_the_merged_trace() {
     for row in ["3 members · row 1", "m2 role · row 5", "append (replicate) · row"] {
         assert!(merged.contains(row), "{merged}");
     }
-    let own = in_perfetto(&folder.path().join("data/traces/m2.json"))["rows"].to_string();
+    // A batch goes to only one follower, so the other follower may not have seen any.
+    let files = ["m1", "m2", "m3"].map(|it| folder.path().join(format!("data/traces/{it}.json")));
+    let has_led =
+        |file: &Path| fs::read_to_string(file).unwrap().contains("send append (replicate)");
+    let own = in_perfetto(files.iter().find(|file| has_led(file)).unwrap())["rows"].to_string();
     assert!(own.contains(" append (replicate) "), "{own}");
 }
 

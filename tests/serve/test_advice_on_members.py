@@ -28,7 +28,7 @@ def test_a_member_that_never_joined(lab: Lab, size: int, option: str, remedy: st
     operator = Operator(leader)
     with running(writer(leader)):
         variables = operator.add(new, option)
-        advice = operator.advice("missing_member", "Start it")
+        advice = operator.advice("missing_member", "with --initial-cluster-state=existing")
         if remedy == "start":
             new.start(env=variables)
         else:

@@ -14,6 +14,7 @@ import pytest
 from api_server import MAPS, Api, start_api_server
 from guides import BIN, ETCD_3_7, NAMES, Machines, blocks
 from members import PORTS, ROOT, Lab, run, until
+from rpc import Client
 
 SCRIPT = ROOT / "deploy/laconic-move"
 UNDONE = [
@@ -44,13 +45,14 @@ class Moving:
         self.variables = self.machines.with_faulty_ssh()
         self.acknowledged: list[bytes] = []
         self.stopped = threading.Event()
-        writer = threading.Thread(target=self.write)
+        # The clients are made first, so that they are closed after the writer has stopped.
+        clients = [self.machines.client(name) for name in NAMES]
+        writer = threading.Thread(target=self.write, args=(clients,))
         writer.start()
         lab.cleanup.callback(writer.join)
         lab.cleanup.callback(self.stopped.set)
 
-    def write(self) -> None:
-        clients = [self.machines.client(name) for name in NAMES]
+    def write(self, clients: list[Client]) -> None:
         for number in range(10**6):
             if self.stopped.wait(0.05):
                 return
