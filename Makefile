@@ -22,7 +22,7 @@ FORCE:
 PREFIX ?= /usr/local
 
 install: all
-	deploy/install laconic $(DESTDIR)$(PREFIX)
+	deploy/install ./laconic $(DESTDIR)$(PREFIX)
 
 # Archives and Debian packages with the same files, for x86-64 and Arm, in target/dist.
 dist:
