@@ -85,11 +85,9 @@ def test_every_message_has_its_arrow_although_spans_are_sampled(lab: Lab) -> Non
     spans = [it for it in trace.slices(f"{follower.name} spans") if "send forward" in it["name"]]
     assert 0 < len(spans) < forwards(trace, members)
     assert spans[0]["name"] == f"send forward (replicate) to {leader.name}"
-    # Spans and records have different clocks in a member's file. If they agree, a span begins
-    # while its message is in flight, however long the member was kept waiting.
-    flights = [(it["ts"], it["ts"] + it["dur"]) for it in trace.slices("forward (replicate)")]
-    gaps = [max(sent - it["ts"], it["ts"] - arrived) for it in spans for sent, arrived in flights]
-    assert min(gaps) < 5_000
+    # Spans and records have different clocks in a member's file.
+    sendings = [it["ts"] for it in trace.slices("forward (replicate)")]
+    assert min(abs(span["ts"] - at) for span in spans for at in sendings) < 5_000
     assert "secret" not in trace.file.read_text()
 
     own = json.loads((lab.folder / f"traces/{follower.name}.json").read_text())
