@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use crate::{assert_agrees, laconic, of, read_json, unpack};
 
-const COMMITS: [&str; 2] = ["e561a3a", "55edc3c"];
+const COMMITS: [&str; 3] = ["e561a3a", "55edc3c", "9f5f770"];
+const TROUBLES: [&str; 2] = ["crash", "quota_full"];
 
 /// The figures must be the same. A later doctor may use other words, and may find more.
-fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str) {
+fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str, troubles: &[&str]) {
     let output = laconic(&[&["doctor", "--json"], sources].concat());
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let now: Value = serde_json::from_slice(&output.stdout).unwrap();
@@ -18,7 +19,7 @@ fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str) {
     for part in ["verdict", "symptoms", "member_states", "levels"] {
         assert_agrees(&then[part], &now[part], part);
     }
-    for name in ["crash", "quota_full"] {
+    for &name in troubles {
         let [then, now] = [&then, &now].map(|answer| {
             let mut troubles = answer["troubles"].as_array().unwrap().iter();
             troubles.find(|trouble| trouble["name"] == name).expect(name)
@@ -32,8 +33,15 @@ fn assert_same_diagnosis(commit: &str, sources: &[&str], answer_file: &str) {
 fn a_saved_file_has_the_same_diagnosis() {
     for commit in COMMITS {
         let file = of(commit, "doctor/evidence.gz");
-        assert_same_diagnosis(commit, &[file.to_str().unwrap()], "doctor/evidence.json");
+        assert_same_diagnosis(commit, &[file.to_str().unwrap()], "doctor/evidence.json", &TROUBLES);
     }
+}
+
+#[test]
+fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
+    let file = of("9f5f770", "doctor-for-etcd/evidence.gz");
+    let sources = [file.to_str().unwrap()];
+    assert_same_diagnosis("9f5f770", &sources, "doctor-for-etcd/evidence.json", &["quota_full"]);
 }
 
 #[test]
@@ -49,6 +57,7 @@ fn the_histories_of_three_members_have_the_same_diagnosis() {
             commit,
             &folders.each_ref().map(String::as_str),
             "doctor/history.json",
+            &TROUBLES,
         );
     }
 }

@@ -19,6 +19,10 @@ mod api_9fc8b99;
 #[path = "e561a3a/api.rs"]
 #[rustfmt::skip]
 mod api_e561a3a;
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
+#[path = "9f5f770/api.rs"]
+#[rustfmt::skip]
+mod api_9f5f770;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/client.rs"]
 mod client;
@@ -86,7 +90,12 @@ fn unpacked(path: &Path) -> Vec<u8> {
 fn unpack(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(|entry| entry.unwrap().path()) {
-        fs::write(to.join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
+        let target = to.join(file.file_stem().unwrap());
+        if file.is_dir() {
+            unpack(&file, &target);
+        } else {
+            fs::write(target, unpacked(&file)).unwrap();
+        }
     }
 }
 
@@ -181,6 +190,19 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
             replica.as_object_mut().unwrap().remove("records");
         });
         assert_agrees(&then, &now, "");
+    }
+}
+
+#[test]
+#[cfg(feature = "serve")]
+fn the_chrome_traces_of_three_members_are_merged() {
+    let folder = tempfile::tempdir().unwrap();
+    let [traces, merged] = ["traces", "merged.json"].map(|name| folder.path().join(name));
+    unpack(&of("9f5f770", "traces"), &traces);
+    told(&["trace", traces.to_str().unwrap(), "-o", merged.to_str().unwrap()]);
+    let merged = fs::read_to_string(merged).unwrap();
+    for label in ["leads term 1", "m3 role", "m3 spans", ": forward (replicate)"] {
+        assert!(merged.contains(label), "{label}");
     }
 }
 

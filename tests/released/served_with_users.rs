@@ -2,7 +2,8 @@
 //!
 //! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
 //! has requests to the JSON gateway, and what that program answered before it stopped. A password
-//! is its user's name in capitals. The stores of `55edc3c` also have limits by prefix.
+//! is its user's name in capitals. Since 0.3.0 the stores also have limits by prefix, and since
+//! 0.4.0 a full prefix has used its grace. `tests/serve/keep_release.py` writes these files.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
 
-const COMMITS: [&str; 3] = ["9fc8b99", "e561a3a", "55edc3c"];
+const COMMITS: [&str; 4] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 

@@ -33,6 +33,9 @@ from users import CHEAP, add_user, enable, log_in, prefix
 *EARLIER, LATEST = (HERE / "releases.txt").read_text().split()
 RELEASES = [*(pytest.param(commit, marks=pytest.mark.extended) for commit in EARLIER), LATEST]
 RELEASES_WITH_USERS = RELEASES[1:]
+LAST_FLAT = "55edc3c"
+"""0.3.0, the last release that keeps its files directly in the data folder."""
+FLAT_RELEASES = RELEASES[: EARLIER.index(LAST_FLAT) + 1]
 
 
 def program_of(release: str) -> str:
@@ -145,7 +148,7 @@ def assert_serves(member: Member, values: dict[bytes, bytes]) -> None:
     stop(member)
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", FLAT_RELEASES)
 def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, release: str) -> None:
     member, values = flat_member(lab, release)
     earlier = list(member.command)
@@ -169,8 +172,9 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     assert_serves(member, values)
 
 
+@pytest.mark.extended
 def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> None:
-    member, values = flat_member(lab, LATEST)
+    member, values = flat_member(lab, LAST_FLAT)
     earlier = list(member.command)
     member.command[0] = LACONIC
     flat = Path(shutil.copytree(member.folder, lab.folder / "flat"))
@@ -196,8 +200,9 @@ def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> Non
     assert syncs > len(data)
 
 
+@pytest.mark.extended
 def test_r88_a_flat_folder_is_read_and_carried_as_it_is(lab: Lab) -> None:
-    member, values = flat_member(lab, LATEST)
+    member, values = flat_member(lab, LAST_FLAT)
     assert "verdict" in run(LACONIC, "doctor", member.folder, "--json", status=None)
     assert "Messages" in run(LACONIC, "budget", member.folder, status=None)
     own = set(os.listdir(member.folder))
@@ -209,8 +214,9 @@ def test_r88_a_flat_folder_is_read_and_carried_as_it_is(lab: Lab) -> None:
     assert_serves(member, values)
 
 
+@pytest.mark.extended
 def test_r88_a_conversion_follows_links_and_keeps_the_owner(lab: Lab) -> None:
-    member, values = flat_member(lab, LATEST)
+    member, values = flat_member(lab, LAST_FLAT)
     log = max(member.folder.glob("log-*"))
     log.rename(lab.folder / "elsewhere")
     log.symlink_to("../elsewhere")
@@ -220,8 +226,9 @@ def test_r88_a_conversion_follows_links_and_keeps_the_owner(lab: Lab) -> None:
     assert {path.stat().st_uid for path in member.folder.iterdir()} == {1234}
 
 
+@pytest.mark.extended
 def test_r88_two_stores_in_one_folder_are_not_mixed(lab: Lab) -> None:
-    member, _ = flat_member(lab, LATEST)
+    member, _ = flat_member(lab, LAST_FLAT)
     stop(other := lab.single())
     assert "exists" in run(LACONIC, "move", "carry", member.folder, other.folder, status=2)
     other.files.rename(member.files)
