@@ -22,6 +22,7 @@ oldest_rust() {
 step all_seeds "" "the Rust tests with all their seeds, and the slow ones"
 all_seeds() {
     LACONIC_TEST_SEEDS=all cargo test --locked
+    # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
     LACONIC_TEST_SEEDS=all cargo test --locked -- --ignored slow_
 }
 

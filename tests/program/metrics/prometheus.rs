@@ -149,7 +149,7 @@ fn sample(pair: &Value) -> f64 {
 /// Prometheus asks for OpenMetrics by itself, and keeps the exemplars, which only that format has.
 #[test]
 #[ignore = "needs prometheus (Debian package)"]
-fn prometheus_keeps_the_mids_of_slow_requests() {
+fn prometheus_keeps_the_mids_of_requests_as_exemplars() {
     let folder = TempDir::new().unwrap();
     let discovery = folder.path().join("discovery.json");
     let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
