@@ -5,7 +5,7 @@ use laconic_budget::blocks::{heading, table};
 use laconic_budget::words::{count, number};
 use laconic_doctor::size;
 use laconic_history::counts::part;
-use laconic_history::{Evidence, MemberHistory, Period, Slice};
+use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice};
 use serde::Serialize;
 
 const NO_MESSAGES: &str = "etcd has no counters for its messages by type. `laconic watch etcd` \
@@ -34,7 +34,7 @@ pub struct MemberCosts {
 #[derive(Clone, Debug, Serialize)]
 pub struct Calls {
     /// That operation.
-    pub operation: String,
+    pub operation: Operation,
     /// How many all members got.
     pub count: u64,
     /// How many of them went to a follower.
@@ -106,7 +106,7 @@ impl EtcdCosts {
         for row in slice.operations.iter().filter(|row| row.tally.requests > 0) {
             let known = self.calls.iter().position(|calls| calls.operation == row.operation);
             let place = known.unwrap_or_else(|| {
-                let operation = row.operation.clone();
+                let operation = row.operation;
                 self.calls.push(Calls { operation, count: 0, at_followers: 0, failed: 0 });
                 self.calls.len() - 1
             });
@@ -133,7 +133,7 @@ impl EtcdCosts {
         if !self.calls.is_empty() {
             let row = |it: &Calls| {
                 vec![
-                    it.operation.clone(),
+                    it.operation.to_string(),
                     count(it.count),
                     count(it.at_followers),
                     count(it.failed),

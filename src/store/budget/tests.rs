@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::table::MAX_ROWS;
 use laconic_history::counts::{NotableEvent, Observation, Sent, Spent, Tally, prefixes, printable};
-use laconic_history::{Detail, ServedRequest, Stage, Usage};
+use laconic_history::{Detail, Operation, ServedRequest, Stage, Usage};
 use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
@@ -18,7 +18,7 @@ fn write(usage: &mut Usage, client: &str, key: String, others: u64) {
         Tally { requests: 1, commits: 1, batch_parts, bytes_written: 9, ..Tally::default() };
     usage.add(&ServedRequest {
         client: client.into(),
-        operation: "put",
+        operation: Operation::Put,
         key: key.into(),
         tally,
         ..ServedRequest::default()
@@ -89,14 +89,20 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
     let tally = Tally { busy_us: 500_000, ..Tally::default() };
     let mut served = ServedRequest {
         client: "api".into(),
-        operation: "put",
+        operation: Operation::Put,
         key: "/a/b".into(),
         tally,
         ..ServedRequest::default()
     };
     let key = "/big/".into();
-    let heavy =
-        Heavy { index: 1, origin: Member(2), operation: "delete", key, keys: 9_000, bytes: 20 };
+    let heavy = Heavy {
+        index: 1,
+        origin: Member(2),
+        operation: Operation::Delete,
+        key,
+        keys: 9_000,
+        bytes: 20,
+    };
     served.add_write(Timeline {
         agreement: Micros(9_000),
         awaited: Awaited::Follower(Member(1)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_budget::words::{capital, count, counted, percent};
 use laconic_history::counts::part;
-use laconic_history::{Event, Period, Slice, Stock, Use};
+use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
 
 use crate::context::{Context, MINUTE};
 use crate::kind::Kind;
@@ -171,7 +171,8 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
         let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
         let occurrences = run.iter().map(|(period, ..)| Occurrence::of(*period)).collect();
         let before = context.sum(context.lately(run[0].0.from));
-        let granter = before.sources.iter().filter(|source| source.operation == "lease grant");
+        let granter =
+            before.sources.iter().filter(|source| source.operation == Operation::LeaseGrant);
         let granter = granter.max_by_key(|source| source.tally.requests);
         let culprit = granter.map_or_else(String::new, |source| source.who.clone());
         let mut suspect = Suspect::new(Kind::MassExpiry, culprit, occurrences);

@@ -3,7 +3,7 @@
 
 use laconic_history::counts::{Tally, bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{PrefixLimit, Slice, Stock, Use};
+use laconic_history::{Operation, PrefixLimit, Slice, Stock, Use};
 
 use crate::advice::quoted;
 use crate::context::Context;
@@ -42,7 +42,7 @@ fn is_own(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
     let rows = context.past().flat_map(|slice| &slice.sources);
     // A deletion names no controller, and no limit refuses it.
-    let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != "delete");
+    let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != Operation::Delete);
     let is_of_other = |row: &Use| !suspect.culprit.overlap(&row.who.clone().into());
     !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
 }

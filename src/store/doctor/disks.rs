@@ -1,7 +1,7 @@
 //! Finds slow syncs, slow reads, and slow applying of entries.
 
 use laconic_budget::words::counted;
-use laconic_history::{MemberHistory, Period, Processor, Slice, Work};
+use laconic_history::{MemberHistory, Operation, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
 
 use crate::context::{Context, GAP, SECOND};
@@ -157,7 +157,8 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     suspect.words = format!("{} took up to {} to apply entries.", suspect.culprit, time(longest));
     let sum = context.sum(suspect.span().widened(SECOND, SECOND));
     let own = Slice::sum(context.during(rank, suspect.span().widened(SECOND, SECOND)));
-    if context.etcd().is_some() && own.sources.iter().any(|source| source.operation == "defragment")
+    if context.etcd().is_some()
+        && own.sources.iter().any(|source| source.operation == Operation::Defragment)
     {
         suspect.add("It was being defragmented, and serves nothing meanwhile.");
         suspect.advice = "Defragment one member at a time, while no client uses it.".into();
@@ -168,7 +169,7 @@ fn slow_applying(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
         suspect.add("That is the time in which it commits its database file to the disk.");
         suspect.advice.then(ADVICE);
     }
-    if let Some(source) = sum.sources.iter().find(|source| source.operation == "compact") {
+    if let Some(source) = sum.sources.iter().find(|source| source.operation == Operation::Compact) {
         suspect.add(&format!("{} compacted the history at that time.", subject(&source.who)));
     }
     suspect

@@ -6,7 +6,7 @@ use laconic_budget::words::{counted, percent};
 use laconic_history::counts::controller::ENCRYPTED;
 use laconic_history::counts::{Tally, part};
 use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
-use laconic_history::{Period, Slice, Use};
+use laconic_history::{Operation, Period, Slice, Use};
 
 use crate::containment::{self, Target};
 use crate::context::Context;
@@ -48,7 +48,7 @@ struct Habit {
     advice: &'static str,
 }
 
-fn requests_of(row: &Use, operation: &str) -> f64 {
+fn requests_of(row: &Use, operation: Operation) -> f64 {
     if row.operation == operation { row.tally.requests as f64 } else { 0.0 }
 }
 
@@ -203,7 +203,9 @@ const HABITS: [Habit; 8] = [
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| (requests_of(row, "login") - row.tally.failed as f64).max(0.0) / LOGINS,
+        weight: |row| {
+            (requests_of(row, Operation::Login) - row.tally.failed as f64).max(0.0) / LOGINS
+        },
         patience: 4.0,
         delays: |_| true,
         words: |LoadRequests { all, senders, seconds, .. }| {
@@ -220,7 +222,7 @@ const HABITS: [Habit; 8] = [
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, "connect") / CONNECTS,
+        weight: |row| requests_of(row, Operation::Connect) / CONNECTS,
         // An API server opens hundreds while it starts.
         patience: 8.0,
         delays: |_| false,
@@ -234,7 +236,7 @@ const HABITS: [Habit; 8] = [
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |row| requests_of(row, "new watcher") / NEW_WATCHERS,
+        weight: |row| requests_of(row, Operation::NewWatcher) / NEW_WATCHERS,
         patience: 6.0,
         delays: |_| false,
         words: |LoadRequests { all, senders, seconds, .. }| {

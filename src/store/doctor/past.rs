@@ -1,6 +1,6 @@
 //! What a cluster's past says about the present: what is new, and what will come back.
 
-use laconic_history::{Period, Slice};
+use laconic_history::{Operation, Period, Slice};
 use laconic_raft::Micros;
 
 use crate::context::{Context, HOUR, LONGEST_BACKOFF, MINUTE, SECOND};
@@ -21,7 +21,8 @@ const LAST_GAPS: usize = 32;
 /// The requests in `slice` that are clients' work. Monitoring and this doctor make the others.
 pub fn work(slice: &Slice) -> u64 {
     let others = slice.operations.iter().filter(|row| {
-        ["maintenance", "login", "backup", "defragment"].contains(&row.operation.as_str())
+        [Operation::Maintenance, Operation::Login, Operation::Backup, Operation::Defragment]
+            .contains(&row.operation)
     });
     slice.total.requests.saturating_sub(others.map(|row| row.tally.requests).sum())
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use laconic_budget::words::{BYTE_UNITS, TIME_UNITS, bytes, counted, in_unit, number, percent};
 use laconic_history::counts::{Tally, part};
-use laconic_history::{Sign, Slice, Use};
+use laconic_history::{Operation, Sign, Slice, Use};
 use laconic_raft::Micros;
 
 /// If the writes come from everywhere, naming one writer would mislead.
@@ -148,7 +148,7 @@ pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
 
 /// A sentence about the maintenance in `sum`, if there was any that needs the disk and the CPU.
 pub fn maintenance(sum: &Slice) -> String {
-    let jobs = [("defragment", "a defragmentation"), ("backup", "a backup")];
+    let jobs = [(Operation::Defragment, "a defragmentation"), (Operation::Backup, "a backup")];
     let found = jobs.into_iter().find_map(|(operation, job)| {
         let source = sum.sources.iter().find(|source| source.operation == operation)?;
         Some(format!("{} ran {job} at that time.", subject(&source.who)))

@@ -3,7 +3,7 @@
 
 use laconic_budget::words::{count, number, percent};
 use laconic_history::counts::part;
-use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Operation, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::context::{Context, GAP, MINUTE, SECOND};
@@ -33,7 +33,7 @@ struct Pile {
     /// The flag that sets their limit.
     flag: Option<&'static str>,
     /// What a client does to get one more, if the history counts that.
-    action: Option<&'static str>,
+    action: Option<Operation>,
     /// What clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
@@ -83,7 +83,7 @@ const PILES: [Pile; 4] = [
         things: "client connections",
         height: CONNECTIONS,
         flag: Some("--max-connections"),
-        action: Some("connect"),
+        action: Some(Operation::Connect),
         errors: &[ErrorKind::TooManyConnections],
         advice: "Let that client close its connections, or share one. A restart of it frees them \
                  for now.",
@@ -98,7 +98,7 @@ const PILES: [Pile; 4] = [
 /// Who was granted the most leases in `period`. No member knows who holds one.
 pub fn lease_holder(context: &Context, period: Period) -> Option<Holder> {
     let sources = context.sum(period).sources;
-    let grants = sources.into_iter().filter(|source| source.operation == "lease grant");
+    let grants = sources.into_iter().filter(|source| source.operation == Operation::LeaseGrant);
     let top = grants
         .filter(|source| !source.who.is_empty())
         .max_by_key(|source| source.tally.requests)?;
@@ -108,7 +108,7 @@ pub fn lease_holder(context: &Context, period: Period) -> Option<Holder> {
 /// Whether clients keep renewing the `leases` that the cluster had at the end of `period`.
 fn are_renewed(context: &Context, leases: u64, period: Period) -> bool {
     let sum = context.sum(Period::new(period.until.since(MINUTE), period.until));
-    let renewals = sum.operations.iter().filter(|row| row.operation == "keep-alive");
+    let renewals = sum.operations.iter().filter(|row| row.operation == Operation::KeepAlive);
     let renewals: u64 = renewals.map(|row| row.tally.requests).sum();
     renewals as f64 / sum.period.seconds() >= leases as f64 / LONGEST_RENEWAL_GAP
 }

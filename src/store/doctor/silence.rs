@@ -3,7 +3,7 @@
 
 use laconic_budget::words::counted;
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{ErrorKind, Failures, MemberHistory, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
@@ -79,7 +79,8 @@ fn silence(context: &Context, pause: Period, all: &[Period]) -> Option<Suspect> 
 
 /// Silences in which the leases of the clients have expired.
 fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
-    let all = pauses(context, |it| it.operations.iter().any(|row| row.operation == "keep-alive"));
+    let all =
+        pauses(context, |it| it.operations.iter().any(|row| row.operation == Operation::KeepAlive));
     let outage = |pause: &Period| {
         let lapsed = count_in(context, *pause, lapsed_with_keys);
         let mut suspect = (lapsed >= LAPSED_LEASES).then(|| silence(context, *pause, &all))??;
@@ -185,7 +186,7 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     // is no suspect, but the links to it were down.
     let before = context.sum(period.widened(GAP, Micros(0)));
     let is_refusal =
-        |it: &Failures| it.operation.starts_with("keep-alive") && it.kind != ErrorKind::LeaseLost;
+        |it: &Failures| it.operation.renews_leases() && it.kind != ErrorKind::LeaseLost;
     let was_hindered = before.errors.iter().any(is_refusal)
         || before.links.values().any(|link| link.down_us >= SECOND.0);
     if slices.is_empty() || was_hindered || suspects.iter().any(is_explained) {

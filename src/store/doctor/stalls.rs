@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::{count, counted};
-use laconic_history::{Event, Period, Slice, Stock, Use};
+use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
 use laconic_raft::Micros;
 
 use crate::advice::{Advice, argument};
@@ -64,8 +64,9 @@ fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> 
 /// A lock that used to change hands, and whose queue now stands still.
 fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect> {
     // A holder deletes its key. If its lease expires instead, the next waiter gets an event.
-    let is_release =
-        |row: &Use| row.what == prefix && (row.operation == "delete" || row.tally.events > 0);
+    let is_release = |row: &Use| {
+        row.what == prefix && (row.operation == Operation::Delete || row.tally.events > 0)
+    };
     let stall = Stall::after(context, |slice| slice.sources.iter().any(is_release))?;
     let has_waiters = |slice: &&Slice| {
         let level = slice.levels.get(&Stock::Waiters);
@@ -155,7 +156,7 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
         Event::LeaderChanged { change } => Some(change.term),
         _ => None,
     }));
-    let renews = |row: &Use| row.operation == "keep-alive";
+    let renews = |row: &Use| row.operation == Operation::KeepAlive;
     // Renewals by other clients count too, unless new leaders explain the age of the leases.
     let is_renewed = if elections.len() < 2 {
         sum.operations.iter().any(renews)

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::{Peer, part};
-use laconic_history::{Etcd, Holder, Link, MemberHistory, Slice, Stock, error_without_times};
+use laconic_history::{
+    Etcd, Holder, Link, MemberHistory, Operation, Slice, Stock, error_without_times,
+};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -45,14 +47,15 @@ impl SymptomRow {
                 ..SymptomRow::default()
             };
             let late: u64 = sum.late.iter().map(|late| late.watchers).sum();
-            let mut names = Vec::from_iter(sum.operations.iter().map(|it| it.operation.as_str()));
-            names.extend(sum.errors.iter().map(|failures| failures.operation.as_str()));
-            names.sort_unstable();
-            names.dedup();
-            for name in names {
-                let own = sum.operations.iter().find(|it| it.operation == name);
+            let mut operations = Vec::from_iter(sum.operations.iter().map(|it| it.operation));
+            operations.extend(sum.errors.iter().map(|failures| failures.operation));
+            operations.sort_unstable();
+            operations.dedup();
+            for operation in operations {
+                let own = sum.operations.iter().find(|it| it.operation == operation);
                 let tally = own.map(|own| own.tally).unwrap_or_default();
-                let errors = || sum.errors.iter().filter(|failures| failures.operation == name);
+                let errors =
+                    || sum.errors.iter().filter(|failures| failures.operation == operation);
                 let failed = errors().map(|failures| failures.count).sum();
                 let mut by_text = BTreeMap::new();
                 for failures in errors() {
@@ -63,10 +66,10 @@ impl SymptomRow {
                 rows.push(SymptomRow {
                     requests: tally.requests.max(failed),
                     failed,
-                    slow: if name == "watch" { late } else { tally.slow },
+                    slow: if operation == Operation::Watch { late } else { tally.slow },
                     error: commonest.map(|(text, _)| text.clone()).unwrap_or_default(),
                     errors: by_text,
-                    ..row(name)
+                    ..row(operation.name())
                 });
             }
             let last = member.during(context.period).last().map(|slice| &slice.standing);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_budget::words::counted;
-use laconic_history::{ErrorKind, Failures, Period, Sign, Slice, Wait};
+use laconic_history::{ErrorKind, Failures, Operation, Period, Sign, Slice, Wait};
 use laconic_raft::Micros;
 
 use crate::context::Context;
@@ -94,7 +94,7 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
             // Another client has just done that compaction.
-            (ErrorKind::Compacted, _) if failures.operation == "compact" => continue,
+            (ErrorKind::Compacted, _) if failures.operation == Operation::Compact => continue,
             (ErrorKind::Unavailable, _) if was_joining => continue,
             (ErrorKind::Stranger, _) if calls_former_member(context, slice, failures) => continue,
             (ErrorKind::TimedOut, Some(row)) => {
@@ -143,7 +143,10 @@ pub fn are_an_incident(context: &Context, symptoms: &[Symptom]) -> bool {
 
 /// How many of `errors` are connections, and no requests.
 pub fn refused_connections<'a>(errors: impl Iterator<Item = &'a Failures>) -> u64 {
-    errors.filter(|failures| failures.operation == "connect").map(|failures| failures.count).sum()
+    errors
+        .filter(|failures| failures.operation == Operation::Connect)
+        .map(|failures| failures.count)
+        .sum()
 }
 
 /// What `symptoms` mean for the clients, in a sentence.

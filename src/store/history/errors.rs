@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use laconic_mvcc::Error;
+use laconic_mvcc::measure::Operation;
 use serde::{Deserialize, Serialize};
 
 /// A class of errors that have the same causes.
@@ -137,7 +138,7 @@ pub struct Failures {
     /// The client or controller. It is empty in the row that takes the overflow of others.
     pub who: String,
     /// Their operation.
-    pub operation: String,
+    pub operation: Operation,
     /// The prefix of the first one's key.
     pub what: String,
     /// How many.

@@ -51,7 +51,7 @@ fn observation_of(state: &Observation, slices: &[Slice]) -> Observation {
         total: sum.total,
         clients: rows(sum.clients, |one| one.who),
         prefixes: rows(sum.prefixes, |one| one.what),
-        operations: rows(sum.operations, |one| one.operation),
+        operations: rows(sum.operations, |one| one.operation.to_string()),
         latencies: sum.latencies,
         events: events.collect(),
         ..state.clone()

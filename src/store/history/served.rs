@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_budget::words::{bytes, counted, time};
 use laconic_mvcc::api::Bytes;
-use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
+use laconic_mvcc::measure::{Awaited, Heavy, Operation, Timeline};
 use laconic_raft::{Member, Micros};
 
 use crate::counts::{Tally, prefixes, printable, shown};
@@ -81,7 +81,7 @@ pub struct ServedRequest {
     /// Why it has failed.
     pub error: Option<RequestError>,
     /// Its operation.
-    pub operation: &'static str,
+    pub operation: Operation,
     /// Its first key, if it has one.
     pub key: Bytes,
     /// When it arrived.
@@ -162,9 +162,9 @@ impl ServedRequest {
         const BYTES_PER_US: u64 = 20;
         const US_PER_KEY: u64 = 10;
         let goals = match self.operation {
-            "defragment" => return Micros::NEVER,
-            "compact" | "maintenance" => 50,
-            "login" => 10,
+            Operation::Defragment => return Micros::NEVER,
+            Operation::Compact | Operation::Maintenance => 50,
+            Operation::Login => 10,
             _ => 1,
         };
         let bytes = self.tally.bytes_written + self.tally.bytes_returned;

@@ -1,5 +1,6 @@
 //! The bounds of a history, and what survives its file.
 
+use laconic_mvcc::measure::Operation;
 use laconic_raft::Micros;
 
 use crate::counts::Tally;
@@ -194,7 +195,7 @@ fn a_client_with_endless_prefixes_keeps_its_sum() {
     let one = Tally { requests: 1, ..Tally::default() };
     for number in 0..5_000 {
         let prefix = format!("/jobs/{number}/");
-        table.add_source(Sender::client(&"spread".into()), "put", prefix.as_bytes(), &one);
+        table.add_source(Sender::client(&"spread".into()), Operation::Put, prefix.as_bytes(), &one);
     }
     let mut rows = table.into_uses();
     Use::fold_smallest(&mut rows, 4);
@@ -217,4 +218,45 @@ fn a_saved_file_is_read_packed_or_not_and_others_are_refused() {
     ] {
         assert!(Evidence::decode(bytes).unwrap_err().contains(words), "{words}");
     }
+}
+
+#[test]
+fn operations_keep_their_released_names() {
+    let released = [
+        (Operation::Any, ""),
+        (Operation::Range, "range"),
+        (Operation::Put, "put"),
+        (Operation::Delete, "delete"),
+        (Operation::Txn, "txn"),
+        (Operation::Compact, "compact"),
+        (Operation::Watch, "watch"),
+        (Operation::NewWatcher, "new watcher"),
+        (Operation::LeaseGrant, "lease grant"),
+        (Operation::LeaseRevoke, "lease revoke"),
+        (Operation::LeaseQuery, "lease query"),
+        (Operation::KeepAlive, "keep-alive"),
+        (Operation::KeepAliveStream, "keep-alive stream"),
+        (Operation::LockOrElection, "lock or election"),
+        (Operation::Login, "login"),
+        (Operation::Defragment, "defragment"),
+        (Operation::Backup, "backup"),
+        (Operation::Maintenance, "maintenance"),
+        (Operation::Connect, "connect"),
+        (Operation::Http, "HTTP"),
+    ];
+    for (operation, name) in released {
+        assert_eq!(serde_json::to_value(operation).unwrap(), name);
+        assert_eq!(serde_json::from_value::<Operation>(name.into()).unwrap(), operation);
+    }
+}
+
+#[test]
+fn an_operation_of_a_later_version_keeps_its_name() {
+    let later: Operation = serde_json::from_value("lease transfer".into()).unwrap();
+    assert_eq!(serde_json::to_value(later).unwrap(), "lease transfer");
+    assert_ne!(later, Operation::named("lease split"));
+
+    // An overlong name is cut between two characters.
+    let overlong = Operation::named(&format!("x{}", "é".repeat(100)));
+    assert_eq!(overlong.name(), format!("x{}", "é".repeat(14)));
 }

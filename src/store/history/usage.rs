@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use laconic_mvcc::measure::Operation;
 use laconic_raft::Micros;
 
 use crate::counts::table::Table;
@@ -68,7 +69,7 @@ struct Recent {
 struct PendingRow {
     client: Arc<str>,
     controller: Option<Arc<str>>,
-    operation: &'static str,
+    operation: Operation,
     prefix: Vec<u8>,
     tally: Tally,
 }
@@ -167,7 +168,7 @@ impl Usage {
     pub fn add_error(
         &mut self,
         who: &str,
-        operation: &str,
+        operation: Operation,
         key: &[u8],
         error: &RequestError,
         count: u64,
@@ -176,7 +177,7 @@ impl Usage {
             kind: error.kind,
             text: error.text.chars().filter(|letter| !letter.is_control()).take(200).collect(),
             who: printable(who.as_bytes()),
-            operation: operation.to_owned(),
+            operation,
             what: printable(longest_prefix(key)),
             count,
         };
@@ -184,7 +185,7 @@ impl Usage {
     }
 
     /// Counts something of `client` that is no request, such as a new connection or watcher.
-    pub fn add_action(&mut self, client: &Arc<str>, action: &'static str, key: &[u8]) {
+    pub fn add_action(&mut self, client: &Arc<str>, action: Operation, key: &[u8]) {
         let one = Tally { requests: 1, ..Tally::default() };
         self.recent.sources.add_source(Sender::client(client), action, longest_prefix(key), &one);
     }
@@ -208,7 +209,7 @@ impl Usage {
             }
             let tally = Tally { events: count, bytes_returned, ..Tally::default() };
             self.recent.slice.total.add_measured(&tally);
-            self.count(client, Sender::client(client), "watch", prefix, &tally);
+            self.count(client, Sender::client(client), Operation::Watch, prefix, &tally);
         }
     }
 
@@ -217,12 +218,12 @@ impl Usage {
         &mut self,
         client: &str,
         sender: Sender,
-        operation: &'static str,
+        operation: Operation,
         prefix: &[u8],
         tally: &Tally,
     ) {
         self.clients.add(client.as_bytes(), tally);
-        self.operations.add(operation.as_bytes(), tally);
+        self.operations.add(operation.name().as_bytes(), tally);
         prefixes(prefix).for_each(|prefix| self.prefixes.add(prefix, tally));
         self.recent.sources.add_source(sender, operation, prefix, tally);
     }
@@ -251,8 +252,9 @@ impl Usage {
         if slice.total != Tally::default() {
             let row = |tally| Use { tally, ..Use::default() };
             let operations = self.operations.take_recent();
-            slice.operations =
-                operations.map(|(operation, it)| Use { operation, ..row(it) }).collect();
+            slice.operations = operations
+                .map(|(name, it)| Use { operation: Operation::named(&name), ..row(it) })
+                .collect();
             slice.clients =
                 self.clients.take_recent().map(|(who, it)| Use { who, ..row(it) }).collect();
             slice.prefixes =

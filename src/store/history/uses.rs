@@ -3,6 +3,7 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+use laconic_mvcc::measure::Operation;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ pub struct Use {
     pub is_controller: bool,
     /// Their operation.
     #[serde(skip_serializing_if = "is_default")]
-    pub operation: String,
+    pub operation: Operation,
     /// Their key or prefix.
     #[serde(skip_serializing_if = "is_default")]
     pub what: String,
@@ -70,7 +71,7 @@ impl Use {
             (parts.fold(0.0, f64::max) * 1e9) as u64
         };
         rows.sort_by_cached_key(|row| {
-            let names = (row.what.clone(), row.who.clone(), row.operation.clone());
+            let names = (row.what.clone(), row.who.clone(), row.operation);
             (std::cmp::Reverse(importance(row)), names)
         });
         rows.truncate(count);
@@ -100,13 +101,13 @@ impl Use {
 struct Row {
     who: Arc<str>,
     is_controller: bool,
-    operation: &'static str,
+    operation: Operation,
     what: Vec<u8>,
     tally: Tally,
 }
 
 impl Row {
-    fn new(who: Sender, operation: &'static str, what: &[u8], tally: &Tally) -> Row {
+    fn new(who: Sender, operation: Operation, what: &[u8], tally: &Tally) -> Row {
         let Sender { name, is_controller } = who;
         Row { who: name.clone(), is_controller, operation, what: what.into(), tally: *tally }
     }
@@ -148,13 +149,7 @@ impl UseTable {
     const MISSES: usize = 8 * UseTable::MAX_ROWS;
 
     /// Counts what `who` has done to the key or prefix `what`. Returns whether it found room.
-    pub fn add(
-        &mut self,
-        who: Sender,
-        operation: &'static str,
-        what: &[u8],
-        tally: &Tally,
-    ) -> bool {
+    pub fn add(&mut self, who: Sender, operation: Operation, what: &[u8], tally: &Tally) -> bool {
         let what = &what[..what.len().min(MAX_NAME_BYTES)];
         let hash = FxBuildHasher.hash_one((&**who.name, operation, what));
         if let Some(row) = self.rows.get_mut(&hash) {
@@ -170,23 +165,17 @@ impl UseTable {
 
     /// Counts a use of `key`. A full table makes room now and then, for a key that has become busy.
     pub fn add_key(&mut self, who: Sender, key: &[u8], tally: &Tally) {
-        if !self.add(who, "", key, tally) {
+        if !self.add(who, Operation::Any, key, tally) {
             self.missed += tally.weight().max(1) as usize;
             if self.missed >= UseTable::MISSES {
                 self.make_room();
-                self.add(who, "", key, tally);
+                self.add(who, Operation::Any, key, tally);
             }
         }
     }
 
     /// Counts a use of `prefix`. In a full table, it joins the client's other such uses.
-    pub fn add_source(
-        &mut self,
-        who: Sender,
-        operation: &'static str,
-        prefix: &[u8],
-        tally: &Tally,
-    ) {
+    pub fn add_source(&mut self, who: Sender, operation: Operation, prefix: &[u8], tally: &Tally) {
         if self.add(who, operation, prefix, tally) {
             return;
         }
@@ -217,7 +206,7 @@ impl UseTable {
         let named = self.rows.into_values().map(|row| Use {
             who: printable(row.who.as_bytes()),
             is_controller: row.is_controller,
-            operation: row.operation.to_owned(),
+            operation: row.operation,
             what: printable(&row.what),
             covers_other_keys: false,
             tally: row.tally,

@@ -4,6 +4,7 @@ use laconic_raft::Member as Rank;
 use prost::{Message, Oneof};
 
 use crate::api::*;
+use crate::measure::Operation;
 
 /// The number of a client's request at one member. The first is 1.
 pub type RequestId = u64;
@@ -205,16 +206,16 @@ pub struct Lease {
 }
 
 impl Write {
-    /// Its operation in a word, and its first key.
-    pub fn summary(&self) -> (&'static str, Bytes) {
+    /// The operation under which this write is counted, and its first key.
+    pub fn summary(&self) -> (Operation, Bytes) {
         let operation = match self {
             Write::Keys(RequestOp { request: Some(request) }) => {
                 return (request.operation(), request.first_key().cloned().unwrap_or_default());
             }
-            Write::Compact(_) => "compact",
-            Write::Grant(_) => "lease grant",
-            Write::Revoke(_) | Write::Expire(_) => "lease revoke",
-            _ => "maintenance",
+            Write::Compact(_) => Operation::Compact,
+            Write::Grant(_) => Operation::LeaseGrant,
+            Write::Revoke(_) | Write::Expire(_) => Operation::LeaseRevoke,
+            _ => Operation::Maintenance,
         };
         (operation, Bytes::new())
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::*;
 use crate::error::Error;
+use crate::measure::Operation;
 
 impl From<Request> for RequestOp {
     fn from(request: Request) -> RequestOp {
@@ -32,13 +33,13 @@ fn fail_if(is_wrong: bool, error: Error) -> Result<(), Error> {
 }
 
 impl Request {
-    /// Its operation in a word.
-    pub const fn operation(&self) -> &'static str {
+    /// The operation under which this request is counted.
+    pub const fn operation(&self) -> Operation {
         match self {
-            Request::Range(_) => "range",
-            Request::Put(_) => "put",
-            Request::DeleteRange(_) => "delete",
-            Request::Txn(_) => "txn",
+            Request::Range(_) => Operation::Range,
+            Request::Put(_) => Operation::Put,
+            Request::DeleteRange(_) => Operation::Delete,
+            Request::Txn(_) => Operation::Txn,
         }
     }
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use laconic_history::{
-    History, NodeReading, ProbeMeter, Processor, SaveSchedule, ServedRequest, Usage, WorkMeter,
+    History, NodeReading, Operation, ProbeMeter, Processor, SaveSchedule, ServedRequest, Usage,
+    WorkMeter,
 };
 use laconic_mvcc::Error;
 use laconic_mvcc::measure::Timeline;
@@ -33,7 +34,7 @@ impl Meters {
         let is_write = matches!(call, Call::Write(_));
         let mut served = ServedRequest {
             client: "client".into(),
-            operation: if is_write { "put" } else { "range" },
+            operation: if is_write { Operation::Put } else { Operation::Range },
             error: error.map(Into::into),
             ..ServedRequest::default()
         };

@@ -1,7 +1,7 @@
 //! The figures that are compared with their past.
 
 use laconic_budget::words::{number, percent};
-use laconic_history::{Slice, Stock, Use};
+use laconic_history::{Operation, Slice, Stock, Use};
 use serde::Serialize;
 
 use crate::phrases::{size, time};
@@ -141,7 +141,7 @@ impl Unit {
 pub struct Subject<'a> {
     pub member: Option<u8>,
     pub client: &'a str,
-    pub operation: &'a str,
+    pub operation: Operation,
     pub prefix: &'a str,
     pub error: &'a str,
 }
@@ -149,15 +149,22 @@ pub struct Subject<'a> {
 impl Subject<'_> {
     /// Whether the two can have requests in common.
     pub fn overlaps(&self, other: &Subject) -> bool {
-        let fits = |one: &str, other: &str| one.is_empty() || other.is_empty() || one == other;
+        let shares_client =
+            self.client.is_empty() || other.client.is_empty() || self.client == other.client;
+        let shares_operation = self.operation == Operation::Any
+            || other.operation == Operation::Any
+            || self.operation == other.operation;
         let is_nested =
             self.prefix.starts_with(other.prefix) || other.prefix.starts_with(self.prefix);
-        is_nested && fits(self.client, other.client) && fits(self.operation, other.operation)
+        is_nested && shares_client && shares_operation
     }
 
     /// How many of its names are given.
     pub fn precision(&self) -> usize {
-        [self.client, self.operation, self.prefix].iter().filter(|name| !name.is_empty()).count()
+        [self.client, self.operation.name(), self.prefix]
+            .iter()
+            .filter(|name| !name.is_empty())
+            .count()
     }
 }
 
@@ -174,13 +181,13 @@ fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sampl
     let all = Subject::default();
     add(Figure::Requests, all, Sample::Amount(slice.total.requests as f64));
     for Use { who, operation, what, tally, .. } in &slice.sources {
-        let counted = match operation.as_str() {
-            "connect" => Figure::Connects,
+        let counted = match operation {
+            Operation::Connect => Figure::Connects,
             // Its keep-alives count by themselves.
-            "keep-alive stream" => continue,
+            Operation::KeepAliveStream => continue,
             _ => Figure::Requests,
         };
-        let wide = Subject { operation, ..all };
+        let wide = Subject { operation: *operation, ..all };
         let subjects = [
             wide,
             Subject { client: who, ..wide },
@@ -201,7 +208,7 @@ fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sampl
     }
     for row in &slice.errors {
         let subject =
-            Subject { client: &row.who, operation: &row.operation, error: &row.text, ..all };
+            Subject { client: &row.who, operation: row.operation, error: &row.text, ..all };
         add(Figure::Errors, subject, Sample::Amount(row.count as f64));
     }
     let timed: u64 = slice.latencies.values().sum();

@@ -6,7 +6,7 @@ mod figures;
 mod series;
 mod shift;
 
-use laconic_history::{Ending, Event, MemberHistory, Period};
+use laconic_history::{Ending, Event, MemberHistory, Operation, Period};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -34,7 +34,7 @@ pub struct Change {
     /// The client or controller; empty for all.
     pub client: String,
     /// The operation; empty for all.
-    pub operation: String,
+    pub operation: Operation,
     /// The prefix; empty for all.
     pub prefix: String,
     /// The text of the error, if it counts one.
@@ -130,7 +130,7 @@ impl Candidate<'_> {
         if !error.is_empty() {
             words += &format!(" \"{error}\"");
         }
-        if !operation.is_empty() && self.figure != Figure::Connects {
+        if operation != Operation::Any && self.figure != Figure::Connects {
             words += &format!(" ({operation}{})", under(prefix));
         }
         if !client.is_empty() {
@@ -165,7 +165,7 @@ impl Candidate<'_> {
             figure: self.figure,
             members,
             client: self.subject.client.to_owned(),
-            operation: self.subject.operation.to_owned(),
+            operation: self.subject.operation,
             prefix: self.subject.prefix.to_owned(),
             error: self.subject.error.to_owned(),
             unit,

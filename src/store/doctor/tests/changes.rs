@@ -1,6 +1,6 @@
 //! What counts as a change.
 
-use laconic_history::{Ending, Period};
+use laconic_history::{Ending, Operation, Period};
 
 use super::world::*;
 use crate::*;
@@ -9,7 +9,7 @@ use crate::*;
 fn loaded(count: u64, length: u64, rate: fn(u64) -> u64) -> World {
     let mut world = World::of(count, length);
     world.each(LEADER, 0..u64::MAX, |second, slice| {
-        add_use(slice, CLIENT, "put", "/jobs/", requests(length * rate(second)));
+        add_use(slice, CLIENT, Operation::Put, "/jobs/", requests(length * rate(second)));
     });
     world
 }
@@ -67,7 +67,9 @@ fn the_second_morning_is_as_the_day_before() {
 #[test]
 fn history_that_a_crash_has_lost_is_no_change_of_the_load() {
     let mut world = World::new();
-    world.each(FOLLOWER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/jobs/", requests(500)));
+    world.each(FOLLOWER, 0..100, |_, slice| {
+        add_use(slice, CLIENT, Operation::Put, "/jobs/", requests(500))
+    });
     world.evidence.members[2].slices.drain(..70);
     assert!(!world.diagnose().changes.is_empty());
     let after = laconic_history::Ending::Crash;

@@ -175,7 +175,13 @@ fn r74_an_end_that_nobody_saw_is_only_bounded() {
 fn logins_beyond_the_goal_are_counted_although_they_are_not_slow() {
     let mut world = World::new();
     world.each(LEADER, 80..83, |_, slice| {
-        add_use(slice, CLIENT, "login", "", counts::Tally { busy_us: 500_000, ..requests(1) });
+        add_use(
+            slice,
+            CLIENT,
+            Operation::Login,
+            "",
+            counts::Tally { busy_us: 500_000, ..requests(1) },
+        );
         slice.latencies.extend([(524_288, 1), (106_496, 9)]);
     });
     let words = world.diagnose().verdict.words;

@@ -1,7 +1,7 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{Level, PrefixLimit, Stock, Use};
+use laconic_history::{Level, Operation, PrefixLimit, Stock, Use};
 
 use super::world::*;
 use crate::Kind;
@@ -22,7 +22,7 @@ fn rewriting(key: &str, covers_other_keys: bool) -> World {
 fn filling() -> World {
     let mut world = World::new();
     let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
-    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/jobs/", tally));
+    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/jobs/", tally));
     world.level(Stock::Quota, |second| Level::new(second * 500_000, QUOTA));
     world.evidence.members[0].state.storage = Some(Storage { live: 1, ..Storage::default() });
     world
@@ -39,7 +39,9 @@ fn a_prefix_is_limited_only_if_no_other_client_has_written_there() {
     let mut world = filling();
     assert_eq!(world.trouble().containment.unwrap()[2], "/jobs/");
     let once = Tally { commits: 1, bytes_written: 10, ..requests(1) };
-    world.each(LEADER, 3..4, |_, slice| add_use(slice, "other", "put", "/jobs/mail/", once));
+    world.each(LEADER, 3..4, |_, slice| {
+        add_use(slice, "other", Operation::Put, "/jobs/mail/", once)
+    });
     assert_eq!(world.trouble().containment, None);
 }
 
@@ -63,7 +65,7 @@ fn a_key_that_fills_its_prefix_alone_is_limited_instead_of_the_prefix() {
 fn the_forecast_blames_the_prefix_that_no_limit_holds() {
     let mut world = filling();
     let tally = Tally { commits: 10, bytes_written: 300_000, ..requests(10) };
-    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, "put", "/mail/", tally));
+    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/mail/", tally));
     let (prefix, bytes, max_bytes) = ("/jobs/".to_owned(), 30_000_000, 40_000_000);
     let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
     world.evidence.members[0].prefix_limits.push(limit);

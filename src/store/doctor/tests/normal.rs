@@ -1,7 +1,7 @@
 //! What the past makes normal, and when a trouble is over.
 
 use laconic_history::counts::Tally;
-use laconic_history::{Absent, ErrorKind, Level, Link, Period, Stock, Wait};
+use laconic_history::{Absent, ErrorKind, Level, Link, Operation, Period, Stock, Wait};
 
 use super::world::*;
 use crate::Severity::*;
@@ -13,7 +13,7 @@ fn waste_is_a_warning_only_while_it_is_new() {
         let mut world = World::of(180, 60);
         for (from, until) in minutes {
             world.each(LEADER, 60 * from..60 * until, |_, it| {
-                add_use(it, CLIENT, "login", "", requests(300))
+                add_use(it, CLIENT, Operation::Login, "", requests(300))
             });
         }
         let last_minutes = Period::new(time(175 * 60), time(180 * 60));
@@ -28,7 +28,7 @@ fn waste_is_a_warning_only_while_it_is_new() {
 #[test]
 fn a_habit_that_fills_the_quota_is_a_warning() {
     let mut world = World::new();
-    world.load("put", Tally { commits: 9, bytes_written: 5_000_000, ..requests(9) });
+    world.load(Operation::Put, Tally { commits: 9, bytes_written: 5_000_000, ..requests(9) });
     assert_eq!(world.trouble().severity, Note);
     world.level(Stock::Quota, |second| Level::new(second.saturating_sub(80) * 5_000_000, 1 << 30));
     assert_eq!(verdicts(&world.diagnose()), [(Kind::HeavyWriter, Warning)]);
@@ -55,8 +55,9 @@ fn a_trouble_that_recurs_is_over_only_well_beyond_its_gaps() {
 fn r74_kubernetes_that_falls_silent_is_hurt() {
     let mut world = World::new();
     let renewal = Tally { commits: 1, ..requests(1) };
-    world
-        .each(LEADER, 0..60, |_, it| add_use(it, "kubelet", "txn", "/registry/leases/n/", renewal));
+    world.each(LEADER, 0..60, |_, it| {
+        add_use(it, "kubelet", Operation::Txn, "/registry/leases/n/", renewal)
+    });
     world.each(ALL, 60..100, |_, slice| slice.total.requests = 1);
     assert_eq!(verdicts(&world.diagnose()), [(Kind::SilentClients, Hurt)]);
 }

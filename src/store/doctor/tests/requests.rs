@@ -20,7 +20,7 @@ fn late_watcher(world: &mut World, pause_us: u64, late: LateStream) {
 }
 
 pub fn silent_clients(world: &mut World, leases: u64) {
-    world.each(ALL, 0..80, |_, it| add_use(it, CLIENT, "keep-alive", "", requests(1)));
+    world.each(ALL, 0..80, |_, it| add_use(it, CLIENT, Operation::KeepAlive, "", requests(1)));
     world.each(ALL, LATE, |_, slice| slice.total.requests = 0);
     world.each(LEADER, 90..91, |_, slice| slice.standing.lapsed_leases = leases);
 }
@@ -62,7 +62,7 @@ pub fn streams_used_up(world: &mut World, streams: u64) {
 }
 
 pub fn huge_range(world: &mut World, bytes_returned: u64) {
-    world.load("range", Tally { bytes_returned, ..requests(2) });
+    world.load(Operation::Range, Tally { bytes_returned, ..requests(2) });
 }
 
 pub fn huge_write(world: &mut World, second: u64) {
@@ -70,7 +70,7 @@ pub fn huge_write(world: &mut World, second: u64) {
 }
 
 pub fn flooding_client(world: &mut World, rate: u64) {
-    world.load("range", requests(rate));
+    world.load(Operation::Range, requests(rate));
 }
 
 pub fn hot_key(world: &mut World, bytes_written: u64) {
@@ -82,31 +82,31 @@ pub fn hot_key(world: &mut World, bytes_written: u64) {
 pub fn heavy_writer(world: &mut World, commits: u64) {
     world.each(LEADER, LATE, |_, slice| {
         let tally = Tally { commits, ..requests(commits) };
-        add_use(slice, "kube-controller-manager", "txn", "/registry/pods/", tally);
+        add_use(slice, "kube-controller-manager", Operation::Txn, "/registry/pods/", tally);
         slice.sources[0].is_controller = true;
     });
 }
 
 pub fn write_conflicts(world: &mut World, commits: u64) {
-    world.load("txn", Tally { commits, conflicts: 5, ..requests(commits) });
+    world.load(Operation::Txn, Tally { commits, conflicts: 5, ..requests(commits) });
 }
 
 pub fn watch_fan_out(world: &mut World, events: u64) {
-    world.load("watch", Tally { events, ..requests(0) });
+    world.load(Operation::Watch, Tally { events, ..requests(0) });
 }
 
 pub fn login_storm(world: &mut World, gap: u64) {
     world.each(LEADER, LATE, |second, slice| {
-        add_use(slice, CLIENT, "login", "", requests((second % gap == 0).into()))
+        add_use(slice, CLIENT, Operation::Login, "", requests((second % gap == 0).into()))
     });
 }
 
 pub fn connection_churn(world: &mut World, rate: u64) {
-    world.load("connect", requests(rate));
+    world.load(Operation::Connect, requests(rate));
 }
 
 pub fn watch_churn(world: &mut World, rate: u64) {
-    world.load("new watcher", requests(rate));
+    world.load(Operation::NewWatcher, requests(rate));
 }
 
 pub fn watcher_leak(world: &mut World, last: u64) {
@@ -130,7 +130,7 @@ pub fn lease_leak(world: &mut World, last: u64) {
 }
 
 pub fn overdue_leases(world: &mut World, leases: u64) {
-    world.each(LEADER, 0..10, |_, it| add_use(it, CLIENT, "lease grant", "", requests(1)));
+    world.each(LEADER, 0..10, |_, it| add_use(it, CLIENT, Operation::LeaseGrant, "", requests(1)));
     world.each(ALL, 0..100, |_, slice| slice.standing.lease_ttl_us = 20_000_000);
     world.each(ALL, LATE, |_, slice| slice.standing.aged_leases = leases);
 }
@@ -138,7 +138,13 @@ pub fn overdue_leases(world: &mut World, leases: u64) {
 pub fn failing_retries(world: &mut World, seconds: u64) {
     world.each(LEADER, 0..100, |second, slice| {
         let conflicts = (second + seconds >= 100).into();
-        add_use(slice, CLIENT, "txn", "/jobs/", Tally { commits: 1, conflicts, ..requests(1) });
+        add_use(
+            slice,
+            CLIENT,
+            Operation::Txn,
+            "/jobs/",
+            Tally { commits: 1, conflicts, ..requests(1) },
+        );
     });
 }
 

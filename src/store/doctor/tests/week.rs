@@ -32,12 +32,18 @@ fn add_jobs(slice: &mut Slice, second: u64) {
     let at = slice.period.from;
     if second % (6 * HOUR) == HOUR {
         slice.events.push((at, Event::Acted { who: "timer".into(), act: Act::Backup }));
-        add_use(slice, "timer", "backup", "", Tally { bytes_returned: 900 << 20, ..requests(1) });
+        add_use(
+            slice,
+            "timer",
+            Operation::Backup,
+            "",
+            Tally { bytes_returned: 900 << 20, ..requests(1) },
+        );
         slice.syncs.longest_us = 120_000;
         slice.slow.push(SlowRequests { wait: Wait::Disk, count: 2, longest_us: 130_000 });
     }
     if second % DAY / 1_200 == 6 {
-        add_use(slice, "report", "range", "/orders/", requests(1_500 * STEP));
+        add_use(slice, "report", Operation::Range, "/orders/", requests(1_500 * STEP));
     }
     if second.is_multiple_of(STEP) {
         let who = "shop".to_owned();
@@ -61,8 +67,8 @@ fn slice(rank: u8, seconds: Range<u64>) -> Slice {
         bytes_written: commits * BYTES_PER_WRITE,
         ..requests(commits)
     };
-    add_use(&mut slice, "shop", "txn", "/queue/", writes);
-    add_use(&mut slice, "shop", "keep-alive", "", requests(commits));
+    add_use(&mut slice, "shop", Operation::Txn, "/queue/", writes);
+    add_use(&mut slice, "shop", Operation::KeepAlive, "", requests(commits));
     // The history is compacted every hour.
     let revisions: u64 =
         (start / HOUR * HOUR..end).step_by(STEP as usize).map(|it| 9 * STEP * load(it)).sum();

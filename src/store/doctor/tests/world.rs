@@ -36,13 +36,13 @@ pub fn calm(rank: u8, seconds: Range<u64>) -> Slice {
 }
 
 /// Adds requests to all tables of `slice`.
-pub fn add_use(slice: &mut Slice, who: &str, operation: &str, what: &str, tally: Tally) {
+pub fn add_use(slice: &mut Slice, who: &str, operation: Operation, what: &str, tally: Tally) {
     let row = Use { tally, ..Use::default() };
     let client = Use { who: who.into(), ..row.clone() };
     slice.total.add(&tally);
     client.add_to(&mut slice.clients);
-    Use { operation: operation.into(), ..row }.add_to(&mut slice.operations);
-    Use { operation: operation.into(), what: what.into(), ..client }.add_to(&mut slice.sources);
+    Use { operation, ..row }.add_to(&mut slice.operations);
+    Use { operation, what: what.into(), ..client }.add_to(&mut slice.sources);
 }
 
 pub fn requests(requests: u64) -> Tally {
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// The client does this in each of the last seconds.
-    pub fn load(&mut self, operation: &str, tally: Tally) {
+    pub fn load(&mut self, operation: Operation, tally: Tally) {
         self.each(LEADER, LATE, |_, slice| add_use(slice, CLIENT, operation, "/jobs/", tally));
     }
 

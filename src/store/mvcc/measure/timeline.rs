@@ -5,6 +5,7 @@ use std::sync::Arc;
 use laconic_raft::{Index, Member, Micros};
 
 use crate::api::Bytes;
+use crate::measure::Operation;
 
 /// What a request waited for last, before the cluster had agreed on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,7 +67,7 @@ pub struct Heavy {
     /// The member that it was sent to.
     pub origin: Member,
     /// Its operation.
-    pub operation: &'static str,
+    pub operation: Operation,
     /// Its first key, if it has one.
     pub key: Bytes,
     /// The keys that it changed.

@@ -13,7 +13,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, StatusCode, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use laconic_history::{ErrorKind, RequestError, Stock};
+use laconic_history::{ErrorKind, Operation, RequestError, Stock};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -166,7 +166,7 @@ impl ClientService {
 
     /// Counts a connection for the history, until the result is dropped.
     fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> Holding {
-        self.api.profiler.with_usage(|usage| usage.add_action(client, "connect", &[]));
+        self.api.profiler.with_usage(|usage| usage.add_action(client, Operation::Connect, &[]));
         let holding = self.api.meters.holdings.open(Stock::Connections, client.clone());
         holding.add(&[]);
         holding.set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
@@ -329,7 +329,7 @@ impl Session {
         if let Some(version) = version.filter(|_| !is_served && self.service.has_grpc()) {
             let error =
                 RequestError::new(ErrorKind::Unserved, format!("404: /{version} is not served"));
-            api.profiler.count_error(&self.client.name, "HTTP", &[], error);
+            api.profiler.count_error(&self.client.name, Operation::Http, &[], error);
         }
     }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use laconic_history::counts::bytes_of;
 use laconic_history::{
-    Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Packed, Period, Processor,
-    Save, SaveSchedule, Slice, Stock, file, unix_now,
+    Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period,
+    Processor, Save, SaveSchedule, Slice, Stock, file, unix_now,
 };
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Keys;
@@ -265,7 +265,7 @@ impl Sampler {
         let rejections = take_rejections();
         let mut slice = profiler.with_usage(|usage| {
             for (from, error, count) in rejections {
-                usage.add_error(&from.to_string(), "connect", &[], &error, count);
+                usage.add_error(&from.to_string(), Operation::Connect, &[], &error, count);
             }
             usage.take_slice(period, self.started)
         });

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use hyper::HeaderMap;
 use laconic_history::counts::{NotableEvent, Span, longest_prefix, member_name, printable};
-use laconic_history::{ErrorKind, ReadHashes, RequestError, ServedRequest, Stage, Timing, Usage};
+use laconic_history::{
+    ErrorKind, Operation, ReadHashes, RequestError, ServedRequest, Stage, Timing, Usage,
+};
 use laconic_mvcc::api::{Request, Response, SharedEvent};
 use laconic_mvcc::state::Members;
 use laconic_raft::{Member, Micros};
@@ -167,7 +169,7 @@ impl Profiler {
     }
 
     /// Counts an `error` of `client` that ends no call.
-    pub fn count_error(&self, client: &str, operation: &str, key: &[u8], error: RequestError) {
+    pub fn count_error(&self, client: &str, operation: Operation, key: &[u8], error: RequestError) {
         self.with_usage(|usage| usage.add_error(client, operation, key, &error, 1));
     }
 
@@ -272,7 +274,7 @@ pub fn name_of(members: &Members, rank: Member) -> String {
     member.map_or_else(|| rank.to_string(), |member| member_name(&member.name, member.id))
 }
 
-fn request_span(parent: &Parent, operation: &str) -> tracing::Span {
+fn request_span(parent: &Parent, operation: Operation) -> tracing::Span {
     span_below!(
         parent,
         "request",
@@ -326,7 +328,7 @@ impl Account {
     pub fn open(
         profiler: &Arc<Profiler>,
         client: &Arc<str>,
-        operation: &'static str,
+        operation: Operation,
         timing: Timing,
         caller: Option<Parent>,
     ) -> Arc<Account> {
@@ -375,7 +377,7 @@ impl Account {
     }
 
     /// An account for one request on this stream.
-    pub fn beside(&self, operation: &'static str) -> Arc<Account> {
+    pub fn beside(&self, operation: Operation) -> Arc<Account> {
         Account::open(&self.profiler, &self.served().client, operation, Timing::Timed, None)
     }
 
@@ -435,7 +437,7 @@ impl Drop for Account {
         }
         if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {
             let took_us = served.tally.busy_us;
-            tracing::warn!(operation = served.operation, took_us, "slow request: {line}");
+            tracing::warn!(operation = served.operation.name(), took_us, "slow request: {line}");
         }
         if !self.span.is_disabled() {
             // An exported span ends when it was last left.

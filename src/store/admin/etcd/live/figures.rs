@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
-use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Slice, Stock, Use};
+use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Operation, Slice, Stock, Use};
 use laconic_server::for_admin;
 
 use crate::etcd::metrics::{Metrics, label};
@@ -19,16 +19,22 @@ pub struct Pages<'a> {
 }
 
 /// What the history calls a `method` of gRPC; `None` for the doctor's own calls.
-fn operation(method: &str) -> Option<&'static str> {
+fn operation(method: &str) -> Option<Operation> {
     let is_own = matches!(method, "Check" | "Status" | "MemberList");
     (!is_own).then(|| for_admin::operation(method))
 }
 
 /// The class of the gRPC `code` of an `operation`; `None` if it is no error of the cluster's. A
 /// client that gives up shows as Canceled or Unknown, and so does one that ends.
-fn error_kind(code: &str, operation: &str, has_no_space: bool) -> Option<ErrorKind> {
+fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<ErrorKind> {
     Some(match (code, operation) {
-        (_, "maintenance" | "lease revoke" | "lease query" | "defragment") => return None,
+        (
+            _,
+            Operation::Maintenance
+            | Operation::LeaseRevoke
+            | Operation::LeaseQuery
+            | Operation::Defragment,
+        ) => return None,
         ("Unavailable", _) => ErrorKind::Unavailable,
         ("DeadlineExceeded", _) => ErrorKind::TimedOut,
         ("ResourceExhausted", _) if has_no_space => ErrorKind::NoSpace,
@@ -38,7 +44,7 @@ fn error_kind(code: &str, operation: &str, has_no_space: bool) -> Option<ErrorKi
         ("NotFound", _) => ErrorKind::LeaseLost,
         ("PermissionDenied", _) => ErrorKind::Denied,
         ("Unauthenticated", _) => ErrorKind::Token,
-        ("InvalidArgument", "login") => ErrorKind::Login,
+        ("InvalidArgument", Operation::Login) => ErrorKind::Login,
         ("InvalidArgument", _) => ErrorKind::Mistake,
         _ => return None,
     })
@@ -70,7 +76,7 @@ impl Pages<'_> {
         self.add_bytes(&mut operations, read_us);
         for (operation, tally) in operations.into_iter().filter(|(_, it)| *it != Tally::default()) {
             slice.total.add(&tally);
-            let row = Use { operation: operation.to_owned(), tally, ..Use::default() };
+            let row = Use { operation, tally, ..Use::default() };
             slice.operations.push(row.clone());
             slice.sources.push(row);
         }
@@ -78,7 +84,7 @@ impl Pages<'_> {
     }
 
     /// The calls by operation. Their errors go into `slice`.
-    fn calls(&self, slice: &mut Slice, own_reads: u64) -> BTreeMap<&'static str, Tally> {
+    fn calls(&self, slice: &mut Slice, own_reads: u64) -> BTreeMap<Operation, Tally> {
         let mut operations = BTreeMap::<_, Tally>::new();
         let handled = self.rise.series("grpc_server_handled_total");
         for (labels, count) in handled.filter(|(_, count)| *count > 0.0) {
@@ -95,18 +101,18 @@ impl Pages<'_> {
             let kind = error_kind(code, operation, slice.standing.no_space_us > 0);
             if let Some(kind) = kind.filter(|_| is_unary) {
                 tally.failed += count as u64;
-                let (text, operation) = (code.to_owned(), operation.to_owned());
+                let text = code.to_owned();
                 Failures { kind, text, operation, count: count as u64, ..Failures::default() }
                     .add_to(&mut slice.errors);
             }
         }
-        let ranges = operations.entry("range").or_default();
+        let ranges = operations.entry(Operation::Range).or_default();
         ranges.requests = ranges.requests.saturating_sub(own_reads).max(ranges.failed);
         let renewals =
             self.of_method(self.rise, "grpc_server_msg_received_total", "LeaseKeepAlive");
-        operations.entry("keep-alive").or_default().requests = renewals;
+        operations.entry(Operation::KeepAlive).or_default().requests = renewals;
         if self.now.count("etcd_disk_defrag_inflight") > Some(0) {
-            operations.entry("defragment").or_default().busy_us = slice.period.length().0;
+            operations.entry(Operation::Defragment).or_default().busy_us = slice.period.length().0;
         }
         operations
     }
@@ -117,11 +123,16 @@ impl Pages<'_> {
     }
 
     /// Divides the bytes of all clients among the `operations`.
-    fn add_bytes(&self, operations: &mut BTreeMap<&'static str, Tally>, read_us: u64) {
-        let requests = |name| operations.get(name).map_or(0, |tally: &Tally| tally.requests);
-        let writer = if requests("txn") > requests("put") { "txn" } else { "put" };
+    fn add_bytes(&self, operations: &mut BTreeMap<Operation, Tally>, read_us: u64) {
+        let requests =
+            |operation| operations.get(&operation).map_or(0, |tally: &Tally| tally.requests);
+        let writer = if requests(Operation::Txn) > requests(Operation::Put) {
+            Operation::Txn
+        } else {
+            Operation::Put
+        };
         let writes = requests(writer);
-        let has_ranges = requests("range") > 0;
+        let has_ranges = requests(Operation::Range) > 0;
         if writes > 0 {
             let tally = operations.entry(writer).or_default();
             tally.commits = writes.min(self.risen("etcd_mvcc_put_total"));
@@ -133,7 +144,7 @@ impl Pages<'_> {
             let put_bytes = self.risen("etcd_debugging_mvcc_total_put_size_in_bytes");
             // An event of Kubernetes has the old value too.
             let most = 2 * events * put_bytes / self.risen("etcd_mvcc_put_total").max(1);
-            let tally = operations.entry("watch").or_default();
+            let tally = operations.entry(Operation::Watch).or_default();
             tally.events = events;
             tally.bytes_returned = if has_ranges { sent.min(most) } else { sent };
             sent -= tally.bytes_returned;
@@ -141,7 +152,7 @@ impl Pages<'_> {
         // A backup is no expensive read, and nothing tells its bytes from those of the reads.
         let is_backup = self.of_method(self.rise, "grpc_server_msg_sent_total", "Snapshot") > 0;
         if has_ranges && !is_backup {
-            let tally = operations.entry("range").or_default();
+            let tally = operations.entry(Operation::Range).or_default();
             tally.bytes_returned = sent;
             tally.read_us = read_us;
         }

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use laconic_history::{ErrorKind, Failures, MemberHistory, Processor, Slice, SlowRequests, Wait};
+use laconic_history::{
+    ErrorKind, Failures, MemberHistory, Operation, Processor, Slice, SlowRequests, Wait,
+};
 use laconic_mvcc::api::{Bytes, RangeRequest, RangeResponse, StatusResponse};
 use laconic_server::for_admin::Url;
 use tokio::task::JoinSet;
@@ -130,7 +132,7 @@ impl Findings {
             // The health check reports a broken connection, and Status an old token.
             Some(_) => return,
         };
-        let (who, operation) = (CALLER.to_owned(), "range".to_owned());
+        let (who, operation) = (CALLER.to_owned(), Operation::Range);
         Failures { kind, text, who, operation, count: 1, ..Failures::default() }
             .add_to(&mut slice.errors);
     }

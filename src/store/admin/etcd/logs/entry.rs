@@ -1,7 +1,7 @@
 //! What a line of etcd's log means. Of a request, only the prefix of its key is kept.
 
 use laconic_history::counts::{longest_prefix, printable, printable_in_full};
-use laconic_history::{Act, ErrorKind, Sign};
+use laconic_history::{Act, ErrorKind, Operation, Sign};
 
 use super::line::Line;
 use crate::etcd::roster::parse_id;
@@ -11,7 +11,7 @@ const MAX_ERROR_BYTES: usize = 200;
 /// A request that etcd has called slow.
 #[derive(Clone)]
 pub struct Request {
-    pub operation: &'static str,
+    pub operation: Operation,
     pub prefix: String,
     /// Its client's address. Only the line `request stats` has it, from 300 ms on.
     pub client: Option<String>,
@@ -66,7 +66,7 @@ pub enum Entry {
         kind: ErrorKind,
         text: String,
         who: String,
-        operation: &'static str,
+        operation: Operation,
     },
     /// Any other line. It shows that the member was running.
     Other,
@@ -115,13 +115,13 @@ fn kind_of(error: &str) -> Option<ErrorKind> {
 fn applied(line: &Line) -> Option<Entry> {
     let (request, response) = (line.text("request"), line.text("response"));
     let kinds = [
-        (" txn:", "txn"),
-        (" put:", "put"),
-        (" delete_range:", "delete"),
-        (" lease_grant:", "lease grant"),
+        (" txn:", Operation::Txn),
+        (" put:", Operation::Put),
+        (" delete_range:", Operation::Delete),
+        (" lease_grant:", Operation::LeaseGrant),
     ];
     let operation = if line.text("prefix").starts_with("read-only") {
-        "range"
+        Operation::Range
     } else {
         kinds.into_iter().find(|(mark, _)| request.contains(mark))?.1
     };
@@ -142,11 +142,11 @@ fn applied(line: &Line) -> Option<Entry> {
 
 fn request_stats(line: &Line) -> Option<Entry> {
     let operation = match line.text("response type").rsplit('/').next()? {
-        "Range" => "range",
-        "Put" => "put",
-        "DeleteRange" => "delete",
-        "Txn" => "txn",
-        "LeaseGrant" => "lease grant",
+        "Range" => Operation::Range,
+        "Put" => Operation::Put,
+        "DeleteRange" => Operation::Delete,
+        "Txn" => Operation::Txn,
+        "LeaseGrant" => Operation::LeaseGrant,
         _ => return None,
     };
     // At the level `debug`, etcd logs all requests.
@@ -168,7 +168,7 @@ fn rejection(line: &Line) -> Option<Entry> {
     let who = host(line.text("remote-addr"));
     let is_of_tls =
         Sign::of(&text).is_some_and(|it| it.is_about_certificates() || it == Sign::WrongScheme);
-    is_of_tls.then_some(Entry::Failed { kind, text, who, operation: "connect" })
+    is_of_tls.then_some(Entry::Failed { kind, text, who, operation: Operation::Connect })
 }
 
 /// A line of the Raft library, whose facts are in its message.
@@ -228,7 +228,7 @@ fn known(line: &Line) -> Option<Entry> {
             kind: ErrorKind::Stranger,
             text: "cluster ID mismatch".to_owned(),
             who: String::new(),
-            operation: "connect",
+            operation: Operation::Connect,
         },
         message if message.starts_with("leader failed to send out heartbeat on time") => {
             Entry::LateHeartbeat(

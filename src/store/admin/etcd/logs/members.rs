@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use laconic_history::Operation;
 use laconic_history::counts::Peer;
 use laconic_raft::Micros;
 
@@ -94,7 +95,7 @@ impl Members {
         for entry in entries {
             if let Entry::Slow(request) = entry
                 && let Some(client) =
-                    request.client.as_ref().filter(|_| request.operation == "range")
+                    request.client.as_ref().filter(|_| request.operation == Operation::Range)
             {
                 *bytes.entry(&request.prefix).or_default().entry(client).or_default() +=
                     request.bytes;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
 use laconic_history::{
-    Act, Ending, ErrorKind, Event, Failures, Level, Link, MemberHistory, Period, Sign, Slice,
-    SlowRequests, Stock, Use, Wait, Work,
+    Act, Ending, ErrorKind, Event, Failures, Level, Link, MemberHistory, Operation, Period, Sign,
+    Slice, SlowRequests, Stock, Use, Wait, Work,
 };
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
@@ -292,7 +292,7 @@ impl Replay<'_> {
                 self.set_size(size);
                 self.slice().applying.longest_us = took_us;
                 let tally = Tally { requests: 1, ..Tally::default() };
-                Use { operation: "defragment".into(), tally, ..Use::default() }
+                Use { operation: Operation::Defragment, tally, ..Use::default() }
                     .add_to(&mut self.slice().sources);
                 event = Some(acted(Act::Defragmentation));
             }
@@ -326,14 +326,8 @@ impl Replay<'_> {
                 if kind == ErrorKind::NoSpace {
                     self.on_no_space();
                 }
-                let failures = Failures {
-                    kind,
-                    text,
-                    who,
-                    operation: operation.into(),
-                    what: String::new(),
-                    count: 1,
-                };
+                let failures =
+                    Failures { kind, text, who, operation, what: String::new(), count: 1 };
                 failures.add_to(&mut self.slice().errors);
             }
             _ => {}
@@ -355,7 +349,7 @@ fn add_requests(slice: &mut Slice, requests: &[Request], readers: &BTreeMap<Stri
     }
     for request in named.into_iter().chain(unnamed) {
         let Request { operation, prefix, client, took_us, keys, bytes } = request.clone();
-        let is_read = operation == "range";
+        let is_read = operation == Operation::Range;
         let reader = || readers.get(&prefix).filter(|_| is_read).cloned();
         let who = client.or_else(reader).unwrap_or_default();
         let is_slow = took_us > MemberHistory::DEFAULT_LATENCY_GOAL.0 + bytes / BYTES_PER_US;
@@ -376,7 +370,7 @@ fn add_requests(slice: &mut Slice, requests: &[Request], readers: &BTreeMap<Stri
             bytes_returned: bytes,
             ..Tally::default()
         };
-        let row = Use { operation: operation.to_owned(), tally, ..Use::default() };
+        let row = Use { operation, tally, ..Use::default() };
         slice.total.add(&tally);
         row.add_to(&mut slice.operations);
         Use { who, what: prefix, ..row }.add_to(&mut slice.sources);

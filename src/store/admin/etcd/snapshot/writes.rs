@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use laconic_history::counts::{Tally, longest_prefix};
-use laconic_history::{Period, Sender, Slice, UseTable};
+use laconic_history::{Operation, Period, Sender, Slice, UseTable};
 use laconic_mvcc::api::KeyValue;
 use laconic_raft::Micros;
 
@@ -59,7 +59,7 @@ impl Writes {
             Tally { requests: 1, commits: 1, bytes_written: version.bytes, ..Tally::default() };
         let name = Arc::from(version.controller.as_deref().unwrap_or_default());
         let sender = Sender { name: &name, is_controller: version.controller.is_some() };
-        let operation = if stored.version == 0 { "delete" } else { "put" };
+        let operation = if stored.version == 0 { Operation::Delete } else { Operation::Put };
         self.total.add(&tally);
         self.sources.add_source(sender, operation, longest_prefix(version.key), &tally);
         self.keys.add_key(sender, version.key, &tally);

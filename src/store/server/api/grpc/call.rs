@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hyper::header::HeaderName;
 use hyper::{HeaderMap, Uri};
-use laconic_history::{Act, ErrorKind, RequestError, Timing};
+use laconic_history::{Act, ErrorKind, Operation, RequestError, Timing};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
 use tokio::time::{Instant, timeout_at};
@@ -59,23 +59,23 @@ pub fn max_message_bytes(api: &Api) -> usize {
 }
 
 /// What the budget calls the method at `path`.
-pub fn operation(path: &str) -> &'static str {
+pub fn operation(path: &str) -> Operation {
     match path.rsplit('/').next().unwrap_or_default() {
-        "Range" | "RangeStream" => "range",
-        "Put" => "put",
-        "DeleteRange" => "delete",
-        "Txn" => "txn",
-        "Compact" => "compact",
-        "Watch" => "watch",
-        "LeaseGrant" => "lease grant",
-        "LeaseRevoke" => "lease revoke",
-        "LeaseKeepAlive" => "keep-alive stream",
-        "LeaseTimeToLive" | "LeaseLeases" => "lease query",
-        "Authenticate" => "login",
-        "Defragment" => "defragment",
-        "Snapshot" => "backup",
-        _ if path.starts_with("/v3") => "lock or election",
-        _ => "maintenance",
+        "Range" | "RangeStream" => Operation::Range,
+        "Put" => Operation::Put,
+        "DeleteRange" => Operation::Delete,
+        "Txn" => Operation::Txn,
+        "Compact" => Operation::Compact,
+        "Watch" => Operation::Watch,
+        "LeaseGrant" => Operation::LeaseGrant,
+        "LeaseRevoke" => Operation::LeaseRevoke,
+        "LeaseKeepAlive" => Operation::KeepAliveStream,
+        "LeaseTimeToLive" | "LeaseLeases" => Operation::LeaseQuery,
+        "Authenticate" => Operation::Login,
+        "Defragment" => Operation::Defragment,
+        "Snapshot" => Operation::Backup,
+        _ if path.starts_with("/v3") => Operation::LockOrElection,
+        _ => Operation::Maintenance,
     }
 }
 

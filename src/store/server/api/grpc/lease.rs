@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use laconic_history::Operation;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
@@ -94,7 +95,7 @@ pub async fn keep_alive(
                 let _permit = permit;
                 Box::pin(renewal).await
             };
-            let renewal = tokio::spawn(account.beside("keep-alive").run(renewal));
+            let renewal = tokio::spawn(account.beside(Operation::KeepAlive).run(renewal));
             started.send((renewal, room)).await.map_err(|_| Error::Stopped)?;
         }
     };

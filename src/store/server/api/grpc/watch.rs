@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_history::{ErrorKind, RequestError, Stock};
+use laconic_history::{ErrorKind, Operation, RequestError, Stock};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
@@ -194,7 +194,7 @@ impl<'a> StreamWatchers<'a> {
             RequestError::new(error.map_or(other, ErrorKind::of), reason.clone())
         };
         let prefix = self.holding.prefix();
-        self.api.profiler.count_error(&account::client(), "watch", &prefix, error);
+        self.api.profiler.count_error(&account::client(), Operation::Watch, &prefix, error);
     }
 
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
@@ -259,7 +259,9 @@ impl<'a> StreamWatchers<'a> {
         self.wants_old_values |= request.prev_kv;
         self.holding.add(&request.key);
         let client = account::client();
-        self.api.profiler.with_usage(|it| it.add_action(&client, "new watcher", &request.key));
+        self.api
+            .profiler
+            .with_usage(|it| it.add_action(&client, Operation::NewWatcher, &request.key));
         let lock = waits_for_lock(&request, keys).then(|| request.key.clone());
         let response = self.watchers.create(keys, request);
         self.api.node.on_new_watcher();
