@@ -302,10 +302,10 @@ pub struct Refusal {
     pub hint: Hint,
 }
 
-/// A hop's acknowledgement of an earlier round, repeated because it may have been lost (rule R32).
+/// A hop's acknowledgement of another round, repeated because it may have been lost (rule R32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Repeated {
-    /// The earlier round.
+    /// The acknowledged round. It is older than the resend, unless it has overtaken the resend.
     pub round: Round,
     /// Last index of that round's append.
     pub through: Index,
@@ -330,7 +330,7 @@ pub struct AppendReply {
     pub members: MemberSet,
     /// Set if the answerer refused; `members` are then the hops before it.
     pub refusal: Option<Refusal>,
-    /// Set if the rest of the route holds it already, as the answerer knows from an earlier round
+    /// Set if the rest of the route holds it already, as the answerer knows from another round
     /// (rule R32).
     pub repeated: Option<Repeated>,
 }

@@ -91,7 +91,8 @@ fn is_plausible_reply(core: &Core, reply: &AppendReply, reachable: Index) -> boo
     });
     let is_repeat = reply.repeated.is_none_or(|repeated| {
         repeated.members.is_subset_of(core.peers())
-            && repeated.round < reply.round
+            // The repeated round is the newer one if its chain has overtaken the resend (rule R32).
+            && repeated.round != reply.round
             && repeated.through <= reachable
             && reply.refusal.is_none()
     });

@@ -117,6 +117,26 @@ fn r32_an_answer_that_repeats_what_is_known_is_news_for_its_own_round() {
     }
 }
 
+#[test]
+fn r32_a_hop_answers_an_overtaken_resend_with_the_newer_round() {
+    let (mut solo, newer) = last_hop();
+    let overtaken = resend(newer.round - 1, &[ME, Member(2)], (0, 0), &[1]);
+    let answer = reply(&solo.hear(1, Message::Append(overtaken)));
+    assert_eq!(answer.repeated.map(|repeated| repeated.round), Some(newer.round));
+}
+
+#[test]
+fn r32_the_leader_accepts_the_answer_to_an_overtaken_resend() {
+    let (mut solo, _, overtaken) = broken_chain();
+    let is_same_chain = |append: &Append| append.route.members() == overtaken.route.members();
+    let newer = (0..100).find_map(|_| appends(&solo.wait(ms(1))).into_iter().find(is_same_chain));
+    let (hop, answer) = repeated_answer(&newer.expect("a newer chain"), &overtaken);
+
+    let out = solo.hear(hop.0, Message::AppendReply(answer));
+    assert_eq!(solo.disposition(), Disposition::Accepted);
+    assert_eq!(answered(&out, &Outcome::Ok(None)), ["P"]);
+}
+
 /// Silence along a chain may be the silence of another hop.
 #[test]
 fn r16_no_follower_in_a_lossy_chain_is_suspected_before_it_was_asked_directly() {
@@ -153,6 +173,7 @@ fn r32_the_leader_checks_what_is_repeated() {
         Repeated { members: wrong, ..good },
         Repeated { through: batch.through() + 1, ..good },
         Repeated { round: again.round, ..good },
+        Repeated { round: again.round + 1_000, ..good },
     ];
     for lie in lies {
         let answer = AppendReply { members: MemberSet::only(last), repeated: Some(lie), ..of_all };

@@ -34,6 +34,7 @@ impl Leader {
             reply.repeated.map(|repeated| (repeated, self.rounds.get(repeated.round).copied()));
         let is_sound = |(repeated, round): &(Repeated, Option<SentRound>)| {
             repeated.through <= context.core.log.last_index()
+                && repeated.round <= self.rounds.newest
                 && round.is_none_or(|round| repeated.members.is_subset_of(round.members))
         };
         let unsound = reply.through > context.core.log.last_index();
@@ -52,9 +53,9 @@ impl Leader {
         self.progress[from.rank()].stream.on_heard(context.now);
         let was_suspect = self.progress[from.rank()].suspect;
         let mut moved = self.accept(context, &round, reply.members, reply.through);
-        if let Some((repeated, Some(earlier))) = repeated {
+        if let Some((repeated, Some(original))) = repeated {
             let Repeated { members, through, .. } = repeated;
-            moved |= self.accept(context, &earlier, members, through);
+            moved |= self.accept(context, &original, members, through);
             self.settle_repeated(&round, reply.through);
         }
         let refused =
