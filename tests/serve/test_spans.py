@@ -76,10 +76,14 @@ def test_a_callers_trace_leads_to_the_follower_whose_disk_was_slow(lab: Lab) -> 
 
 def test_hidden_prefixes_are_in_no_span_and_in_no_metric(lab: Lab) -> None:
     collector = Collector(lab)
-    member = lab.single(*collector.flags, "--hide-prefixes")
+    member = lab.single(*collector.flags, "--hide-prefixes", "--metrics-names=5")
     run(LACONIC, "limit", "/private/", "--bytes=1MB", f"--endpoints={member.url}")
     member.client.method("Put")({"key": b"/private/name"}, metadata=in_trace(1))
-    until(lambda: collector.named(PUT))
+    too_large = {"key": b"/private/large", "value": bytes(1_200_000)}
+    with fails("RESOURCE_EXHAUSTED", "/private/ may hold"):
+        member.client.method("Put")(too_large, metadata=in_trace(2))
+    until(lambda: len(collector.named(PUT)) == 2)
+    assert member.metric("laconic_client_commits_total") >= 1
     assert "private" not in repr(collector.spans) + page(member.metrics, "/metrics")[1]
     assert member.metric("laconic_limit_max_bytes", "limit 1") == 1_000_000
 

@@ -107,7 +107,11 @@ fn add_busiest(api: &Api, page: &mut Page) {
         return;
     }
     let usage = api.profiler.with_usage(|usage| usage.observe(Detail::Summary));
-    let tables = [("client", &usage.clients, OF_CLIENTS), ("prefix", &usage.prefixes, OF_PREFIXES)];
+    let mut tables = vec![("client", &usage.clients, OF_CLIENTS)];
+    if !api.flags.hide_prefixes {
+        tables.push(("prefix", &usage.prefixes, OF_PREFIXES));
+    }
+
     for (label, rows, [requests, commits, events]) in tables {
         for (name, tally) in Report::busiest_rows(rows, count) {
             for (family, words, value) in [

@@ -293,7 +293,7 @@ pub struct Flags {
     #[arg(long, value_name = "N", default_value_t = 0, help_heading = "Laconic only")]
     #[arg(value_parser = value_parser!(u8).range(..=100))]
     pub metrics_names: u8,
-    /// Name no key prefix in spans, and number the limited prefixes in /metrics
+    /// Name no key prefix in spans or /metrics; limited prefixes get numbers
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub hide_prefixes: bool,

@@ -288,6 +288,18 @@ fn request_span(parent: &Parent, operation: Operation) -> tracing::Span {
     )
 }
 
+/// What a span may say about `error`.
+fn error_in_span(error: &RequestError, hides_prefixes: bool) -> &str {
+    // The text of a limit's refusal names the limited prefix.
+    if hides_prefixes && error.kind == ErrorKind::Limited {
+        return "a limit has refused the call";
+    }
+
+    // The store's other errors have fixed texts. A foreign error could quote the request.
+    let is_own = error.text.starts_with("etcdserver:") || error.text.starts_with("laconic:");
+    if is_own { &error.text } else { "the call has failed" }
+}
+
 /// Fills in the fields that are known only when a request ends.
 fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) {
     span.record("client", display(printable(served.sender().as_bytes())));
@@ -295,10 +307,7 @@ fn complete(span: &tracing::Span, served: &ServedRequest, hides_prefixes: bool) 
         span.record("prefix", display(printable(longest_prefix(&served.key))));
     }
     if let Some(error) = &served.error {
-        // The store's own errors have fixed texts. Any other could quote the request.
-        let is_own = |text: &&str| text.starts_with("etcdserver:") || text.starts_with("laconic:");
-        let text = Some(&*error.text).filter(is_own);
-        span.record("error", display(text.unwrap_or("the call has failed")));
+        span.record("error", display(error_in_span(error, hides_prefixes)));
     }
 }
 
