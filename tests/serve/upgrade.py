@@ -266,6 +266,8 @@ def test_r86_the_grace_begins_only_when_no_member_of_0_3_is_left(lab: Lab) -> No
     new.client.call("MemberAdd", peerURLs=[joiner.peer_url], isLearner=True)
     joiner.start(initial_cluster([*members, joiner]), "--initial-cluster-state=existing")
     joiner.process.wait_for("must be newer than 0.3")
+    doctor = LACONIC, "doctor", f"--endpoints={new.url}", "--json", "--exit-zero"
+    until(lambda: "too old for this cluster" in run(*doctor))
 
 
 @pytest.mark.extended

@@ -152,6 +152,39 @@ const fn only_calls_out(link: &Link) -> bool {
     link.received_bytes > 0 && link.opens == 0 && link.refusals + link.timeouts > link.rejections
 }
 
+/// Why the other members reject the running member with this `rank`, and what to do. `None` unless
+/// the reason is its version or a certificate, which no restart repairs.
+pub fn rejection_of(context: &Context, rank: u8) -> Option<(String, String)> {
+    let error = context.latest_link_to(rank).error;
+    let sign = Sign::of(&error)?;
+    let name = context.name(rank);
+    let is_lasting = sign == Sign::OldVersion || sign.is_about_certificates();
+    is_lasting.then(|| rejection(&error, &name, Some(&name)))
+}
+
+/// Says why the member of `suspect`, which has this `id`, has never joined.
+fn add_why_unjoined(context: &Context, suspect: &mut Suspect, id: u64, link: Option<&Link>) {
+    let rank = suspect.members[0];
+    let name = context.name(rank);
+    if let Some((why, advice)) = rejection_of(context, rank) {
+        suspect.words = format!("The member {name} was added, but cannot join: {why}.");
+        suspect.advice = advice.into();
+        suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
+    } else {
+        suspect.words = format!("The member {name} was added, but has never joined.");
+        suspect.advice = format!("Start {name} with --initial-cluster-state=existing.").into();
+    }
+
+    // A removal needs a leader.
+    if context.members().any(|member| !member.state.is_leaderless) {
+        let remove = format!("etcdctl member remove {id:x}");
+        suspect.advice.then(format!("If you do not want that member, run `{remove}`."));
+    }
+    if let Some(link) = link.filter(|link| !link.error.is_empty()) {
+        suspect.add(&format!("Calls to it end with: {}.", link.error));
+    }
+}
+
 /// A member that does not answer now. `silence` is what the others have noticed.
 fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
     let name = context.name(rank);
@@ -160,15 +193,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [period]);
     let unstarted = context.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
-        suspect.words = format!("The member {name} was added, but has never joined.");
-        suspect.advice = format!("Start {name} with --initial-cluster-state=existing.").into();
-        if context.members().any(|member| !member.state.is_leaderless) {
-            let remove = format!("etcdctl member remove {:x}", peer.id);
-            suspect.advice.then(format!("If you do not want that member, run `{remove}`."));
-        }
-        if let Some(link) = link.filter(|link| !link.error.is_empty()) {
-            suspect.add(&format!("Calls to it end with: {}.", link.error));
-        }
+        add_why_unjoined(context, &mut suspect, peer.id, link);
         return suspect;
     }
     suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use laconic_budget::words::counted;
 use laconic_history::Period;
 
+use crate::absence::rejection_of;
 use crate::advice::Advice;
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;
@@ -64,6 +65,9 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
             counted((missing.len() + present.len()) as u64, "voting member", "voting members"),
         );
         suspect.advice = advice_for(context, &missing, &present);
+        for (_, remedy) in missing.iter().filter_map(|rank| rejection_of(context, *rank)) {
+            suspect.advice.first(remedy);
+        }
         suspect.members = missing;
         suspect
     } else if causes.is_empty() {

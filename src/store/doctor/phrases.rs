@@ -118,7 +118,12 @@ pub fn top_writer(sum: &Slice) -> Option<(Use, String)> {
 pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
     let sign = Sign::of(error);
     let whose = odd.unwrap_or("the members");
-    if sign == Some(Sign::ExpiredCertificate) {
+    if sign == Some(Sign::OldVersion) {
+        // Calls in both directions end with this error, so `to` may be the newer member.
+        let old = odd.unwrap_or("the older member");
+        let advice = format!("Upgrade {old} to the version of Laconic that the others run.");
+        (format!("{old} runs a version that is too old for this cluster"), advice)
+    } else if sign == Some(Sign::ExpiredCertificate) {
         let advice = "Renew the files of --peer-cert-file and --peer-key-file, on all members if \
                       they have the same age.";
         (format!("the peer certificate of {to} has expired"), advice.to_owned())

@@ -138,6 +138,10 @@ const fn meaning(error: ErrorKind) -> Meaning {
 /// The cause and the advice, if the `sign` of an error says more than its class.
 const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
     Some(match sign {
+        Sign::OldVersion => (
+            "A member runs a version that is too old for this cluster",
+            "Upgrade that member to the version of Laconic that the others run.",
+        ),
         Sign::NoUser => (
             "Authentication is on, and a client sends no credentials",
             "Give that client a user and its password, or a client certificate.",

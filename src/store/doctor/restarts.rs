@@ -163,6 +163,7 @@ fn remedy(failure: &str) -> &'static str {
             "Delete small files outside its data folder, which `du --inodes` finds"
         }
         Some(Sign::NoSpace) => "Free space on its disk, outside its data folder",
+        Some(Sign::OldVersion) => "Upgrade it to the version of Laconic that the others run",
         _ => "Remove the cause that this error names",
     }
 }

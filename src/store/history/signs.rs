@@ -10,6 +10,8 @@ pub enum Sign {
     Split,
     /// Several members have lost their terms. The text says what ends their wait.
     Stalemate,
+    /// A member is too old for a feature that its cluster has used.
+    OldVersion,
     /// A request had no user.
     NoUser,
     /// A transaction had too many operations.
@@ -44,12 +46,14 @@ pub enum Sign {
 
 /// The first phrase that a text contains decides. Members of all versions refuse each other with
 /// the phrases of a split, so those must not change.
-const PHRASES: [(&str, Sign); 32] = [
+const PHRASES: [(&str, Sign); 34] = [
     ("called one of cluster", Sign::Split),
     ("has separated these", Sign::Split),
     ("started from different states", Sign::Split),
     ("cluster ID mismatch", Sign::Split),
     ("have lost their terms, and wait for each other", Sign::Stalemate),
+    ("each member must be newer than", Sign::OldVersion),
+    ("every member needs a newer Laconic", Sign::OldVersion),
     ("user name is empty", Sign::NoUser),
     ("too many operations", Sign::TooManyOperations),
     ("certificate expired", Sign::ExpiredCertificate),

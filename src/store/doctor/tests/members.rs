@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 
 use super::world::*;
 
-fn remove(world: &mut World, rank: u8) {
+pub fn remove(world: &mut World, rank: u8) {
     world.stop(rank, LATE);
     world.evidence.members.remove(rank.into());
     world.evidence.absent.push(Absent { rank, reason: "Connection refused".into() });

@@ -9,5 +9,6 @@ mod manual;
 mod members;
 mod normal;
 mod requests;
+mod unfit;
 mod week;
 mod world;

@@ -1,0 +1,52 @@
+//! Members that run, but cannot take part in their cluster.
+
+use laconic_history::*;
+
+use super::members::remove;
+use super::world::*;
+use crate::*;
+
+/// The released texts with which a member refuses an older one.
+const TOO_OLD: [&str; 3] = [
+    "the cluster has users or roles, so every member needs a newer Laconic",
+    "this cluster has had limits, so each member must be newer than 0.2",
+    "this cluster has had limits with a grace, so each member must be newer than 0.3",
+];
+
+/// The calls of the other members to m2 end with `error`.
+fn reject(world: &mut World, error: &str) {
+    let link = Link { down_us: 1_000_000, rejections: 2, error: error.into(), ..Link::default() };
+    world.each(0..2, LATE, |_, slice| drop(slice.links.insert(2, link.clone())));
+}
+
+#[track_caller]
+fn assert_upgrade_is_advised(world: &World) {
+    let Trouble { words, advice, steps, .. } = world.trouble();
+    assert!(words.contains("too old"), "{words}");
+    assert!(steps[0].starts_with("Upgrade ") && !advice.contains("URL"), "{advice}");
+}
+
+#[test]
+fn a_member_that_is_too_old_needs_an_upgrade() {
+    for error in TOO_OLD {
+        // Only the old member's own calls show it.
+        let mut world = World::new();
+        world.fail(LATE, CLIENT, ErrorKind::Stranger, error);
+        assert_upgrade_is_advised(&world);
+
+        // It answers the doctor, but no other member accepts it.
+        reject(&mut world, error);
+        assert_upgrade_is_advised(&world);
+
+        // It does not answer the doctor.
+        remove(&mut world, 2);
+        reject(&mut world, error);
+        assert_upgrade_is_advised(&world);
+
+        // It has never joined, so it has no name.
+        for member in &mut world.evidence.members {
+            member.state.members.get_mut(&2).unwrap().name.clear();
+        }
+        assert_upgrade_is_advised(&world);
+    }
+}
