@@ -557,6 +557,28 @@ def test_a_member_whose_folder_is_deleted_says_so_and_still_gives_a_backup(lab: 
     assert restored(lab, "laconic", save(member)).client.get(b"a") == b"kept"
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("survivors", [3, 1])
+@pytest.mark.parametrize("has_users", [False, True])
+def test_lost_folders_are_the_first_trouble(lab: Lab, has_users: bool, survivors: int) -> None:
+    members = lab.cluster(CHEAP)
+    words = [f"--endpoints={members[0].url}"]
+    if has_users:
+        enable(members[0].client)
+        words.append("--user=root:ROOT")
+    for member in members[survivors:]:
+        member.process.kill()
+    for member in members:
+        shutil.rmtree(member.folder)
+    for member in members[:survivors]:
+        member.process.wait_for("deleted or moved")
+
+    def first_trouble() -> list[tuple[str, str]]:
+        return [(it["name"], it["severity"]) for it in doctor(*words)["troubles"][:1]]
+
+    until(lambda: first_trouble() == [("lost_folder", "hurt")])
+
+
 def test_a_move_is_no_corruption(lab: Lab) -> None:
     member = lab.single()
     run(LACONIC, "move", "close", f"--endpoints={member.url}")

@@ -8,7 +8,7 @@
 //! 3. `load` and `bursts` find the clients that ask for much, and `silence` those that no longer
 //!    do. `space`, `quota`, `piles`, `locks`, `watches`, `rewinds`, `losses` and `settings` find
 //!    what is full, piles up (with its `trend`), is stuck or gone, or is set up badly.
-//!    `stalls` finds work that should have finished.
+//!    `stalls` finds work that should have finished, and `folders` the deleted data folders.
 //! 4. `effects` folds the suspects that follow from others into those. `blame` follows each symptom
 //!    along the request's path, to a suspect that was there at the time and is large enough.
 //!    `refusals` takes the errors that name their own cause. What is left is unexplained.
@@ -37,6 +37,7 @@ mod document;
 mod effects;
 mod etcd;
 mod expected;
+mod folders;
 mod groups;
 mod kind;
 mod links;

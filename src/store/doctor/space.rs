@@ -10,6 +10,7 @@ use crate::advice::DISARM;
 use crate::containment;
 use crate::context::Context;
 use crate::etcd;
+use crate::folders::lost_folder;
 use crate::kind::Kind;
 use crate::past::goes_on;
 use crate::phrases::{about, byte_rate, size};
@@ -259,25 +260,6 @@ fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
         suspect.severity = Some(Severity::Note);
     }
     suspect
-}
-
-/// A member that still runs on the open files of a deleted folder.
-fn lost_folder(context: &Context, member: &MemberHistory) -> Option<Suspect> {
-    let slices = member.during(context.period).iter().filter(|slice| slice.disk.lacks_folder > 0);
-    let period = slices.map(|slice| slice.period).reduce(Period::joined)?;
-    let mut suspect = Suspect::warning(Kind::LostFolder, member.state.name(), period);
-    suspect.members = vec![member.state.rank];
-    suspect.errors = &[ErrorKind::Unavailable];
-    suspect.words = format!(
-        "The data folder of {} was deleted or moved, so the member takes no writes, and loses its \
-         data when it stops.",
-        suspect.culprit
-    );
-    suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
-                      `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
-                      all as in docs/guides/back-up-and-recover.md."
-        .into();
-    Some(suspect)
 }
 
 fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {

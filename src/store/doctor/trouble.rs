@@ -174,10 +174,12 @@ impl Trouble {
     }
 
     /// Sorts what is wrong now first. A member that is down needs someone first, whatever has
-    /// slowed more requests.
+    /// slowed more requests. Only a lost folder is more urgent, because the advice for another
+    /// trouble may be a restart, which would destroy that member's data.
     pub(crate) fn order(&self) -> impl Ord + use<> {
-        let is_down = [Kind::LostMajority, Kind::MissingMember].map(|kind| self.kind == kind);
+        let urgency = [Kind::LostFolder, Kind::LostMajority, Kind::MissingMember]
+            .map(|kind| self.kind == kind);
         let harm = (self.severity, self.is_ongoing, self.failed, self.slow);
-        (Reverse((self.is_current(), !self.is_expected, is_down, harm)), self.kind)
+        (Reverse((self.is_current(), !self.is_expected, urgency, harm)), self.kind)
     }
 }

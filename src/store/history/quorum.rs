@@ -25,6 +25,9 @@ pub struct Quorum {
     pub connected: BTreeSet<u8>,
     /// Whether a leader answers it.
     pub has_leader: bool,
+    /// Whether its data folder was deleted or moved. Versions up to 0.4.0 do not say that.
+    #[serde(default)]
+    pub lacks_folder: bool,
 }
 
 impl Evidence {
@@ -57,6 +60,14 @@ impl Evidence {
             ..Evidence::default()
         };
         evidence.add_observations(&Vec::from_iter(answers.iter().map(observation)));
+
+        for member in &mut evidence.members {
+            let rank = member.state.rank;
+            let lacks_folder = answers.iter().any(|it| it.rank == rank && it.lacks_folder);
+            for slice in &mut member.slices {
+                slice.disk.lacks_folder = lacks_folder.into();
+            }
+        }
         Some(evidence)
     }
 }

@@ -18,6 +18,7 @@ use super::context::Api;
 use crate::driver::compactor::Retention;
 use crate::member::events::DriverEvent;
 use crate::tasks;
+use crate::telemetry::metrics::DiskFigures;
 use crate::telemetry::sensors::kernel::count_disk_writes;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
@@ -105,7 +106,7 @@ pub async fn answer(api: &Api, uri: &Uri) -> Response<Body> {
     response
 }
 
-/// Answers a request for [`QUORUM`]. `/status` and `/metrics` show the same to everyone.
+/// Answers a request for [`QUORUM`]. The public `/status`, `/health` and `/metrics` show the same.
 pub fn quorum(api: &Api) -> Response<Body> {
     let view = api.node.view();
     let identity = &api.node.identity;
@@ -123,6 +124,7 @@ pub fn quorum(api: &Api) -> Response<Body> {
         members: members.current().map(|(rank, member)| (rank.0, peer(member))).collect(),
         connected: view.connected.iter().map(|rank| rank.0).collect(),
         has_leader: view.leader.is_some(),
+        lacks_folder: DiskFigures::get().lacks_folder,
     };
     Response::new(Body::new(serde_json::to_string(&quorum).unwrap_or_default()))
 }

@@ -36,6 +36,7 @@ fn quorum_of(page: &Metrics, roster: &mut Roster) -> Option<Quorum> {
         members: members.into_iter().map(|id| (roster.rank_of(id), peer(id))).collect(),
         connected: connected.map(|id| roster.rank_of(id)).collect(),
         has_leader: page.count("etcd_server_has_leader")? > 0,
+        lacks_folder: false,
     })
 }
 
