@@ -579,6 +579,18 @@ def test_lost_folders_are_the_first_trouble(lab: Lab, has_users: bool, survivors
     until(lambda: first_trouble() == [("lost_folder", "hurt")])
 
 
+@pytest.mark.parametrize("was_stopped_before", [False, True])
+def test_a_crash_just_after_a_start_is_no_restart(lab: Lab, was_stopped_before: bool) -> None:
+    member = lab.single()
+    if was_stopped_before:
+        stop(member, how=signal.SIGTERM)
+        member.start()
+        member.wait_until_ready()
+    member.restart()
+    member.restart()
+    assert "crashed or was killed 2 times" in trouble(member, "crash")["words"]
+
+
 def test_a_move_is_no_corruption(lab: Lab) -> None:
     member = lab.single()
     run(LACONIC, "move", "close", f"--endpoints={member.url}")

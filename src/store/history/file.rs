@@ -47,6 +47,13 @@ fn add_record(bytes: &mut Vec<u8>, magic: &[u8; 4], content: &[u8]) {
 pub fn encode(state: &MemberHistory, slices: &[Packed]) -> Vec<u8> {
     let mut bytes = Vec::new();
     add_record(&mut bytes, STATE, &deflate(state));
+    bytes.extend(encode_slices(slices));
+    bytes
+}
+
+/// The records for these `slices` alone, for a file that already has a state.
+pub fn encode_slices(slices: &[Packed]) -> Vec<u8> {
+    let mut bytes = Vec::new();
     for slice in slices {
         add_record(&mut bytes, SLICE, &slice.bytes);
     }
@@ -67,6 +74,7 @@ pub fn decode(mut bytes: &[u8]) -> Stored {
     let mut stored = Stored { intact_bytes: Some(bytes.len() as u64), ..Stored::default() };
     let mut last_state = None;
     let mut end = Micros(0);
+    let mut follows_marker = false;
     while !bytes.is_empty() {
         let Some((magic, content, rest)) = split_record(bytes) else {
             stored.intact_bytes = None;
@@ -77,6 +85,11 @@ pub fn decode(mut bytes: &[u8]) -> Stored {
         if magic == STATE {
             last_state = Some(content);
         } else if let Some(slice) = inflate::<Slice>(content).filter(|it| it.period.from >= end) {
+            // The first real slice of a process repeats the start, and so replaces its marker.
+            if follows_marker && slice.period.from == end && !slice.is_start_marker() {
+                stored.slices.pop();
+            }
+            follows_marker = slice.is_start_marker();
             end = slice.period.until.max(slice.period.from);
             stored.slices.push(Packed::with_bytes(&slice, content));
         }

@@ -101,6 +101,11 @@ impl SaveSchedule {
         (cost(size(&slices)) <= self.allowance + credit).then(|| self.begin(slices))
     }
 
+    /// What to write because the member starts. `marker` is from [`Slice::start_marker`].
+    pub fn first(&mut self, marker: Packed) -> Save {
+        self.begin(vec![marker])
+    }
+
     /// What to write because the member stops.
     pub fn last(&mut self) -> Save {
         self.begin(self.unsaved.iter().map(Packed::of).collect())

@@ -154,6 +154,18 @@ impl Slice {
         sum
     }
 
+    /// A slice that has only the event of a start, and ends where the first real slice will begin.
+    /// It stands in the file until that real slice is saved, so that an early crash leaves a trace.
+    pub fn start_marker(until: Micros, started: Event) -> Slice {
+        let period = Period::new(until.since(Micros(1)), until);
+        Slice { period, events: vec![(period.from, started)], ..Slice::default() }
+    }
+
+    /// Whether [`Slice::start_marker`] has made this slice.
+    pub(super) fn is_start_marker(&self) -> bool {
+        self.period.length() == Micros(1) && matches!(self.events[..], [(_, Event::Started { .. })])
+    }
+
     fn merge(&mut self, later: &Slice) {
         self.period = self.period.joined(later.period);
         self.total.add(&later.total);

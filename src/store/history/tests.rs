@@ -260,3 +260,18 @@ fn an_operation_of_a_later_version_keeps_its_name() {
     let overlong = Operation::named(&format!("x{}", "é".repeat(100)));
     assert_eq!(overlong.name(), format!("x{}", "é".repeat(14)));
 }
+
+#[test]
+fn the_marker_of_a_start_shows_a_crash_until_the_first_slice_replaces_it() {
+    let first = slice(5, 6);
+    let started = Event::Started { after: Ending::Never, number: 1, memory_kills: None };
+    let marker = Slice::start_marker(first.period.from, started);
+    let stored = |slices: &[&Slice]| {
+        let packed = Vec::from_iter(slices.iter().copied().map(Packed::of));
+        file::decode(&file::encode(&MemberHistory::default(), &packed)).slices
+    };
+
+    assert_eq!(History::new(stored(&[&marker])).ending(), Ending::Crash);
+    assert_eq!(stored(&[&marker, &slice(9, 10)]).len(), 2, "a later process keeps the marker");
+    assert_eq!(Vec::from_iter(stored(&[&marker, &first]).iter().map(Packed::unpack)), [first]);
+}

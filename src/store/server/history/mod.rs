@@ -5,6 +5,8 @@
 //! that a stalled disk is recorded too.
 
 mod keeper;
+mod past;
 mod sampler;
 
-pub use sampler::{Past, Sources, start};
+pub use past::Past;
+pub use sampler::{Sources, start};

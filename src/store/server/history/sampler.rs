@@ -3,21 +3,21 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
 use laconic_history::counts::bytes_of;
 use laconic_history::{
-    Disk, Ending, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period,
-    Processor, Save, SaveSchedule, Slice, Stock, file, unix_now,
+    Disk, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period, Processor,
+    Save, SaveSchedule, Slice, Stock, file, unix_now,
 };
-use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Keys;
 use laconic_raft::Micros;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
 use super::keeper::{Done, Job, Keeper};
+use super::past::{Past, Start};
 use crate::connections::listen::take_rejections;
 use crate::flags::{Flags, Url};
 use crate::member::handle::Handle;
@@ -26,7 +26,7 @@ use crate::security::tls::Tls;
 use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{DiskFigures, families};
 use crate::telemetry::sensors::client_links;
-use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills, memory_kills};
+use crate::telemetry::sensors::kernel::{Kernel, count_disk_writes, machine_kills};
 use crate::telemetry::sensors::lease_ages::LeaseAges;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
@@ -40,8 +40,8 @@ const IDLE_TICK: Micros = Micros::from_millis(200);
 const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
 /// Readers can end a slice early, but not this early.
 const SHORTEST_SLICE: Micros = Micros::from_millis(50);
-/// How long a member that stops waits for each of its last two saves.
-const LAST_SAVE: Duration = Duration::from_millis(400);
+/// How long a member waits for its first save, and for each of its last two.
+const SAVE_PATIENCE: Duration = Duration::from_millis(400);
 
 /// What the sampler reads.
 pub struct Sources {
@@ -55,48 +55,6 @@ pub struct Sources {
     /// Within how long the member compacts by itself, if it does.
     pub compacts_within: Option<Micros>,
     pub past: Past,
-}
-
-/// What a member that starts remembers.
-pub struct Past {
-    history: History,
-    file_bytes: Option<u64>,
-}
-
-impl Past {
-    /// Reads the file, records this start, and makes that the news for the other members.
-    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
-        let stored = file::read(&flags.subfolder()).unwrap_or_default();
-        let cluster = format!("{:x}", handle.identity.cluster_id);
-        // A folder can be restored into another cluster, whose ranks mean other members.
-        let last = stored.state.filter(|last| last.state.cluster == cluster);
-        let is_own = last.is_some();
-        let earlier_kills = last.as_ref().and_then(|last| last.machine_kills.clone());
-        if let Some(at) = last.and_then(|last| last.last_backup).filter(|at| *at <= unix_now()) {
-            telemetry.meters.set_last_backup(at);
-        }
-        let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
-        let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
-        // A move or a restore opens the folder before this start. That is no earlier run.
-        let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
-        let incarnation = node.incarnation();
-        let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
-        let after = if is_new { Ending::Never } else { history.ending() };
-        let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
-        let memory_kills = memory_kills(earlier_kills).filter(|_| is_abrupt);
-        let started = Event::Started { after, number: incarnation, memory_kills };
-        telemetry.meters.set_news(&started);
-        telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started));
-        let may_append = is_own && !was_ahead;
-        Past { history, file_bytes: stored.intact_bytes.filter(|_| may_append) }
-    }
-}
-
-/// A member publishes its client URLs through the log before it serves.
-fn has_never_served(node: &Node, id: u64) -> bool {
-    let state = node.state();
-    let is_unpublished = state.members.find(id).is_ok_and(|(_, own)| own.client_urls.is_empty());
-    is_unpublished && node.raft().log().last_index() == state.index
 }
 
 struct Sampler {
@@ -127,19 +85,30 @@ struct Sampler {
     tick: Micros,
 }
 
-/// Starts the threads. They run until the member asks for its last save.
+/// Starts the threads, and saves this start. They run until the member asks for its last save.
 pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result<()> {
     let meters = sources.telemetry.meters.clone();
     let keeper = Keeper::start(sources.flags.subfolder(), meters, sources.tls.clone())?;
     count_disk_writes(&mut Default::default());
-    let thread = std::thread::Builder::new().name("history".into());
-    thread.spawn(move || Sampler::new(sources, keeper).run(&requests)).map(drop)
+
+    let (saving, saved) = channel::<()>();
+    std::thread::Builder::new().name("history".into()).spawn(move || {
+        let start = sources.past.start.clone();
+        let mut sampler = Sampler::new(sources, keeper);
+        sampler.save_start(start);
+        drop(saving);
+        sampler.run(&requests);
+    })?;
+
+    // This wait ends when the thread drops its end of the channel.
+    let _ = saved.recv();
+    Ok(())
 }
 
 impl Sampler {
     fn new(sources: Sources, keeper: Keeper) -> Sampler {
         let started = unix_now().since(sources.telemetry.profiler.clock.now());
-        let Past { history, file_bytes } = sources.past;
+        let Past { history, file_bytes, .. } = sources.past;
         Sampler {
             // The time of day can go back, but a history cannot.
             started: started.max(history.end().unwrap_or_default() + Micros(1)),
@@ -364,6 +333,24 @@ impl Sampler {
         });
     }
 
+    /// Notes in the file that this process runs. Otherwise the next process could not tell an early
+    /// crash from an orderly stop, or from an upgrade of a version that kept no history.
+    fn save_start(&mut self, start: Start) {
+        let marker = Packed::of(&Slice::start_marker(self.started, start.event));
+        let job = match self.schedule.first(marker.clone()) {
+            // The log is not applied yet, so the state in the file is the newer one.
+            Save::Append(slices) => Job::Append(file::encode_slices(&slices)),
+            Save::Rewrite => {
+                let state = MemberHistory { state: start.state, ..self.state() };
+                let slices = [self.history.since(Micros(0)), &[marker]].concat();
+                Job::Replace(file::encode(&state, &slices))
+            }
+        };
+
+        self.keeper.begin(job);
+        self.collect_save(SAVE_PATIENCE);
+    }
+
     fn collect_save(&mut self, patience: Duration) {
         if let Some(Done { bytes, file_bytes }) = self.keeper.result(patience) {
             self.schedule.on_saved(bytes, file_bytes);
@@ -373,11 +360,11 @@ impl Sampler {
     fn stop(&mut self, event: Event) {
         self.telemetry.profiler.record(event);
         self.sample();
-        self.collect_save(LAST_SAVE);
+        self.collect_save(SAVE_PATIENCE);
         if !self.keeper.is_busy() {
             let save = self.schedule.last();
             self.save(save);
-            self.collect_save(LAST_SAVE);
+            self.collect_save(SAVE_PATIENCE);
         }
     }
 }

@@ -1,0 +1,67 @@
+//! Reads the history of a member that starts, and finds how its last process has ended.
+
+use laconic_history::counts::Observation;
+use laconic_history::{Ending, Event, History, NodeReading, file, unix_now};
+use laconic_mvcc::node::Node;
+use laconic_raft::Micros;
+
+use crate::flags::Flags;
+use crate::member::handle::Handle;
+use crate::telemetry::Telemetry;
+use crate::telemetry::sensors::kernel::memory_kills;
+
+/// What a member that starts remembers.
+pub struct Past {
+    pub(super) history: History,
+    /// The size of the file; `None` if the file must be rewritten.
+    pub(super) file_bytes: Option<u64>,
+    pub(super) start: Start,
+}
+
+/// What the file must say about this process before the member serves.
+#[derive(Clone)]
+pub(super) struct Start {
+    pub event: Event,
+    /// The member's state before it has applied its log.
+    pub state: Observation,
+}
+
+impl Past {
+    /// Reads the file, records this start, and makes that the news for the other members.
+    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
+        let stored = file::read(&flags.subfolder()).unwrap_or_default();
+        let cluster = format!("{:x}", handle.identity.cluster_id);
+        // A folder can be restored into another cluster, whose ranks mean other members.
+        let last = stored.state.filter(|last| last.state.cluster == cluster);
+        let is_own = last.is_some();
+        let earlier_kills = last.as_ref().and_then(|last| last.machine_kills.clone());
+        if let Some(at) = last.and_then(|last| last.last_backup).filter(|at| *at <= unix_now()) {
+            telemetry.meters.set_last_backup(at);
+        }
+        let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
+        let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
+
+        // A move or a restore opens the folder before this start. That is no earlier run.
+        let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
+        let incarnation = node.incarnation();
+        let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
+        let after = if is_new { Ending::Never } else { history.ending() };
+        let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
+        let memory_kills = memory_kills(earlier_kills).filter(|_| is_abrupt);
+        let started = Event::Started { after, number: incarnation, memory_kills };
+        telemetry.meters.set_news(&started);
+        telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started.clone()));
+
+        let observation = NodeReading::of(node, Micros(0)).observation.without_counts();
+        let start = Start { event: started, state: Observation { cluster, ..observation } };
+        let may_append = is_own && !was_ahead;
+        Past { history, file_bytes: stored.intact_bytes.filter(|_| may_append), start }
+    }
+}
+
+/// A member publishes its client URLs through the log before it serves.
+fn has_never_served(node: &Node, id: u64) -> bool {
+    let state = node.state();
+    let is_unpublished = state.members.find(id).is_ok_and(|(_, own)| own.client_urls.is_empty());
+    is_unpublished && node.raft().log().last_index() == state.index
+}
