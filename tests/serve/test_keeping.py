@@ -1,12 +1,13 @@
 """A cluster under a budget. The simulator judges the controller, and these tests its wiring."""
 
 import json
+import signal
 import time
 
 import pytest
 
 from budget import independent_writes, observed
-from members import LACONIC, Lab, run, until
+from members import LACONIC, Lab, run, stop, until
 from prometheus import Prometheus
 
 
@@ -55,6 +56,26 @@ def test_a_budget_that_cannot_be_met_names_who_spends_it_and_delays_no_lone_clie
     assert report["budget"]["limits"][0]["shortfall"]["smallest"] > 5
     assert {step["batch_wait_us"] for step in report["budget"]["steps"]} == {0}
     assert report["status"] == 3
+
+
+def test_the_past_is_judged_by_the_budget_that_it_had(lab: Lab) -> None:
+    profile = lab.folder / "goals.toml"
+    profile.write_text("[budget]\nbytes_per_day = 1000000\np50_latency_us = 1")
+    member = lab.single("--profile=goals.toml")
+    member.client.put(b"a", bytes(100_000))
+    stop(member, how=signal.SIGTERM)
+    profile.write_text("[budget]\nsyncs_per_second = 100000")
+    member.start()
+    member.wait_until_ready()
+    past = LACONIC, "budget", f"--endpoints={member.url}", "--since=5m"
+
+    def exceeded() -> dict[str, bool]:
+        (report,) = json.loads(run(*past, "--format=json", status=3))
+        return {limit["name"]: limit["exceeded"] for limit in report["limits"]}
+
+    expected = {"bytes_per_day": True, "p50_latency_us": True, "syncs_per_second": False}
+    until(lambda: exceeded() == expected)
+    assert "The budget last changed at" in run(*past, "--full", status=3)
 
 
 def test_members_with_different_budgets_are_named(lab: Lab) -> None:

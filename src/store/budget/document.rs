@@ -226,7 +226,10 @@ fn limits(report: &Report) -> Vec<Block> {
             row.spent.map_or("-".into(), shown),
         ]
     });
-    vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())]
+    let mut blocks =
+        vec![heading("Limits"), table(&["limit", "", "allowed", "spent"], 2, rows.collect())];
+    blocks.extend(report.budget.change_words().map(Block::Paragraph));
+    blocks
 }
 
 /// What the saved messages and syncs cost (rules R47 and R75).

@@ -15,6 +15,7 @@ use laconic_raft::Micros;
 use serde::Serialize;
 
 use super::findings::Finding;
+use super::in_force::InForce;
 use super::price::Settings;
 use super::shares::Share;
 use super::totals::{Totals, leader_of};
@@ -26,6 +27,13 @@ const MAX_STEPS: u64 = 12;
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
 /// So many of the latest decisions are put into words.
 const SHOWN_DECISIONS: usize = 8;
+
+/// A resource, and how much of it a budget allows.
+type Limit = (Resource, f64);
+
+const fn limit_of(balance: &Balance) -> Limit {
+    (balance.resource, balance.allowed)
+}
 
 /// An amount of `resource`, without its unit of time.
 pub fn amount(resource: Resource, value: f64) -> String {
@@ -227,7 +235,7 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
 pub struct Step {
     /// That part.
     pub period: Period,
-    /// What was spent, in the order of [`Keeping::limits`].
+    /// What was spent, in the order of [`Keeping::limits`]; `None` for a limit not in force.
     pub spent: Vec<Option<f64>>,
     /// The longest time for which writes were held.
     pub batch_wait_us: u64,
@@ -236,15 +244,18 @@ pub struct Step {
 /// How a cluster has kept its budget in a period. It is empty without a budget.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Keeping {
-    /// Each limit, with the spending of the whole period.
+    /// Each limit, oldest first, with the spending of the time in which it was in force.
     pub limits: Vec<Balance>,
+    /// The times at which the budget changed.
+    #[serde(rename = "changed_at_us", skip_serializing_if = "Vec::is_empty")]
+    pub changed_at: Vec<Micros>,
     /// The spending over time.
     pub steps: Vec<Step>,
     /// What the leaders have said.
     pub news: Vec<NewsRow>,
     /// The limits that the leader cannot meet at present.
     #[serde(skip)]
-    unmet_now: Vec<Resource>,
+    unmet_now: Vec<Limit>,
     /// Whether the spending of a voter is missing.
     #[serde(skip)]
     lacks_voter: bool,
@@ -257,7 +268,8 @@ impl NewsRow {
 }
 
 /// The figures of the table "Costs", in the unit of a limit.
-fn total(all: &[Observation], totals: &Totals, resource: Resource) -> f64 {
+fn total(all: &[Observation], resource: Resource) -> f64 {
+    let totals = Totals::of(all);
     let written_by = |one: &Observation| {
         all.iter().filter(|it| it.rank == one.rank).map(|it| it.spent.bytes_written).sum::<u64>()
     };
@@ -269,7 +281,39 @@ fn total(all: &[Observation], totals: &Totals, resource: Resource) -> f64 {
     count as f64 / totals.seconds * resource.seconds()
 }
 
-fn steps(evidence: &Evidence, period: Period, limits: &[Balance]) -> Vec<Step> {
+/// Why `limit` could not be met in `period`, if a leader has said so. `present` is what the leader
+/// says now.
+fn shortfall(
+    evidence: &Evidence,
+    period: Period,
+    present: &[Balance],
+    limit: Limit,
+) -> Option<Shortfall> {
+    let earlier = news(evidence, Period::new(Micros(0), period.until));
+    let said = earlier.iter().rev().filter_map(|row| match row.news {
+        BudgetNews::Outlook(balance) if limit_of(&balance) == limit => Some((row.at_us, balance)),
+        _ => None,
+    });
+
+    // A shortfall may have begun before the period, or have ended in it.
+    let relevant = said.clone().filter(|(at, _)| *at >= period.from.0).count() + 1;
+    let present = present.iter().copied().filter(|it| limit_of(it) == limit);
+    present.chain(said.take(relevant).map(|(_, it)| it)).find_map(|it| it.shortfall)
+}
+
+/// The spending in the longest part of `step` that lies in one of these `periods`.
+fn spending_within(
+    evidence: &Evidence,
+    step: Period,
+    periods: &[Period],
+    resource: Resource,
+) -> Option<f64> {
+    let overlapping = periods.iter().filter(|period| period.overlaps(step));
+    let parts = overlapping.map(|it| Period::new(it.from.max(step.from), it.until.min(step.until)));
+    spending(evidence, parts.max_by_key(|part| part.length())?, resource)
+}
+
+fn steps(evidence: &Evidence, period: Period, limits: &[(Limit, Vec<Period>)]) -> Vec<Step> {
     let slices = evidence.members.iter().flat_map(|member| member.during(period));
     let Some(known) = slices.map(|slice| slice.period).reduce(Period::joined) else {
         return Vec::new();
@@ -278,8 +322,10 @@ fn steps(evidence: &Evidence, period: Period, limits: &[Balance]) -> Vec<Step> {
     let start = |place| known.from + Micros(known.length().0.div_ceil(count).saturating_mul(place));
     let step = |place| {
         let period = Period::new(start(place), start(place + 1));
-        let spent = limits.iter().map(|it| spending(evidence, period, it.resource)).collect();
-        Step { period, spent, batch_wait_us: batch_wait_us(evidence, period) }
+        let spent = limits
+            .iter()
+            .map(|((resource, _), periods)| spending_within(evidence, period, periods, *resource));
+        Step { period, spent: spent.collect(), batch_wait_us: batch_wait_us(evidence, period) }
     };
     (0..count).map(step).collect()
 }
@@ -306,32 +352,30 @@ impl Keeping {
         totals: &Totals,
         evidence: &Evidence,
         period: Period,
+        in_force: &InForce,
     ) -> Keeping {
-        let Some(leader) = leader_of(all).filter(|it| !it.goals.budget.is_empty()) else {
-            return Keeping::default();
-        };
-        // A shortfall may have begun before the period, or have ended in it.
-        let earlier = news(evidence, Period::new(Micros(0), period.until));
-        let said = earlier.iter().rev().filter_map(|row| match row.news {
-            BudgetNews::Outlook(balance) => Some((row.at_us, balance)),
-            BudgetNews::Decision(_) => None,
-        });
-        let balance = |(resource, allowed): (Resource, f64)| {
-            let spent = total(all, totals, resource);
-            let said = said.clone().filter(|(_, it)| it.resource == resource);
-            let relevant = said.clone().filter(|(at, _)| *at >= period.from.0).count() + 1;
-            let present = leader.balances.iter().copied().filter(|it| it.resource == resource);
-            let mut known = present.chain(said.take(relevant).map(|(_, it)| it));
-            let shortfall = known.find_map(|it| it.shortfall).filter(|_| spent > allowed);
-            Balance { resource, allowed, spent, shortfall }
-        };
-        let limits = Vec::from_iter(leader.goals.budget.limits().map(balance));
-        let unmet = leader.balances.iter().filter(|it| it.shortfall.is_some());
+        let stated = in_force.periods_by_limit(|budget| budget.kept.limits());
+        let changed_at = in_force.changes();
+        if stated.is_empty() {
+            return Keeping { changed_at, ..Keeping::default() };
+        }
+
+        let present = leader_of(all).map_or(&[][..], |leader| &leader.balances);
+        let mut limits = Vec::new();
+        for &(limit, ref periods) in &stated {
+            let (resource, allowed) = limit;
+            let spent = total(&in_force.observations(all, evidence, periods), resource);
+            let shortfall = shortfall(evidence, period, present, limit).filter(|_| spent > allowed);
+            limits.push(Balance { resource, allowed, spent, shortfall });
+        }
+
+        let unmet = present.iter().filter(|it| it.shortfall.is_some());
         Keeping {
-            steps: steps(evidence, period, &limits),
+            steps: steps(evidence, period, &stated),
             limits,
+            changed_at,
             news: news(evidence, period),
-            unmet_now: unmet.map(|it| it.resource).collect(),
+            unmet_now: unmet.map(limit_of).collect(),
             lacks_voter: totals.lacks_voter,
         }
     }
@@ -355,7 +399,7 @@ impl Keeping {
     ) -> Vec<Finding> {
         let finding = |balance: &Balance| {
             let outlook = outlook_words(balance);
-            let mut words = if self.unmet_now.contains(&balance.resource) {
+            let mut words = if self.unmet_now.contains(&limit_of(balance)) {
                 capital(&outlook) + "."
             } else {
                 format!("This is over, but for a while the leader said: {outlook}.")
@@ -375,6 +419,15 @@ impl Keeping {
         self.limits.iter().filter(|it| it.shortfall.is_some()).map(finding).collect()
     }
 
+    /// Explains why a limit does not cover the whole period, if the budget has changed.
+    pub(super) fn change_words(&self) -> Option<String> {
+        Some(format!(
+            "The budget last changed at {}. Each limit is compared only with the time in which it \
+             was in force, and the oldest comes first.",
+            time_of_day(*self.changed_at.last()?)
+        ))
+    }
+
     /// What the leader has last said about its budget.
     pub(super) fn latest_decision(&self) -> Option<String> {
         self.news.last().map(NewsRow::line)
@@ -388,8 +441,10 @@ impl Keeping {
         let row = |step: &Step| {
             let mut cells = vec![short_time(step.period.from)];
             for (&Balance { resource, allowed, .. }, spent) in self.limits.iter().zip(&step.spent) {
-                let spent = spent.map_or("-".into(), |spent| amount(resource, spent));
-                cells.push(format!("{spent} of {}", amount(resource, allowed)));
+                let allowed = amount(resource, allowed);
+                cells.push(
+                    spent.map_or("-".into(), |it| format!("{} of {allowed}", amount(resource, it))),
+                );
             }
             let wait = step.batch_wait_us;
             cells.push(if wait > 0 { time(wait as f64) } else { "-".into() });

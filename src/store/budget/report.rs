@@ -18,11 +18,12 @@ use serde::Serialize;
 
 use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
+use super::in_force::InForce;
 use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need};
 use super::price::{Latency, Settings};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
-use super::totals::Totals;
+use super::totals::{Totals, leader_of};
 use crate::minimum::min_messages;
 
 /// How many of the latest slow requests and decisions are listed.
@@ -196,12 +197,11 @@ fn message_times(all: &[Observation], totals: &Totals) -> Vec<MessageTime> {
     samples.beside(&Vec::from_iter(totals.sent.iter().map(|row| (&*row.kind, row.messages))))
 }
 
-fn limit_rows(
-    limits: &Limits,
-    totals: &Totals,
-    latency: &Latency,
-    changes: &[ExplainedChange],
-) -> Vec<LimitRow> {
+fn limit_rows(limits: &Limits, all: &[Observation], evidence: &Evidence) -> Vec<LimitRow> {
+    let totals = Totals::of(all);
+    let latency = Latency::of(all, &totals);
+    let changes = leader_changes(all, |rank| evidence.name_of(rank));
+
     let per =
         |purposes: &[Purpose], count| (count > 0).then(|| part(totals.messages(purposes), count));
     let spent = limits::Spent {
@@ -215,6 +215,15 @@ fn limit_rows(
         leaderless_us: Some(changes.iter().map(|change| change.leaderless_us).sum::<u64>() as f64),
     };
     limits.rows(StatedBy::Profile, &spent)
+}
+
+/// The limits that are only reported, each beside the figures of the time in which it was stated.
+fn reported_limits(all: &[Observation], evidence: &Evidence, in_force: &InForce) -> Vec<LimitRow> {
+    let mut rows = Vec::new();
+    for (limits, periods) in in_force.periods_by_limit(|budget| [budget.reported]) {
+        rows.extend(limit_rows(&limits, &in_force.observations(all, evidence, &periods), evidence));
+    }
+    rows
 }
 
 /// The words for the latest events that have any, each with its member.
@@ -269,7 +278,8 @@ impl Report {
         let with_storage = all.iter().filter(|one| one.storage.is_some());
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
         let storage = newest.and_then(|one| one.storage.clone());
-        let budget = Keeping::of(all, &totals, evidence, period);
+        let in_force = InForce::of(evidence, period, leader_of(all));
+        let budget = Keeping::of(all, &totals, evidence, period, &in_force);
         let clients = totals.shares(totals.clients.clone());
         let prefixes = totals.shares(totals.busy_prefixes());
         let settings = Settings::of(all, evidence);
@@ -280,7 +290,7 @@ impl Report {
             found.clear();
         }
         let latency = Latency::of(all, &totals);
-        let reported_limits = limit_rows(&settings.limits, &totals, &latency, &changes);
+        let reported_limits = reported_limits(all, evidence, &in_force);
         Report {
             members: Vec::from_iter(BTreeSet::from_iter(all.iter().map(Observation::name))),
             seconds: totals.seconds,

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use laconic_history::counts::table::MAX_ROWS;
 use laconic_history::counts::{NotableEvent, Observation, Sent, Spent, Tally, prefixes, printable};
-use laconic_history::{Detail, Operation, ServedRequest, Stage, Usage};
+use laconic_history::{
+    Detail, Evidence, MemberHistory, Operation, Period, ServedRequest, Slice, Stage, StatedBudget,
+    Usage,
+};
 use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
@@ -172,4 +175,57 @@ fn the_built_in_profiles_are_valid() {
         [Ok((Some(6_000), Some(50))), Ok((Some(6_000), Some(10)))]
     );
     assert!(goals("course").unwrap_err().contains("default, flash, regions"));
+}
+
+fn seconds(from: u64, until: u64) -> Period {
+    Period::new(Micros::from_seconds(from), Micros::from_seconds(until))
+}
+
+/// A member with a slice for each of these `minutes`: its leader, its limit on syncs, and the syncs
+/// that it made in each second.
+fn member_with(rank: u8, minutes: &[(u8, Option<u64>, u64)]) -> MemberHistory {
+    let mut member = MemberHistory::default();
+    member.state.rank = rank;
+    for (minute, &(leader, limit, syncs)) in (0..).zip(minutes) {
+        member.state.goals.budget.syncs_per_second = limit;
+        let mut slice =
+            Slice { period: seconds(60 * minute, 60 * minute + 60), ..Slice::default() };
+        slice.budget = Some(StatedBudget::of(&member.state));
+        slice.standing.leader = Some(leader);
+        slice.spent.syncs = 60 * syncs;
+        member.now = slice.period.until;
+        member.slices.push(slice);
+    }
+    member
+}
+
+/// Each limit of `period`, with its spending, and whether it was exceeded.
+fn judged(members: &[MemberHistory], period: Period) -> Vec<(u64, u64, bool)> {
+    let evidence = Evidence { members: members.to_vec(), ..Evidence::default() };
+    let rows = Report::of_period(&evidence, period).limits;
+    rows.iter().map(|row| (row.allowed as u64, row.spent.unwrap() as u64, row.exceeded)).collect()
+}
+
+#[test]
+fn each_time_is_judged_by_its_own_budget() {
+    let minutes = [(0, None, 900), (0, Some(10), 50), (0, Some(100), 80), (0, None, 900)];
+    let members = [member_with(0, &minutes)];
+    assert_eq!(judged(&members, seconds(0, 60)), []);
+    assert_eq!(judged(&members, seconds(60, 120)), [(10, 50, true)]);
+    assert_eq!(judged(&members, seconds(120, 240)), [(100, 80, false)]);
+    assert_eq!(judged(&members, Period::ALWAYS), [(10, 50, true), (100, 80, false)]);
+}
+
+#[test]
+fn a_new_budget_counts_from_when_its_member_leads() {
+    let old = member_with(0, &[(0, Some(100), 40), (1, Some(100), 4)]);
+    let new = member_with(1, &[(0, Some(10), 40), (1, Some(10), 4)]);
+    assert_eq!(judged(&[old, new], Period::ALWAYS), [(100, 80, false), (10, 8, false)]);
+}
+
+#[test]
+fn a_history_that_recorded_no_budget_is_judged_by_the_present_one() {
+    let mut member = member_with(0, &[(0, Some(10), 50)]);
+    member.slices[0].budget = None;
+    assert_eq!(judged(&[member], Period::ALWAYS), [(10, 50, true)]);
 }

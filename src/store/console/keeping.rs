@@ -3,6 +3,7 @@
 use laconic_budget::drawing::{Panel, bar, text};
 use laconic_history::{Evidence, Period};
 use laconic_raft::Micros;
+use laconic_store_budget::InForce;
 use laconic_store_budget::keeping::{Resource, batch_wait_us, news, news_words, spending};
 
 use crate::grid::Grid;
@@ -21,19 +22,24 @@ fn series(grid: Grid, value: impl Fn(Period) -> Option<f64>) -> Series {
     (0..grid.count).map(|place| value(column(grid, place))).collect()
 }
 
-fn limit(evidence: &Evidence, grid: Grid, resource: Resource, allowed: f64) -> Plot {
+/// The chart of `resource`, if it had a limit at some time.
+fn limit(evidence: &Evidence, grid: Grid, resource: Resource, in_force: &InForce) -> Option<Plot> {
+    let allowed = series(grid, |column| in_force.limit_at(column.until.since(Micros(1)), resource));
+    if allowed.iter().all(Option::is_none) {
+        return None;
+    }
+
     let (title, names, unit) = match resource {
         Resource::Messages => ("Message budget", ["messages sent", "messages allowed"], Unit::Rate),
         Resource::Syncs => ("Sync budget", ["syncs", "syncs allowed"], Unit::Rate),
         Resource::Bytes => ("Bytes a day", ["busiest disk", "bytes allowed"], Unit::BytesPerDay),
     };
     let spent = series(grid, |period| spending(evidence, period, resource));
-    let allowed = vec![Some(allowed); grid.count];
     let curves = vec![
         Curve { name: names[0], colour: "heartbeat", style: Style::Area, series: spent },
         Curve { name: names[1], colour: "bad", style: Style::Line, series: allowed },
     ];
-    Plot { title, unit, curves }
+    Some(Plot { title, unit, curves })
 }
 
 fn batch_wait(evidence: &Evidence, grid: Grid) -> Plot {
@@ -62,8 +68,9 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
 
 /// The panels of the cluster's budget; none if it has none.
 pub fn panels(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Vec<Panel> {
-    let limits = evidence.authority().into_iter().flat_map(|it| it.state.goals.budget.limits());
-    let mut plots = Vec::from_iter(limits.map(|(it, allowed)| limit(evidence, grid, it, allowed)));
+    let in_force = InForce::of(evidence, grid.period(), evidence.authority().map(|it| &it.state));
+    let limits = Resource::ALL.into_iter().filter_map(|it| limit(evidence, grid, it, &in_force));
+    let mut plots = Vec::from_iter(limits);
     if plots.is_empty() {
         return Vec::new();
     }

@@ -49,6 +49,6 @@ pub use quorum::Quorum;
 pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
 pub use signs::Sign;
-pub use slice::{Slice, SlowRequests, Wait};
+pub use slice::{Slice, SlowRequests, StatedBudget, Wait};
 pub use usage::{Detail, Usage};
 pub use uses::{Sender, Use, UseTable};

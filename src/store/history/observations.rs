@@ -10,7 +10,7 @@ use crate::events::Event;
 use crate::evidence::{Evidence, MemberHistory};
 use crate::figures::{Link, Work};
 use crate::period::Period;
-use crate::slice::Slice;
+use crate::slice::{Slice, StatedBudget};
 use crate::uses::Use;
 
 fn rows(uses: Vec<Use>, name: fn(Use) -> String) -> Rows {
@@ -77,6 +77,7 @@ fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
         prefixes: one.prefixes.iter().map(prefix).collect(),
         spent: one.spent,
         sent: one.sent.clone(),
+        budget: Some(StatedBudget::of(one)),
         syncs: Work {
             count: one.spent.log_syncs,
             time_us: one.spent.log_sync_us,

@@ -5,10 +5,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
 
+use laconic_budget::Limits;
+use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
-use crate::counts::{Sent, Spent, Tally};
+use crate::counts::{Observation, Sent, Spent, Tally};
 use crate::errors::Failures;
 use crate::events::Event;
 use crate::figures::{Disk, Link, Processor, Standing, Work, is_default};
@@ -75,8 +77,27 @@ impl SlowRequests {
     }
 }
 
+/// What a member's flags and profile allow its cluster to spend. Only a restart changes that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StatedBudget {
+    /// The limits that the member keeps while it leads.
+    #[serde(skip_serializing_if = "is_default")]
+    pub kept: Budget,
+    /// The limits that are only reported.
+    #[serde(skip_serializing_if = "is_default")]
+    pub reported: Limits,
+}
+
+impl StatedBudget {
+    /// The budget of a member in this `state`.
+    pub const fn of(state: &Observation) -> StatedBudget {
+        StatedBudget { kept: state.goals.budget, reported: state.limits }
+    }
+}
+
 /// All that one member has measured in one period. Two adjacent slices merge into one.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Slice {
     /// That period.
@@ -138,6 +159,9 @@ pub struct Slice {
     pub links: BTreeMap<u8, Link>,
     /// What can pile up or run out.
     pub levels: BTreeMap<Stock, Level>,
+    /// The member's budget at that time. Versions up to 0.4.0 did not record it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub budget: Option<StatedBudget>,
     /// Its events, oldest first.
     #[serde(skip_serializing_if = "is_default")]
     pub events: Vec<(Micros, Event)>,
@@ -162,7 +186,7 @@ impl Slice {
     }
 
     /// Whether [`Slice::start_marker`] has made this slice.
-    pub(super) fn is_start_marker(&self) -> bool {
+    pub fn is_start_marker(&self) -> bool {
         self.period.length() == Micros(1) && matches!(self.events[..], [(_, Event::Started { .. })])
     }
 
@@ -188,6 +212,7 @@ impl Slice {
         }
         self.spent.add(&later.spent);
         later.sent.iter().for_each(|row| row.clone().add_to(&mut self.sent));
+        self.budget = later.budget.or(self.budget);
         self.standing.merge(&later.standing);
         self.processor.merge(&later.processor);
         self.syncs.merge(&later.syncs);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use laconic_history::counts::bytes_of;
 use laconic_history::{
     Disk, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period, Processor,
-    Save, SaveSchedule, Slice, Stock, file, unix_now,
+    Save, SaveSchedule, Slice, StatedBudget, Stock, file, unix_now,
 };
 use laconic_mvcc::state::Keys;
 use laconic_raft::Micros;
@@ -246,6 +246,8 @@ impl Sampler {
         count_disk_writes(&mut reading.observation.spent);
         reading.fill(&self.reading, flags.quota(), &mut slice);
         self.reading = reading;
+        slice.budget =
+            Some(StatedBudget { kept: flags.budget(), reported: flags.profile().limits() });
         (slice.syncs, slice.applying) = meters.take_work(now);
 
         let (processor, memory) = self.kernel.take();
