@@ -127,14 +127,18 @@ fn r32_a_hop_answers_an_overtaken_resend_with_the_newer_round() {
 
 #[test]
 fn r32_the_leader_accepts_the_answer_to_an_overtaken_resend() {
-    let (mut solo, _, overtaken) = broken_chain();
-    let is_same_chain = |append: &Append| append.route.members() == overtaken.route.members();
-    let newer = (0..100).find_map(|_| appends(&solo.wait(ms(1))).into_iter().find(is_same_chain));
-    let (hop, answer) = repeated_answer(&newer.expect("a newer chain"), &overtaken);
+    // The first answer was only late, so the next batch leaves while the resend is on its way.
+    let (mut solo, batch, overtaken) = broken_chain();
+    let last = batch.route.iter().last().expect("a hop");
+    solo.hear(last.0, accepted(&batch, batch.through()));
+    solo.put("k", "Q");
+    let newer = appends(&solo.wait(ms(1))).pop().expect("a newer chain");
+    assert_eq!(newer.route.members(), overtaken.route.members());
 
+    let (hop, answer) = repeated_answer(&newer, &overtaken);
     let out = solo.hear(hop.0, Message::AppendReply(answer));
     assert_eq!(solo.disposition(), Disposition::Accepted);
-    assert_eq!(answered(&out, &Outcome::Ok(None)), ["P"]);
+    assert_eq!(answered(&out, &Outcome::Ok(None)), ["Q"]);
 }
 
 /// Silence along a chain may be the silence of another hop.
