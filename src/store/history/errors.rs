@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::measure::Operation;
+use laconic_mvcc::Operation;
 use serde::{Deserialize, Serialize};
 
 /// A class of errors that have the same causes.

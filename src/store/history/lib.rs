@@ -39,7 +39,7 @@ pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
 pub use evidence::{Absent, Evidence, MemberHistory};
 pub use figures::{Disk, Link, Processor, Standing, Work};
 pub use hiding::Aliases;
-pub use laconic_mvcc::measure::Operation;
+pub use laconic_mvcc::Operation;
 pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, Stock};
 pub use memory::{History, Packed};
 pub use meters::{ProbeMeter, WorkMeter};

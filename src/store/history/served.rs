@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use laconic_budget::words::{bytes, counted, time};
+use laconic_mvcc::Operation;
 use laconic_mvcc::api::Bytes;
-use laconic_mvcc::measure::{Awaited, Heavy, Operation, Timeline};
+use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
 use laconic_raft::{Member, Micros};
 
 use crate::counts::{Tally, prefixes, printable, shown};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use laconic_mvcc::measure::Operation;
+use laconic_mvcc::Operation;
 use laconic_raft::Micros;
 
 use crate::counts::table::Table;

@@ -4,7 +4,7 @@ use laconic_raft::Member as Rank;
 use prost::{Message, Oneof};
 
 use crate::api::*;
-use crate::measure::Operation;
+use crate::operation::Operation;
 
 /// The number of a client's request at one member. The first is 1.
 pub type RequestId = u64;

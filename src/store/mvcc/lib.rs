@@ -29,6 +29,7 @@ mod list;
 mod lock;
 pub mod measure;
 pub mod node;
+mod operation;
 pub mod permissions;
 pub mod quota;
 pub mod recovery;
@@ -47,3 +48,4 @@ mod watch_ranges;
 mod watch_response;
 
 pub use error::Error;
+pub use operation::{Operation, UnknownName};

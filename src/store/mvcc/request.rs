@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::*;
 use crate::error::Error;
-use crate::measure::Operation;
+use crate::operation::Operation;
 
 impl From<Request> for RequestOp {
     fn from(request: Request) -> RequestOp {

@@ -3,13 +3,11 @@
 
 mod changes;
 mod costs;
-mod operation;
 mod timeline;
 
 pub(crate) use changes::LeaderEvidence;
 pub use changes::{LeaderChange, OwnCause};
 pub(crate) use costs::FirstCopies;
 pub use costs::{Costs, Minimum, Purpose, Rounds, Traffic};
-pub use operation::{Operation, UnknownName};
 pub(crate) use timeline::{Agreement, LeaderWrite, Progress};
 pub use timeline::{Awaited, Heavy, Timeline};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use laconic_raft::{Index, Member, Micros};
 
 use crate::api::Bytes;
-use crate::measure::Operation;
+use crate::operation::Operation;
 
 /// What a request waited for last, before the cluster had agreed on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
