@@ -10,7 +10,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from disks import add_foreign_files
+from disks import PAGE, add_foreign_files
 from load import Load
 from members import (
     HERE,
@@ -169,6 +169,41 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     (member.folder / "member").unlink()
     for flags in [], ["--initial-cluster-state=existing"], [f"--restore={backup}"]:
         assert "identity" in run(*earlier, *flags, status=4)
+    assert_serves(member, values)
+
+
+def test_r88_each_start_names_what_an_interrupted_clean_up_has_left(lab: Lab) -> None:
+    member, values = flat_member(lab, LAST_FLAT)
+    left = ["damaged-log-00000001", "state-00000000000000000999.new", "values-00000099"]
+    for name in left:
+        shutil.copy(max(member.folder.glob("values-*")), member.folder / name)
+    add_foreign_files(member.folder)
+    member.command[0] = LACONIC
+    for starts in 1, 2:
+        assert_serves(member, values)
+        assert member.process.log().count(f"are yours: {', '.join(left)}\n") == starts
+
+
+@pytest.mark.parametrize("free_pages", [0, 1])
+def test_r88_a_full_disk_without_a_reserve_is_not_converted(lab: Lab, free_pages: int) -> None:
+    member, values = flat_member(lab, LAST_FLAT)
+    (member.folder / "reserve").unlink()
+    flat = member.folder.rename(lab.folder / "flat")
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.folder)
+    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    shutil.copytree(flat, member.folder, dirs_exist_ok=True)
+    filler = member.folder / "filler"
+    filler.write_bytes(bytes(shutil.disk_usage(member.folder).free - free_pages * PAGE))
+
+    before = set(os.listdir(member.folder))
+    refusal = run(LACONIC, *member.command[1:], status=4)
+    assert "Nothing was converted" in refusal and "cannot start here" not in refusal
+    assert set(os.listdir(member.folder)) == before
+    assert_serves(member, values)
+
+    assert "Free 2 MiB" in refusal
+    os.truncate(filler, filler.stat().st_size - (2 << 20))
+    member.command[0] = LACONIC
     assert_serves(member, values)
 
 

@@ -13,8 +13,9 @@ use std::io::{self, ErrorKind};
 
 use laconic_wal::claims::{self, Claims, start_of};
 use laconic_wal::names::{
-    DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC,
-    OUTDATED, RESERVE, STATE, SUBFOLDER, TOKENS, UNFINISHED_MARKER, VALUES,
+    ASIDE, DAMAGED, DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY,
+    IDENTITY_MAGIC, OUTDATED, RESERVE, SEGMENT, STATE, SUBFOLDER, TOKENS, UNFINISHED,
+    UNFINISHED_MARKER, VALUES,
 };
 use laconic_wal::{Files, Volume, is_damage};
 
@@ -30,6 +31,9 @@ const MOVE: &str = "move ";
 const LINK: &str = "link ";
 /// The size of the reserve in all earlier versions.
 const RESERVE_BYTES: u64 = 12 << 20;
+
+/// A number in a file's name that is at least this large is a date, as in `log-20261229`.
+const MIN_DATE: u64 = 19_700_101;
 
 /// What a data folder has beside its subfolder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -156,6 +160,25 @@ pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result
     files.sync(UNFINISHED_MARKER)?;
     files.rename(UNFINISHED_MARKER, name)?;
     files.sync_folder()
+}
+
+/// Whether an earlier version may have left a file or folder of this `name`, with keys or values in
+/// it. No content proves whose such a file is, so a conversion neither moves nor deletes it.
+pub fn may_be_leftover(name: &str) -> bool {
+    let has_values = |name: &str| {
+        let number = SEGMENT.number(name).or(VALUES.number(name));
+        number.is_some_and(|number| number < MIN_DATE)
+    };
+    if let Some(finished) = name.strip_suffix(UNFINISHED) {
+        return STATE.number(finished).is_some() || [FRAGMENTS, HISTORY].contains(&finished);
+    }
+    if let Some(original) = name.strip_prefix(DAMAGED) {
+        return has_values(original) || STATE.number(original).is_some();
+    }
+    match name.split_once('-') {
+        Some((ASIDE, number)) => number.parse::<u64>().is_ok(),
+        _ => has_values(name),
+    }
 }
 
 /// Whether `start` is the beginning of an identity. A start corrects one flipped bit there.

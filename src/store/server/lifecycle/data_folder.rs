@@ -6,13 +6,18 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity};
-use laconic_wal::Folder;
-use laconic_wal::names::{ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBFOLDER};
+use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_leftover};
+use laconic_wal::names::{
+    ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBFOLDER, UNFINISHED_MARKER,
+};
+use laconic_wal::{Folder, Volume};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
 use crate::failure::Failure;
+
+/// The room for the subfolder and the markers, with the names of some thousands of files.
+const CONVERSION_BYTES: usize = 256 << 10;
 
 /// A data folder, which this process has locked.
 pub struct DataFolder {
@@ -86,18 +91,12 @@ impl DataFolder {
             return Err(Failure::environment(subfolder.display(), cause));
         }
         let layout = Layout::of(&self.outer).map_err(|error| self.failed(error))?;
-        let is_upgrade = matches!(layout, Layout::Flat(_) | Layout::Moving(_));
-        if matches!(layout, Layout::Flat(_)) {
-            self.check_subfolder_is_free()?;
-            tracing::info!(
-                "moving the member's files into {}; versions up to 0.3 cannot start here any more",
-                subfolder.display()
-            );
-        }
-        let doubtful = layout.convert(&self.outer).map_err(|error| self.failed(error))?;
-        if is_upgrade {
-            self.give_to_owner();
-        }
+        let doubtful = match layout {
+            Layout::Flat(_) | Layout::Moving(_) => self.upgrade(layout)?,
+            Layout::Unmarked | Layout::Marked => {
+                layout.convert(&self.outer).map_err(|error| self.failed(error))?
+            }
+        };
         if !doubtful.is_empty() {
             tracing::warn!(
                 "{}: these files may be yours, so they also stay in their old place. The member no \
@@ -106,9 +105,77 @@ impl DataFolder {
                 doubtful.join(", ")
             );
         }
+        self.report_leftovers(&doubtful);
+
         let own = Folder::take(&subfolder)?;
         check_writable(&subfolder)?;
         Ok(own)
+    }
+
+    /// Moves the files of an earlier version into the subfolder. Returns the files that also stay
+    /// in their old place.
+    fn upgrade(&self, layout: Layout) -> Result<Vec<String>, Failure> {
+        if let Layout::Flat(claims) = &layout {
+            self.check_subfolder_is_free()?;
+            let frees_reserve = claims.certain.iter().any(|name| name == RESERVE);
+            if !frees_reserve {
+                self.check_room().map_err(|error| self.upgrade_failed(&error))?;
+            }
+        }
+
+        let converted = layout.convert(&self.outer);
+        self.give_to_owner();
+        let doubtful = converted.map_err(|error| self.upgrade_failed(&error))?;
+        tracing::info!(
+            "moved the member's files into {}; versions up to 0.3 cannot start here any more",
+            self.path.join(SUBFOLDER).display()
+        );
+        Ok(doubtful)
+    }
+
+    /// No version could start if the disk filled up in the middle of a conversion. This takes the
+    /// space on trial, because a quota and the blocks kept for root do not show in the free space.
+    fn check_room(&self) -> io::Result<()> {
+        let mut files = self.outer.files()?;
+        // That name is usually free. If it were a link, the trial would change another file.
+        let _ = files.remove(UNFINISHED_MARKER);
+        let created = files.create(UNFINISHED_MARKER, CONVERSION_BYTES);
+        let removed = files.remove(UNFINISHED_MARKER);
+        created.and(removed)?;
+        // A file system with a journal reuses the space only after a sync.
+        files.sync_folder()
+    }
+
+    /// Tells the operator which version can start after this `error`.
+    fn upgrade_failed(&self, error: &io::Error) -> Failure {
+        let outcome = if has_marker(&self.path) {
+            "The conversion has begun, and only this version or a later one can finish it"
+        } else {
+            "Nothing was converted, so the earlier version can still use this folder"
+        };
+        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let advice = if is_full { ". Free 2 MiB on its disk, and start again" } else { "" };
+        let cause = format!("cannot move the files into a subfolder: {error}. {outcome}{advice}");
+        Failure::environment(self.path.display(), cause)
+    }
+
+    /// Names the files that an earlier version may have left, except those `reported` already. They
+    /// can hold values that clients have deleted since, so each start names them until they are
+    /// gone.
+    fn report_leftovers(&self, reported: &[String]) {
+        let entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
+        let mut names = Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()));
+        names.retain(|name| may_be_leftover(name) && !reported.contains(name));
+        if names.is_empty() {
+            return;
+        }
+        names.sort_unstable();
+        tracing::warn!(
+            "{}: a version up to 0.3 may have left keys and values in these files. The member does \
+             not use them, so delete them unless they are yours: {}",
+            self.path.display(),
+            names.join(", ")
+        );
     }
 
     /// An operator may try the new version as root, and the service's user must start it next.
