@@ -43,7 +43,7 @@ impl Node {
     fn should_begin_round(&self, backlog: Backlog) -> bool {
         let has_work =
             backlog.has_awaited || (backlog.has_background && !self.has_many_repaired(backlog));
-        has_work && !self.repairs.has_round()
+        has_work && !self.repairs.has_round() && !self.repairs.has_given_up()
     }
 
     /// Takes the next steps of all repairs.
@@ -66,7 +66,9 @@ impl Node {
         self.start_repair_job(backlog);
 
         // One save should store all that one damaged file had.
-        let expects_more = backlog.has_awaited || backlog.has_background || backlog.has_unchecked;
+        let lacks_values = backlog.has_awaited || backlog.has_background;
+        let expects_copies = lacks_values && !self.repairs.has_given_up();
+        let expects_more = expects_copies || backlog.has_unchecked;
         let is_settled = !expects_more && !self.repairs.is_job_running();
         let has_unsaved = backlog.repaired_bytes > 0 || backlog.has_condemned;
         if (has_unsaved && is_settled) || self.has_many_repaired(backlog) {
@@ -89,8 +91,10 @@ impl Node {
         self.state.index > 0 && !self.writer.has_lost_folder() && self.raft.loss().is_none()
     }
 
-    /// Tries a failed repair again at once, because a stop waits for that repair.
-    pub const fn hurry_repair(&mut self) {
+    /// A stop waits for the repair. So a failed save is tried again at once, and a save goes ahead
+    /// without the values that only absent members have.
+    pub fn hurry_repair(&mut self) {
+        self.repairs.on_stopping();
         self.saver.end_pause();
     }
 
@@ -175,10 +179,25 @@ impl Node {
         }
     }
 
+    /// Takes the values that later rounds would have found in memory. The exit would lose them.
+    fn take_copies_from_memory(&mut self) {
+        let values = self.state.keys.values();
+        let copy_of = |version: &Version| {
+            let value = values.in_memory(version)?;
+            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+        };
+        let wanted = self.damage().wanted(|_| true);
+        let copies = Vec::from_iter(wanted.iter().filter_map(copy_of));
+        self.take_copies(self.origin.member, copies);
+    }
+
     fn end_round_if_over(&mut self) {
         let damage = self.state.keys.damage().expect("a member's state has files");
         let is_open = |version: &Version| damage.is_wanted(version);
         let Some(round) = self.repairs.end_round(self.now, is_open) else { return };
+        if self.repairs.has_given_up() {
+            self.take_copies_from_memory();
+        }
         // A member that is cut off has learnt nothing, and asks again.
         if round.answers.is_empty() && !round.silent.is_empty() {
             return;

@@ -30,11 +30,22 @@ impl Round {
     }
 }
 
+/// How long a member goes on asking the others for copies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Asking {
+    Always,
+    /// The member is stopping, so it gives up when a round times out.
+    WhileAnswered,
+    /// The next start asks for the values that are still missing.
+    GivenUp,
+}
+
 /// What is in progress to repair values.
 #[derive(Debug)]
 pub struct Repairs {
     round: Option<Round>,
     last_round: u64,
+    asking: Asking,
     /// When the lost values are asked for again, and the pause after that.
     retry_at: Micros,
     retry_pause: Micros,
@@ -49,6 +60,7 @@ impl Repairs {
         Repairs {
             round: None,
             last_round: seed / 2,
+            asking: Asking::Always,
             retry_at: Micros::NEVER,
             retry_pause: FIRST_RETRY,
             questions: BTreeMap::new(),
@@ -58,6 +70,17 @@ impl Repairs {
 
     pub const fn has_round(&self) -> bool {
         self.round.is_some()
+    }
+
+    /// The member is about to stop, and must not wait for members that do not answer.
+    pub fn on_stopping(&mut self) {
+        if self.asking == Asking::Always {
+            self.asking = Asking::WhileAnswered;
+        }
+    }
+
+    pub fn has_given_up(&self) -> bool {
+        self.asking == Asking::GivenUp
     }
 
     /// Begins a round, and returns what to send to the `others`.
@@ -93,9 +116,13 @@ impl Repairs {
 
     /// Takes the round if it is over. `is_open` tells whether a version still needs a copy.
     pub fn end_round(&mut self, now: Micros, is_open: impl Fn(&Version) -> bool) -> Option<Round> {
-        self.round.take_if(|round| {
+        let round = self.round.take_if(|round| {
             round.silent.is_empty() || now >= round.until || !round.versions.iter().any(is_open)
-        })
+        })?;
+        if now >= round.until && self.asking == Asking::WhileAnswered {
+            self.asking = Asking::GivenUp;
+        }
+        Some(round)
     }
 
     /// Forgets the round, because its versions belong to a state that was replaced.
