@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import socket
+import time
 from pathlib import Path
 
 import pytest
@@ -115,6 +116,36 @@ def test_r88_a_member_creates_no_file_in_its_emptied_subfolder(lab: Lab) -> None
     empty(member.files)
     member.process.wait_for("the data folder was deleted")
     # A stop saves the history.
+    member.process.signal(signal.SIGTERM)
+    assert member.process.wait() == 0
+    assert os.listdir(member.files) == []
+
+
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGKILL])
+def test_r89_a_member_outlives_a_job_that_deletes_old_files(lab: Lab, how: signal.Signals) -> None:
+    fill(member := lab.single(), 10, 200_000)
+    member.client.call("Defragment")
+    recent = max(member.files.glob("log-*"))
+    for file in list(member.folder.rglob("*")):
+        if file.is_file() and file != recent:
+            file.unlink()
+    member.client.put(b"k-late")
+    if how == signal.SIGKILL:
+        member.process.wait_for("identity: the file was deleted")
+        until(lambda: not deleted_but_open(member))
+        member.client.call("Defragment")
+    stop(member, how=how)
+    member.start()
+    assert count(member) == 11
+
+
+def test_r89_a_slow_reset_that_begins_with_the_identity_leaves_nothing(lab: Lab) -> None:
+    fill(member := lab.single(), 50, 200_000)
+    for file in member.files.glob("identity*"):
+        file.unlink()
+    for file in list(member.files.iterdir()):
+        time.sleep(0.2)
+        file.unlink()
     member.process.signal(signal.SIGTERM)
     assert member.process.wait() == 0
     assert os.listdir(member.files) == []
@@ -294,6 +325,28 @@ def test_r89_a_repair_ends_although_an_entry_cannot_be_committed(lab: Lab) -> No
     for member in leader, *followers:
         member.start()
     assert count(leader) == 50
+
+
+@pytest.mark.parametrize("has_lost_log", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_r89_a_stop_waits_for_no_absent_member(lab: Lab, has_lost_log: bool) -> None:
+    *others, last = members = lab.cluster()
+    fill(last, 30, 200_000)
+    last.client.call("Defragment")
+    # After a start, the values are only on the disk.
+    last.restart()
+    stop(*others)
+    oldest, *newer = sorted(last.files.glob("log-*"))
+    os.truncate(oldest, 0)
+    if has_lost_log:
+        for file in newer:
+            file.unlink()
+    last.process.signal(signal.SIGTERM)
+    assert last.process.wait() == 0
+
+    # A member that had lost the end of its log could not form a majority with one other member.
+    for member in members[1:]:
+        member.start()
+    assert count(last) == 30
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])

@@ -11,6 +11,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 use std::sync::Mutex;
 
 use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
@@ -58,6 +59,11 @@ impl NeededFiles {
     /// Whether the member could exit without losing a file. `keys` are its current ones.
     pub fn are_whole(&self, keys: &Keys) -> bool {
         findings(storage_of(keys).files()).is_empty() && self.repairing.try_lock().is_ok()
+    }
+
+    /// Reports that the file at `path` was deleted, and that the caller has written it again.
+    pub fn report_restored(keys: &Keys, path: &Path) {
+        storage_of(keys).damage().note(format!("{}: {}", path.display(), Fault::Deleted));
     }
 
     /// Copies back or condemns each faulty file. Call this every second or so.

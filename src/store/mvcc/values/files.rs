@@ -96,6 +96,11 @@ impl ValueFiles {
         &self.space
     }
 
+    /// The number of the segment that the log writes to. It is 0 until the log is open.
+    pub fn last_segment(&self) -> u64 {
+        self.current.last_segment().map_or(0, FileId::number)
+    }
+
     pub(crate) const fn current(&self) -> &CurrentFiles {
         &self.current
     }

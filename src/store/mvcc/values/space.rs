@@ -71,7 +71,10 @@ impl Space {
     }
 
     /// Gives up the reserve if less than `needed` bytes are free. Returns how many are free then.
-    pub(crate) fn make_room(&self, needed: u64) -> io::Result<u64> {
+    ///
+    /// # Errors
+    /// Any I/O error.
+    pub fn make_room(&self, needed: u64) -> io::Result<u64> {
         reserve::make_room(&*self.volume, needed)
     }
 

@@ -289,12 +289,12 @@ impl Driver {
     /// seals its log.
     async fn flush(&mut self) -> Result<(), Failure> {
         let folder = timeout(FLUSH_TIMEOUT, self.workers.folder_state(&self.handle)).await;
-        let folder = folder.map_err(|_| self.failure(STALLED))?;
+        let mut folder = folder.map_err(|_| self.failure(STALLED))?;
         if self.needs_repair(folder) {
             tracing::warn!("the stop waits for a repair; killing this member now can lose data");
             supervisor::ask_for_time_to_repair(&self.flags);
             let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
-            repaired.map_err(|_| self.failure(UNREPAIRED))??;
+            folder = repaired.map_err(|_| self.failure(UNREPAIRED))??;
         }
         if matches!(folder, FolderState::Lost | FolderState::ReturnedWithoutFiles) {
             return Ok(());
@@ -310,12 +310,13 @@ impl Driver {
         match folder {
             FolderState::Whole => self.node.is_repairing(),
             FolderState::LacksFiles => self.node.can_save_alone(),
-            FolderState::ReturnedWithoutFiles => true,
+            FolderState::LacksIdentity | FolderState::ReturnedWithoutFiles => true,
             FolderState::Lost => false,
         }
     }
 
-    async fn run_until_repaired(&mut self) -> Result<(), Failure> {
+    /// Returns the last state of the folder, which may have been lost during the repair.
+    async fn run_until_repaired(&mut self) -> Result<FolderState, Failure> {
         let mut arrived = Vec::new();
         loop {
             self.node.hurry_repair();
@@ -332,7 +333,7 @@ impl Driver {
                 _ => !self.needs_repair(folder),
             };
             if has_ended {
-                return Ok(());
+                return Ok(folder);
             }
         }
     }

@@ -8,10 +8,11 @@ use std::time::{Duration, Instant};
 
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
-use laconic_mvcc::disk::{Disk, Front, LogState, SaveJob, SaveResult, Saved, WriteJob};
+use laconic_mvcc::disk::{
+    Disk, Front, LogState, NeededFiles, SaveJob, SaveResult, Saved, WriteJob,
+};
 use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
-use laconic_mvcc::state::Members;
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Index, Micros};
 use laconic_records::MonotonicClock;
@@ -22,7 +23,6 @@ use crate::failure::Failure;
 use crate::member::events::DriverEvent;
 use crate::member::folder::OwnFolder;
 use crate::member::handle::Handle;
-use crate::member::identity::Identity;
 use crate::tasks::{self, locked};
 use crate::telemetry::metrics::{DiskFigures, SERIES};
 use crate::telemetry::sensors::kernel;
@@ -47,6 +47,8 @@ const RESERVED_BYTES: u64 = 128 << 20;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum FolderState {
     Whole,
+    /// Both copies of the identity were deleted, and are not written again yet.
+    LacksIdentity,
     /// A needed file was deleted, replaced or truncated, and its repair has not ended.
     LacksFiles,
     /// The same, in a folder that was away. The log has stopped, so no save can help.
@@ -243,10 +245,41 @@ fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
     }
 }
 
+/// Writes a deleted identity again. Returns whether the folder has its identity now.
+fn restore_identity(folder: &OwnFolder, handle: &Handle) -> bool {
+    match folder.restore_identity() {
+        Ok(None) => {}
+        Ok(Some(path)) => NeededFiles::report_restored(&handle.view().state.keys, &path),
+        Err(error) => {
+            tracing::warn!("cannot write the deleted identity again: {error}");
+            return folder.has_identity();
+        }
+    }
+    true
+}
+
 /// Repairs the needed files that were deleted or changed. Returns false if a copy has failed.
 fn repair_files(folder: &OwnFolder, handle: &Handle, log: LogState) -> bool {
+    if !restore_identity(folder, handle) {
+        return false;
+    }
     let repaired = folder.needed_files.repair(&handle.view().state.keys, log);
     repaired.inspect_err(|error| tracing::warn!("cannot copy a deleted file back: {error}")).is_ok()
+}
+
+fn folder_state(folder: &OwnFolder, handle: &Handle) -> FolderState {
+    let has_files = || folder.needed_files.are_whole(&handle.view().state.keys);
+    if is_lost(folder, handle) {
+        let needs_copies = folder.has_returned() && !(folder.has_identity() && has_files());
+        return if needs_copies { FolderState::ReturnedWithoutFiles } else { FolderState::Lost };
+    }
+    if !folder.has_identity() {
+        FolderState::LacksIdentity
+    } else if has_files() {
+        FolderState::Whole
+    } else {
+        FolderState::LacksFiles
+    }
 }
 
 /// Looks for a folder that was lost or has returned, and for faulty files (rule R89).
@@ -258,18 +291,16 @@ fn check_folder(folder: &OwnFolder, handle: &Handle) {
     }
 }
 
-/// Stores the current members in the identity. A member that loses its state then still knows who
-/// can repair it (rule R67).
-fn remember_members(stored: &mut Identity, handle: &Handle, values: &ValueFiles) {
-    let view = handle.view();
-    // Until it has caught up, its state may be older than its identity.
-    if !view.is_ready || stored.knows(&view.state.members) {
+/// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
+/// segments that show that the folder was not emptied.
+fn keep_identity(folder: &OwnFolder, handle: &Handle) {
+    if is_lost(folder, handle) || !restore_identity(folder, handle) {
         return;
     }
-    let current = Identity { known: Members::clone(&view.state.members), ..stored.clone() };
-    // A full disk is reported elsewhere, and the next round tries again.
-    if values.volume().files().and_then(|mut files| current.write(&mut files)).is_ok() {
-        *stored = current;
+    let view = handle.view();
+    // Until it has caught up, its state may be older than its identity.
+    if view.is_ready {
+        folder.remember_members(&view.state.members);
     }
 }
 
@@ -280,7 +311,6 @@ fn keep_snapshots(
     folder: &OwnFolder,
 ) {
     let values = handle.value_files().expect("a member's state has files");
-    let mut identity = handle.identity.clone();
     let mut check_at = Instant::now();
     loop {
         // A check can cause a save, so a check after each save could keep the disk busy for ever.
@@ -291,10 +321,13 @@ fn keep_snapshots(
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
-        if !is_lost(folder, handle) {
-            remember_members(&mut identity, handle, &values);
-        }
+        keep_identity(folder, handle);
         let job = match next {
+            // A save would leave new files in a folder that was emptied.
+            Ok(_) if is_lost(folder, handle) => {
+                report_save(handle, SaveResult::Failed, Removal::Done);
+                continue;
+            }
             Ok(job) => job,
             Err(RecvTimeoutError::Timeout) => {
                 remove_unused(&values, Duration::ZERO);
@@ -310,10 +343,13 @@ fn keep_snapshots(
             Some(removal) => (result, removal),
             None => (SaveResult::Failed, Removal::Done),
         };
-        handle
-            .inbox
-            .blocking_send(DriverEvent::call(move |node, now| node.on_saved(now, result, removal)));
+        report_save(handle, result, removal);
     }
+}
+
+fn report_save(handle: &Handle, result: SaveResult, removal: Removal) {
+    let event = DriverEvent::call(move |node, now| node.on_saved(now, result, removal));
+    handle.inbox.blocking_send(event);
 }
 
 fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
@@ -349,7 +385,8 @@ impl Workers {
         handle: &Arc<Handle>,
         telemetry: &Telemetry,
     ) -> Result<Workers, Failure> {
-        let opened = OwnFolder::at(folder.clone());
+        let values = handle.value_files().expect("a member's state has files");
+        let opened = OwnFolder::at(folder.clone(), handle.identity.clone(), values);
         let folder = Arc::new(opened.map_err(|it| Failure::environment(folder.display(), it))?);
         let (own, timing, watched) = (handle.clone(), telemetry.clone(), folder.clone());
         let log = spawn("log", move |jobs| {
@@ -375,16 +412,7 @@ impl Workers {
     /// What the next start would find.
     pub async fn folder_state(&self, handle: &Arc<Handle>) -> FolderState {
         let (folder, handle) = (self.folder.clone(), handle.clone());
-        let look = move || {
-            let is_whole = || folder.needed_files.are_whole(&handle.view().state.keys);
-            if !is_lost(&folder, &handle) {
-                if is_whole() { FolderState::Whole } else { FolderState::LacksFiles }
-            } else if folder.has_returned() && !is_whole() {
-                FolderState::ReturnedWithoutFiles
-            } else {
-                FolderState::Lost
-            }
-        };
+        let look = move || folder_state(&folder, &handle);
         tasks::blocking(look).await.unwrap_or(FolderState::Whole)
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use laconic_history::file;
 
-use crate::member::folder::is_emptied;
+use crate::member::folder::lacks_identity;
 use crate::security::tls::Tls;
 use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
 use crate::telemetry::sensors::meters::Meters;
@@ -40,7 +40,7 @@ pub struct Keeper {
 
 /// Replaces the file, unless the folder was emptied: a reset of the machine must leave nothing.
 fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
-    if is_emptied(folder) {
+    if lacks_identity(folder) {
         return Err(io::Error::other("the member's files are gone"));
     }
     file::replace(folder, records)

@@ -8,7 +8,7 @@ use laconic_wal::names::{TOKENS, UNFINISHED};
 use tokio::sync::Mutex;
 
 use crate::api::context::Api;
-use crate::member::folder::is_emptied;
+use crate::member::folder::lacks_identity;
 use crate::security::auth::now;
 use crate::tasks;
 
@@ -37,7 +37,7 @@ pub async fn save(api: Arc<Api>) {
         let uses = simple.encode_uses();
         let folder = api.flags.subfolder();
         // A reset of the machine must leave nothing.
-        if uses == *saved || is_emptied(&folder) {
+        if uses == *saved || lacks_identity(&folder) {
             return;
         }
         let new = folder.join(format!("{TOKENS}{UNFINISHED}"));

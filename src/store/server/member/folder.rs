@@ -1,19 +1,38 @@
-//! Notices that a running member's folder was deleted or moved (rule R89).
+//! Notices that a running member's folder was deleted or moved, and keeps the member's identity in
+//! that folder (rule R89).
+//!
+//! A job that deletes old files takes the identity, but leaves the files that the member keeps
+//! writing. The member repairs such a folder. A reset of the machine takes all files, and the
+//! member must then leave the folder empty.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread;
+use std::time::Duration;
 
 use laconic_mvcc::disk::NeededFiles;
-use laconic_wal::names::{IDENTITY, IDENTITY_COPY};
+use laconic_mvcc::state::Members;
+use laconic_mvcc::values::ValueFiles;
+use laconic_wal::names::{HISTORY, IDENTITY, IDENTITY_COPY, SEGMENT};
+
+use super::identity::Identity;
+use crate::tasks::locked;
+
+/// A deletion has ended when no file has disappeared for this long.
+const DELETION_PAUSE: Duration = Duration::from_secs(1);
+/// Both copies of the identity fit into this space.
+const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
 
 /// How a folder was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loss {
     /// Its path leads to another folder, or to none.
     Elsewhere,
-    /// It is in its place, but no start could use it.
+    /// It is in its place, but has neither its identity nor its recent files.
     Emptied,
 }
 
@@ -23,6 +42,12 @@ pub struct OwnFolder {
     path: PathBuf,
     /// Its device and its inode.
     inode: (u64, u64),
+    values: Arc<ValueFiles>,
+    /// The identity that was stored last. A thread holds this lock until its change is synced.
+    identity: Mutex<Identity>,
+    /// The log's last segment at the last check that found the identity. The log may have made a
+    /// later segment after the folder was emptied.
+    known_segment: AtomicU64,
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
     loss: OnceLock<Loss>,
     pub needed_files: NeededFiles,
@@ -32,33 +57,58 @@ fn inode_at(path: &Path) -> io::Result<(u64, u64)> {
     path.metadata().map(|found| (found.dev(), found.ino()))
 }
 
-/// Whether the subfolder at `path` has lost both copies of its identity.
-pub fn is_emptied(path: &Path) -> bool {
-    let is_missing = |name| matches!(path.join(name).try_exists(), Ok(false));
-    is_missing(IDENTITY) && is_missing(IDENTITY_COPY)
+fn is_missing(folder: &Path, name: &str) -> bool {
+    matches!(folder.join(name).try_exists(), Ok(false))
+}
+
+/// Whether the subfolder at `path` has lost both copies of its identity. Somebody may be emptying
+/// that folder, so it must get no new file.
+pub fn lacks_identity(path: &Path) -> bool {
+    is_missing(path, IDENTITY) && is_missing(path, IDENTITY_COPY)
 }
 
 impl OwnFolder {
-    pub fn at(path: PathBuf) -> io::Result<OwnFolder> {
+    /// The folder at `path`, which has this `identity` and these `values`.
+    pub fn at(path: PathBuf, identity: Identity, values: Arc<ValueFiles>) -> io::Result<OwnFolder> {
         Ok(OwnFolder {
             inode: inode_at(&path)?,
             path,
+            identity: Mutex::new(identity),
+            known_segment: AtomicU64::new(values.last_segment()),
+            values,
             loss: OnceLock::new(),
             needed_files: NeededFiles::default(),
         })
     }
 
+    fn names(&self) -> io::Result<BTreeSet<String>> {
+        let names = self.values.volume().files()?.names()?;
+        Ok(BTreeSet::from_iter(names))
+    }
+
+    fn is_emptied(&self) -> bool {
+        if !lacks_identity(&self.path) {
+            return false;
+        }
+        let known_segment = self.known_segment.load(Ordering::Relaxed);
+        let has_survived = |name: &String| {
+            name == HISTORY || SEGMENT.number(name).is_some_and(|number| number <= known_segment)
+        };
+        match self.names() {
+            Ok(names) => !names.iter().any(has_survived),
+            Err(_) => false,
+        }
+    }
+
     /// What is wrong with the folder now. A disk that fails to answer does not count.
     fn current_loss(&self) -> Option<Loss> {
+        // A folder that disappears between the two checks must fail the second check.
+        let is_emptied = self.is_emptied();
         let is_elsewhere = match inode_at(&self.path) {
             Ok(inode) => inode != self.inode,
             Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
-        if is_elsewhere {
-            Some(Loss::Elsewhere)
-        } else {
-            is_emptied(&self.path).then_some(Loss::Emptied)
-        }
+        if is_elsewhere { Some(Loss::Elsewhere) } else { is_emptied.then_some(Loss::Emptied) }
     }
 
     /// Whether the folder is lost, or has been since the start. If this call is the first to see
@@ -75,5 +125,62 @@ impl OwnFolder {
     /// Whether the folder was only moved, and is back in its place.
     pub fn has_returned(&self) -> bool {
         self.loss.get() == Some(&Loss::Elsewhere) && self.current_loss().is_none()
+    }
+
+    /// Whether the next start would find the identity.
+    pub fn has_identity(&self) -> bool {
+        !lacks_identity(&self.path) && self.identity.try_lock().is_ok()
+    }
+
+    /// Writes the identity again if a copy of it was deleted. Returns the path of that copy.
+    ///
+    /// # Errors
+    /// Any I/O error, or if the whole folder turns out to be lost.
+    pub fn restore_identity(&self) -> io::Result<Option<PathBuf>> {
+        let last_segment = self.values.last_segment();
+        let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
+        let Some(deleted) = deleted else {
+            self.known_segment.store(last_segment, Ordering::Relaxed);
+            return Ok(None);
+        };
+
+        self.wait_for_end_of_deletion()?;
+        if self.current_loss().is_some() {
+            return Err(io::Error::other("the member's files are gone"));
+        }
+
+        let identity = locked(&self.identity);
+        self.values.space().make_room(IDENTITY_ROOM_BYTES)?;
+        identity.write(&mut self.values.volume().files()?)?;
+        Ok(Some(self.path.join(deleted)))
+    }
+
+    /// A reset deletes one file after another, so at first it looks like a job that deletes only
+    /// some files.
+    fn wait_for_end_of_deletion(&self) -> io::Result<()> {
+        let mut left = self.names()?;
+        loop {
+            thread::sleep(DELETION_PAUSE);
+            let names = self.names()?;
+            if left.is_subset(&names) {
+                return Ok(());
+            }
+            left = &left & &names;
+        }
+    }
+
+    /// Stores the current `members` in the identity. A member that loses its state then still knows
+    /// who can repair it (rule R67).
+    pub fn remember_members(&self, members: &Members) {
+        let mut stored = locked(&self.identity);
+        if stored.knows(members) || lacks_identity(&self.path) {
+            return;
+        }
+        let current = Identity { known: members.clone(), ..stored.clone() };
+        // A full disk is reported elsewhere, and the next call tries again.
+        let written = self.values.volume().files().and_then(|mut files| current.write(&mut files));
+        if written.is_ok() {
+            *stored = current;
+        }
     }
 }
