@@ -1,8 +1,11 @@
 """Damages files as a disk does, and adds files as an operator does."""
 
+import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
+
+from members import Member, run
 
 PAGE = 4096
 
@@ -36,3 +39,20 @@ def add_foreign_files(folder: Path) -> Callable[[], None]:
         assert {(folder / name).stat().st_mode & 0o777 for name in contents} == {0o644}
 
     return assert_unchanged
+
+
+def mount_own_disk(member: Member) -> None:
+    run("mkfs.ext4", "-q", image := member.lab.folder / f"{member.name}.disk", "200M")
+    run("mount", "-m", "-o", "loop", image, member.folder)
+    member.lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+
+
+@contextlib.contextmanager
+def frozen(member: Member) -> Iterator[None]:
+    """Makes every write to the member's own disk wait."""
+    assert member.folder.is_mount()
+    run("fsfreeze", "--freeze", member.folder)
+    try:
+        yield
+    finally:
+        run("fsfreeze", "--unfreeze", member.folder)

@@ -1,15 +1,30 @@
-"""A member that cannot reach its leader says so, and allows nothing that may have been revoked."""
+"""A member that cannot serve says so, and allows nothing that may have been revoked."""
 
+import shutil
 import signal
 from typing import Any
 
 import grpc
 import pytest
 
+from disks import frozen, mount_own_disk
 from load import balanced
-from members import LACONIC, Lab, Member, etcdctl, found, initial_cluster, page, run, stop, until
+from members import (
+    LACONIC,
+    Lab,
+    Member,
+    etcdctl,
+    found,
+    initial_cluster,
+    move_leader,
+    page,
+    run,
+    stop,
+    until,
+)
 from network import Network, links
 from rpc import PATIENCE, Client, Watch, fails
+from snapshots import restored, save
 from users import CHEAP, add_user, enable, log_in
 
 SERVING, NOT_SERVING = b"\x08\x01", b"\x08\x02"
@@ -156,3 +171,73 @@ def test_r72_leader_that_is_cut_off_sends_its_clients_elsewhere(lab: Lab) -> Non
         lab.connect(leader.address).get(b"a")
     network.cut = set()
     until(lambda: health(leader.client) == SERVING)
+
+
+def leave_behind(member: Member, healthy: Member) -> None:
+    """Writes more than a leader sends to a member that acknowledges nothing."""
+    watch = Watch(member.client, [("hasleader", "true")], key=b"watched")
+    for _ in range(12):
+        until(lambda: healthy.client.put(b"filler", bytes(1_000_000)))
+    member.process.wait_for("cannot store what the others commit")
+    with fails("UNAVAILABLE", "no leader"):
+        watch.next()
+
+
+def assert_sends_clients_away(lab: Lab, member: Member, healthy: Member) -> None:
+    assert health(member.client) == NOT_SERVING
+    assert page(member.metrics, "/readyz")[0] == 503 and page(member.metrics, "/livez")[0] == 200
+    until(lambda: member.client.call("Status").leader == healthy.client.call("Status").leader)
+    # Its own log lacks acknowledged writes (rule R57).
+    with fails(*CUT_OFF):
+        next(member.client.method("Snapshot")(iter([{}])))
+    with fails(*CUT_OFF):
+        member.client.get(b"a")
+
+    client = balanced(lab, [member, healthy])
+    for _ in range(4):
+        client.put(b"a")
+    assert healthy.client.call("Range", key=b"a").kvs[0].version == 4
+
+
+ROLES = ["follower", pytest.param("leader", marks=pytest.mark.extended)]
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_r72_member_without_its_folder_sends_its_clients_elsewhere(lab: Lab, role: str) -> None:
+    members = lab.cluster()
+    victim, *others = members if role == "leader" else members[::-1]
+    victim.client.put(b"old", b"value")
+    shutil.rmtree(victim.folder)
+    leave_behind(victim, others[0])
+    assert_sends_clients_away(lab, victim, others[0])
+
+    # Without the others, its log may be the last copy of the store.
+    stop(*others)
+    until(lambda: next(victim.client.method("Snapshot")(iter([{}]))))
+    assert restored(lab, "laconic", save(victim)).client.get(b"old") == b"value"
+
+
+@pytest.mark.parametrize("role", ROLES)
+def test_r72_member_with_a_frozen_disk_sends_its_clients_elsewhere(lab: Lab, role: str) -> None:
+    victim, healthy, _ = members = [Member(lab) for _ in range(3)]
+    mount_own_disk(victim)
+    move_leader(found(members), victim if role == "leader" else healthy)
+    victim.client.put(b"old")
+    plain = Watch(victim.client, key=b"a")
+    with frozen(victim):
+        leave_behind(victim, healthy)
+        assert_sends_clients_away(lab, victim, healthy)
+
+    until(lambda: health(victim.client) == SERVING and page(victim.metrics, "/readyz")[0] == 200)
+    assert len(plain.through(until(lambda: victim.client.put(b"a")))) == 5
+
+
+@pytest.mark.extended
+def test_r57_member_that_was_left_behind_gives_no_backup_during_an_election(lab: Lab) -> None:
+    leader, other, victim = lab.cluster()
+    shutil.rmtree(victim.folder)
+    leave_behind(victim, other)
+    stop(leader)
+    until(lambda: victim.client.call("Status").leader == 0)
+    with fails(*CUT_OFF):
+        next(victim.client.method("Snapshot")(iter([{}])))

@@ -6,6 +6,7 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+from disks import frozen, mount_own_disk
 from members import (
     Lab,
     Member,
@@ -14,7 +15,6 @@ from members import (
     leader_first,
     move_leader,
     page,
-    run,
     until,
 )
 from network import Network
@@ -75,14 +75,9 @@ def test_connections_that_go_silent_behind_a_proxy_are_replaced(lab: Lab) -> Non
 
 def test_leader_with_a_stalled_disk_hands_over_and_is_not_ready(lab: Lab) -> None:
     stalled, *healthy = members = [Member(lab) for _ in range(3)]
-    run("truncate", "--size=200M", image := lab.folder / "disk")
-    run("mkfs.ext4", "-q", image)
-    stalled.folder.mkdir()
-    run("mount", "-o", "loop", image, stalled.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", stalled.folder)
+    mount_own_disk(stalled)
     move_leader(found(members), stalled)
-    run("fsfreeze", "--freeze", stalled.folder)
-    try:
+    with frozen(stalled):
         until(lambda: healthy[0].client.put(b"a"))
         leader_first(healthy)
         assert "DISK STALLED" in until(lambda: page(stalled.metrics, "/readyz")[1].strip("ok\n"))
@@ -90,8 +85,6 @@ def test_leader_with_a_stalled_disk_hands_over_and_is_not_ready(lab: Lab) -> Non
         for _ in range(60):
             healthy[0].client.put(b"a", bytes(1_000_000))
         assert stalled.process.memory() < before + (20 << 20)
-    finally:
-        run("fsfreeze", "--unfreeze", stalled.folder)
     assert_same_keys(members[::-1])
 
 

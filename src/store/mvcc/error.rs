@@ -208,7 +208,10 @@ pub enum Error {
     PrefixTooFast,
     #[error("etcdserver: authentication was turned on; log in and open the stream again")]
     AuthTurnedOn,
-    #[error("etcdserver: this member is cut off from its leader, and has not started the request")]
+    #[error(
+        "etcdserver: this member is cut off from its leader or its disk, and has not started the \
+         request"
+    )]
     CutOff,
     #[error("etcdserver: this member has lost its data folder, and has not started the request")]
     FilesGone,

@@ -59,8 +59,8 @@ use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announcer, Applier, Leadership, LogWriter, Measures, Outbox, Refill, Repairs, Requests, Saver,
-    Scrub, Transfers,
+    Announcer, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs, Requests,
+    Saver, Scrub, Transfers,
 };
 
 /// One member of the store.
@@ -80,6 +80,7 @@ pub struct Node {
     requests: Requests,
     announcer: Announcer,
     writer: LogWriter,
+    pace: Pace,
     applier: Applier,
     saver: Saver,
     transfers: Transfers,
@@ -139,6 +140,7 @@ impl Node {
             requests,
             announcer: Announcer::default(),
             writer: LogWriter::new(term),
+            pace: Pace::default(),
             applier: Applier::default(),
             saver,
             transfers: Transfers::new(now),
@@ -202,6 +204,7 @@ impl Node {
         self.start_apply_job();
         self.finish_reads();
         self.finish_reads_of_users();
+        self.check_pace();
         self.assert_invariants();
         self.outbox.take_actions()
     }

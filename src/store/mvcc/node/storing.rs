@@ -1,5 +1,5 @@
-//! Decides when a member writes its log, and what it does while the disk is slow (rules R34, R47
-//! and R54).
+//! Decides when a member writes its log, and what it does while the disk is slow (rules R34, R47,
+//! R54 and R72).
 
 use laconic_raft::message::AppendReply;
 use laconic_raft::{Member, MemberSet, Message, Micros};
@@ -8,7 +8,7 @@ use laconic_wal::Written;
 
 use super::Node;
 use super::action::Action;
-use super::parts::{Held, Lateness};
+use super::parts::{DiskFault, Held, Indexes, Lateness, Pace};
 use crate::disk::WriteJob;
 use crate::error::Error;
 use crate::frame::Body;
@@ -164,6 +164,35 @@ impl Node {
     pub fn is_stalled(&self, now: Micros) -> bool {
         let write = self.writer.in_progress();
         write.is_some_and(|write| now >= write.since + self.settings.stall_time())
+    }
+
+    fn disk_fault(&self) -> Option<DiskFault> {
+        if self.writer.has_lost_folder() {
+            return Some(DiskFault::LostFolder);
+        }
+        let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
+        Some(DiskFault::Stalled { after: write.after, began_at: write.since })
+    }
+
+    /// Compares the progress of a member whose disk has a fault with that of the others.
+    pub(super) fn check_pace(&mut self) {
+        let applied = self.state.index;
+        self.pace = match self.disk_fault() {
+            // No member is ahead of the leader, which first transfers its role (rule R54).
+            _ if self.raft.is_leader() => Pace::Unhindered,
+            None => self.pace.with_working_disk(applied),
+            Some(fault) => {
+                let committed = self.raft.status().heard_commit;
+                let indexes = Indexes { applied, received: self.raft.commit(), committed };
+                self.pace.with_fault(self.now, fault, indexes, self.settings.stall_time())
+            }
+        };
+    }
+
+    /// Whether a frozen disk or a lost folder keeps this member from serving, while the others
+    /// commit without it (rule R72). The answer is as of the last turn.
+    pub const fn is_left_behind(&self) -> bool {
+        matches!(self.pace, Pace::LeftBehind { .. })
     }
 
     /// When a leader takes the next step about its write in progress.

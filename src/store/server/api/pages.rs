@@ -156,12 +156,12 @@ async fn why_not_serving(api: &Api) -> Option<&'static str> {
         Some("STOPPING")
     } else if DiskFigures::get().lacks_folder {
         Some("DATA FOLDER LOST")
-    } else if api.node.view().leader.is_none() {
-        Some("RAFT NO LEADER")
-    } else if !api.node.view().is_ready {
-        Some("CATCHING UP")
     } else if api.node.with_node(|node, now| node.is_stalled(now)).await == Ok(true) {
         Some("DISK STALLED")
+    } else if api.node.view().leader.is_none() {
+        Some("RAFT NO LEADER")
+    } else if !api.node.view().is_ready || api.node.is_cut_off() {
+        Some("CATCHING UP")
     } else {
         None
     }

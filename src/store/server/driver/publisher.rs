@@ -67,7 +67,7 @@ impl Publisher {
         self.ring();
     }
 
-    /// Whether this member has served clients, and is now cut off.
+    /// Whether this member has served clients, and now cannot.
     pub fn sends_clients_away(&self) -> bool {
         let view = self.views.borrow();
         view.is_ready && view.standing == Standing::CutOff
@@ -99,7 +99,7 @@ impl Publisher {
         let now = self.profiler.clock.now();
         let standing =
             self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded());
-        let leader = node.raft().trusted_leader().filter(|_| standing != Standing::CutOff);
+        let leader = self.contact.leader(node);
         let has_same_leader =
             (old.term, old.leader, old.standing) == (node.raft().term(), leader, standing);
         // A compaction changes the keys without an entry, step by step.
@@ -126,7 +126,7 @@ impl Publisher {
         }
         log_new_alarms(&old.state, state);
         if old.is_ready {
-            log_new_standing(old.standing, standing);
+            log_new_standing(old.standing, standing, node);
         }
 
         // The old view may be the last owner of what was replaced or deleted.
@@ -162,12 +162,17 @@ fn wake_streams(
     }
 }
 
-fn log_new_standing(old: Standing, new: Standing) {
+fn log_new_standing(old: Standing, new: Standing, node: &Node) {
     match (old, new) {
         (Standing::InContact | Standing::Refused | Standing::LastSurvivor, Standing::CutOff) => {
-            tracing::warn!("no leader answers this member, so it sends its clients elsewhere");
+            let cause = if node.is_left_behind() {
+                "this member cannot store what the others commit"
+            } else {
+                "no leader answers this member"
+            };
+            tracing::warn!("{cause}, so it sends its clients elsewhere");
         }
-        (Standing::CutOff, Standing::InContact) => tracing::info!("a leader answers again"),
+        (Standing::CutOff, Standing::InContact) => tracing::info!("this member serves again"),
         _ => {}
     }
 }

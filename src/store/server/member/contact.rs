@@ -1,5 +1,4 @@
-//! Decides whether this member is cut off from its leader, and whether the others can still serve
-//! (rule R72).
+//! Decides whether this member can serve, and whether the others still can (rule R72).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -22,7 +21,8 @@ const PAUSE: Micros = Micros::from_millis(450);
 pub enum Standing {
     /// It has a leader, or may get one within the failover goal.
     InContact,
-    /// It has had no leader that answers for longer than that. The other members may have one.
+    /// It cannot serve, and sends its clients away. Either it has had no leader that answers for
+    /// longer than that, or its disk has failed and the others commit without it.
     CutOff,
     /// It has no leader, and the machines of a majority refuse its connections. Those members are
     /// probably down, but a firewall in front of members that serve looks the same.
@@ -78,7 +78,8 @@ pub struct Contact {
     led_in: Term,
     /// Whether the operator has said that the others are lost. A leader disproves that.
     is_declared_survivor: bool,
-    standing: Standing,
+    /// Whether it has had no leader that answers for too long.
+    is_overdue: bool,
 }
 
 /// How long a member may lack a leader that answers. A dead one is replaced in this time.
@@ -90,8 +91,14 @@ fn limit(node: &Node) -> Micros {
 
 impl Contact {
     pub const fn new(me: Member, now: Micros, is_declared_survivor: bool) -> Contact {
-        let standing = Standing::InContact;
-        Contact { me, good_at: now, checked_at: now, led_in: 0, is_declared_survivor, standing }
+        Contact {
+            me,
+            good_at: now,
+            checked_at: now,
+            led_in: 0,
+            is_declared_survivor,
+            is_overdue: false,
+        }
     }
 
     /// A write of this member has just been applied.
@@ -136,31 +143,38 @@ impl Contact {
             self.is_declared_survivor = false;
         }
 
-        let is_overdue = !leads && now.since(self.good_at) >= limit(node);
         let without_quorum = if self.is_declared_survivor {
             Some(Standing::LastSurvivor)
         } else {
             standing_without_quorum(node, links, connected)
         };
-        self.standing = if let Some(standing) = without_quorum.filter(|_| leader.is_none()) {
+        if let Some(standing) = without_quorum.filter(|_| leader.is_none()) {
             // When the others return, they get the full time for an election.
             self.good_at = now;
-            standing
-        } else if is_overdue {
+            self.is_overdue = false;
+            return standing;
+        }
+
+        self.is_overdue = !leads && now.since(self.good_at) >= limit(node);
+        if self.is_overdue || node.is_left_behind() {
             Standing::CutOff
         } else {
             Standing::InContact
-        };
-        self.standing
+        }
+    }
+
+    /// The leader of `node`, unless the last update has found that it does not answer.
+    pub fn leader(&self, node: &Node) -> Option<Member> {
+        node.raft().trusted_leader().filter(|_| !self.is_overdue)
     }
 
     /// Until when this member's messages have reached `leader`, as far as is known. Heartbeats do
     /// not show that, because a link can fail in one direction.
     fn reached_at(&self, now: Micros, node: &Node, links: &impl Links, leader: Member) -> Micros {
-        let doubted_since = match (self.standing, node.oldest_request_at()) {
-            (Standing::CutOff, _) => self.good_at,
-            (_, Some(since)) => since,
-            (_, None) => return now,
+        let doubted_since = match node.oldest_request_at() {
+            _ if self.is_overdue => self.good_at,
+            Some(since) => since,
+            None => return now,
         };
         if now.since(doubted_since) >= limit(node).since(RECEIPT_WAIT).max(MIN_PATIENCE) {
             links.check(leader);

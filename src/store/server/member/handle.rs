@@ -79,6 +79,7 @@ impl Handle {
         self.views.borrow().is_learner(self.identity.member_id)
     }
 
+    /// Whether this member cannot serve, and sends its clients away (rule R72).
     pub fn is_cut_off(&self) -> bool {
         self.views.borrow().standing == Standing::CutOff
     }

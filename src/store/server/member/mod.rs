@@ -2,7 +2,7 @@
 //!
 //! A `handle` shows them the latest `view`, and puts their `events` into the driver's `inbox`. The
 //! driver wakes its `audience`. `values` reads from the disk, and waits for repairs. `identity`
-//! says which member this is. `contact` decides whether it is cut off, and `folder` whether it
+//! says which member this is. `contact` decides whether it can serve, and `folder` whether it
 //! still has its files. A client's request brings its ticket from a `gate`.
 
 pub mod audience;

@@ -13,7 +13,8 @@ pub struct View {
     pub state: State,
     pub term: Term,
     pub commit: Index,
-    /// `None` also while this member is cut off from its leader.
+    /// `None` also while its leader does not answer this member. A member that sends its clients
+    /// away because of its disk still names its leader.
     pub leader: Option<Member>,
     pub standing: Standing,
     /// The core's committed configuration.

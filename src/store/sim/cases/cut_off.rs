@@ -1,10 +1,12 @@
-//! Members that lag, or cannot reach their leader.
+//! Members that lag, cannot reach their leader, or cannot use their disk.
 
 use laconic_mvcc::command::AuthChange;
+use laconic_mvcc::node::Node;
 
 use super::script::{MOMENT, seconds, started};
+use crate::cluster::Cluster;
 use crate::judge::Call;
-use crate::workload::put;
+use crate::workload::{put, put_of};
 
 #[test]
 fn r71_a_read_of_users_waits_only_for_entries_that_change_them() {
@@ -39,4 +41,81 @@ fn r72_only_requests_that_no_leader_can_have_are_sent_away() {
     assert_eq!(cluster.node(cut).oldest_request_at(), Some(sent_at));
     cluster.run_for(seconds(10));
     assert_eq!(cluster.revision_at(cut), 3, "only the first write is applied");
+}
+
+impl Cluster {
+    /// Puts 4 MB a second at `host` for `count` seconds, which fills a follower's window in two.
+    /// Returns whether the member `watched` was left behind at any time.
+    fn is_left_behind_under_load(&mut self, watched: usize, host: usize, count: u64) -> bool {
+        let mut was_left_behind = false;
+        for _ in 0..20 * count {
+            self.ask(host, put_of(200_000));
+            self.run_for(MOMENT);
+            was_left_behind |= self.is_left_behind(watched);
+        }
+        was_left_behind
+    }
+
+    /// Gives the member a turn first, as the server does four times a second.
+    fn is_left_behind(&mut self, host: usize) -> bool {
+        self.input(host, |_, _| ());
+        self.node(host).is_left_behind()
+    }
+}
+
+#[test]
+fn r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() {
+    for place in [0, 1] {
+        let (mut cluster, hosts @ [_, _, healthy]) = started();
+        let frozen = hosts[place];
+        cluster.hosts[frozen].stalled_until = cluster.now + seconds(8);
+        assert!(!cluster.is_left_behind_under_load(frozen, healthy, 2));
+        assert!(cluster.is_left_behind_under_load(frozen, healthy, 3));
+
+        assert!(cluster.run_until(seconds(8), |it| !it.node(frozen).is_left_behind()));
+        assert_eq!(cluster.node(frozen).state().index, cluster.judge.commit());
+    }
+}
+
+#[test]
+fn r72_a_slow_disk_or_a_heavy_entry_leaves_no_member_behind() {
+    let (mut cluster, [leader, slow, _]) = started();
+    cluster.hosts[slow].sync_delay = seconds(2);
+    assert!(!cluster.is_left_behind_under_load(slow, leader, 6));
+
+    let (mut cluster, [leader, busy, _]) = started();
+    cluster.hosts[busy].applies_from = cluster.now + seconds(6);
+    assert!(!cluster.is_left_behind_under_load(busy, leader, 6));
+}
+
+#[test]
+fn r72_no_member_is_left_behind_if_the_others_cannot_commit_either() {
+    let (mut cluster, [leader, one, other]) = started();
+    for host in [one, other] {
+        cluster.hosts[host].stalled_until = cluster.now + seconds(8);
+    }
+    assert!(!cluster.is_left_behind_under_load(one, leader, 6));
+    assert!(!cluster.is_left_behind(other));
+}
+
+#[test]
+fn r72_a_follower_with_a_frozen_disk_serves_while_it_gets_the_entries() {
+    let (mut cluster, [leader, frozen, _]) = started();
+    cluster.hosts[frozen].stalled_until = cluster.now + seconds(60);
+    for _ in 0..200 {
+        cluster.puts(leader, 1);
+        assert!(!cluster.is_left_behind(frozen));
+    }
+    cluster.puts(frozen, 3);
+}
+
+#[test]
+fn r72_a_member_without_its_folder_is_left_behind_once_the_others_commit() {
+    let (mut cluster, [leader, victim, _]) = started();
+    cluster.input(victim, Node::on_folder_lost);
+    cluster.run_for(seconds(10));
+    assert!(!cluster.is_left_behind(victim));
+
+    cluster.puts(leader, 1);
+    assert!(cluster.run_until(seconds(2), |it| it.node(victim).is_left_behind()));
 }

@@ -37,7 +37,7 @@ pub enum Lateness {
 pub struct WriteInProgress {
     term: Term,
     /// The index before its entries.
-    after: Index,
+    pub after: Index,
     pub entries: u32,
     pub since: Micros,
     pub lateness: Lateness,

@@ -34,10 +34,30 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 static BACKUPS: Semaphore = Semaphore::const_new(4);
 
 /// Whether this member has no leader, and too few connections to get one.
-fn is_cut_off(view: &View) -> bool {
+fn lacks_quorum(view: &View) -> bool {
     let voters = view.configured.voters;
     let may_reach_quorum = 2 * voters.without(view.unreachable).len() > voters.len();
     view.leader.is_none() && !may_reach_quorum
+}
+
+/// Whether a member whose read has failed may give its own log as a backup. It must not if only its
+/// disk keeps it from the latest writes, which the others have.
+async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
+    let view = api.node.view();
+    if view.leader.is_some() {
+        return Ok(false);
+    }
+    if lacks_quorum(&view) {
+        return Ok(true);
+    }
+
+    let connected = view.connected;
+    let is_due_to_disk = api.node.with_node(move |node, now| {
+        // A member that cannot sync its term can ask nothing, so it gives up on a live leader.
+        let reaches_leader = node.raft().leader().is_some_and(|it| connected.contains(it));
+        node.is_left_behind() || (node.is_stalled(now) && reaches_leader)
+    });
+    Ok(!is_due_to_disk.await?)
 }
 
 /// A snapshot with every acknowledged write. Without a quorum, it has this member's whole log
@@ -47,10 +67,10 @@ async fn take(api: &Api) -> Result<Snapshot, Error> {
         biased;
         read = api.node.linearizable(None) => match read {
             Ok(_) => true,
-            Err(Error::Timeout | Error::CutOff) if api.node.view().leader.is_none() => false,
+            Err(Error::Timeout | Error::CutOff) if may_use_own_log(api).await? => false,
             Err(error) => return Err(error),
         },
-        Ok(()) = api.node.until(is_cut_off) => false,
+        Ok(()) = api.node.until(lacks_quorum) => false,
     };
     if has_quorum {
         return api.node.with_node(|node, _| node.snapshot()).await;
