@@ -176,9 +176,12 @@ def test_r72_leader_that_is_cut_off_sends_its_clients_elsewhere(lab: Lab) -> Non
 def leave_behind(member: Member, healthy: Member) -> None:
     """Writes more than a leader sends to a member that acknowledges nothing."""
     watch = Watch(member.client, [("hasleader", "true")], key=b"watched")
-    for _ in range(12):
-        until(lambda: healthy.client.put(b"filler", bytes(1_000_000)))
-    member.process.wait_for("cannot store what the others commit")
+
+    def has_noticed() -> bool:
+        healthy.client.put(b"filler", bytes(500_000))
+        return "cannot store what the others commit" in member.process.log()
+
+    until(has_noticed)
     with fails("UNAVAILABLE", "no leader"):
         watch.next()
 

@@ -151,6 +151,33 @@ def test_r89_a_slow_reset_that_begins_with_the_identity_leaves_nothing(lab: Lab)
     assert os.listdir(member.files) == []
 
 
+def test_r89_a_slow_reset_that_ends_with_the_identity_is_not_undone(lab: Lab) -> None:
+    fill(member := lab.single())
+    until((member.files / "history").exists)
+    # The member looks at its files before each save.
+    member.client.call("Defragment")
+    identities = list(member.files.glob("identity*"))
+    for file in set(member.files.iterdir()).difference(identities):
+        file.unlink()
+    member.process.wait_for("the file was deleted")
+    member.client.call("Defragment")
+    for file in identities:
+        file.unlink()
+    with fails(*NO_FOLDER):
+        member.client.put(b"late")
+
+
+def test_r89_an_idle_member_of_which_only_the_history_is_left_keeps_its_keys(lab: Lab) -> None:
+    fill(member := lab.single())
+    until((history := member.files / "history").exists)
+    member.client.call("Defragment")
+    for file in set(member.files.iterdir()) - {history}:
+        file.unlink()
+    stop(member, how=signal.SIGTERM)
+    member.start()
+    assert count(member) == 50
+
+
 def test_r89_a_member_without_its_folder_counts_for_no_quorum(lab: Lab) -> None:
     victim, *others = lab.cluster()
     fill(victim)

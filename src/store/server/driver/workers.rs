@@ -292,7 +292,7 @@ fn check_folder(folder: &OwnFolder, handle: &Handle) {
 }
 
 /// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
-/// segments that show that the folder was not emptied.
+/// segment that shows that the folder was not emptied.
 fn keep_identity(folder: &OwnFolder, handle: &Handle) {
     if is_lost(folder, handle) || !restore_identity(folder, handle) {
         return;

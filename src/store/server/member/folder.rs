@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
 use std::time::Duration;
@@ -20,6 +19,7 @@ use laconic_mvcc::values::ValueFiles;
 use laconic_wal::names::{HISTORY, IDENTITY, IDENTITY_COPY, SEGMENT};
 
 use super::identity::Identity;
+use super::recent_file::{RecentFile, Stamp};
 use crate::tasks::locked;
 
 /// A deletion has ended when no file has disappeared for this long.
@@ -45,9 +45,8 @@ pub struct OwnFolder {
     values: Arc<ValueFiles>,
     /// The identity that was stored last. A thread holds this lock until its change is synced.
     identity: Mutex<Identity>,
-    /// The log's last segment at the last check that found the identity. The log may have made a
-    /// later segment after the folder was emptied.
-    known_segment: AtomicU64,
+    /// The log's last segment and the history. While one of them is left, the folder is not empty.
+    recent_files: Mutex<[RecentFile; 2]>,
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
     loss: OnceLock<Loss>,
     pub needed_files: NeededFiles,
@@ -74,7 +73,7 @@ impl OwnFolder {
             inode: inode_at(&path)?,
             path,
             identity: Mutex::new(identity),
-            known_segment: AtomicU64::new(values.last_segment()),
+            recent_files: Mutex::new([RecentFile::NotSeen, RecentFile::NotSeen]),
             values,
             loss: OnceLock::new(),
             needed_files: NeededFiles::default(),
@@ -87,17 +86,8 @@ impl OwnFolder {
     }
 
     fn is_emptied(&self) -> bool {
-        if !lacks_identity(&self.path) {
-            return false;
-        }
-        let known_segment = self.known_segment.load(Ordering::Relaxed);
-        let has_survived = |name: &String| {
-            name == HISTORY || SEGMENT.number(name).is_some_and(|number| number <= known_segment)
-        };
-        match self.names() {
-            Ok(names) => !names.iter().any(has_survived),
-            Err(_) => false,
-        }
+        lacks_identity(&self.path)
+            && !locked(&self.recent_files).iter().any(RecentFile::has_survived)
     }
 
     /// What is wrong with the folder now. A disk that fails to answer does not count.
@@ -137,10 +127,14 @@ impl OwnFolder {
     /// # Errors
     /// Any I/O error, or if the whole folder turns out to be lost.
     pub fn restore_identity(&self) -> io::Result<Option<PathBuf>> {
-        let last_segment = self.values.last_segment();
+        // These come first, because a file that is made after the deletion proves nothing.
+        let recent_names = [SEGMENT.name(self.values.last_segment()), HISTORY.to_owned()];
+        let stamps = recent_names.map(|name| Stamp::of(self.path.join(name)));
         let deleted = [IDENTITY, IDENTITY_COPY].into_iter().find(|it| is_missing(&self.path, it));
         let Some(deleted) = deleted else {
-            self.known_segment.store(last_segment, Ordering::Relaxed);
+            for (file, stamp) in locked(&self.recent_files).iter_mut().zip(stamps) {
+                *file = file.clone().followed_by(stamp);
+            }
             return Ok(None);
         };
 

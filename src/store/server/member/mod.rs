@@ -13,5 +13,6 @@ pub mod gate;
 pub mod handle;
 pub mod identity;
 pub mod inbox;
+mod recent_file;
 pub mod values;
 pub mod view;

@@ -1,0 +1,52 @@
+//! Follows a file that a member keeps writing. A job that deletes old files leaves such a file, and
+//! a reset of the machine does not (rule R89).
+
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+use std::time::{Duration, Instant, SystemTime};
+
+/// A reset may go on for this long after it has deleted a file. The member may write that file
+/// again meanwhile, and the reset would miss the new file.
+const MAX_RESET_TIME: Duration = Duration::from_secs(30);
+
+/// Tells a file from a later file of the same name, which may even get the same inode.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Stamp {
+    path: PathBuf,
+    inode: u64,
+    created_at: Option<SystemTime>,
+}
+
+impl Stamp {
+    /// The stamp of the file at `path`, if there is such a file.
+    pub fn of(path: PathBuf) -> Option<Stamp> {
+        let file = path.metadata().ok()?;
+        Some(Stamp { path, inode: file.ino(), created_at: file.created().ok() })
+    }
+}
+
+/// The log's last segment, or the history, as of the last check that found the member's identity.
+#[derive(Clone)]
+pub enum RecentFile {
+    NotSeen,
+    Seen(Stamp),
+    Gone { since: Instant },
+}
+
+impl RecentFile {
+    pub fn has_survived(&self) -> bool {
+        let RecentFile::Seen(seen) = self else { return false };
+        Stamp::of(seen.path.clone()).as_ref() == Some(seen)
+    }
+
+    /// The file to follow from now on. It is the `current` file, unless a reset may be in progress.
+    pub fn followed_by(self, current: Option<Stamp>) -> RecentFile {
+        match self {
+            RecentFile::Seen(_) if !self.has_survived() => {
+                RecentFile::Gone { since: Instant::now() }
+            }
+            RecentFile::Gone { since } if since.elapsed() < MAX_RESET_TIME => self,
+            _ => current.map_or(self, RecentFile::Seen),
+        }
+    }
+}
