@@ -145,8 +145,7 @@ def test_r87_watchers_of_the_gateway_that_never_read_are_reset(lab: Lab) -> None
         post_without_reading(lab, member, "/v3/watch", watch, len(watch))
     member.process.wait_for("stalled streams are reset")
     assert member.client.call("Range", **ALL).count == 12
-    # JSON and its copies take about three times the bound, however many watchers there are.
-    assert member.process.memory("VmHWM") < 1_000 * MB
+    assert member.process.memory("VmHWM") < 600 * MB
 
 
 def test_r87_clients_that_never_read_are_reset_and_another_is_served(lab: Lab) -> None:

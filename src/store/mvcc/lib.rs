@@ -46,6 +46,7 @@ mod watch_index;
 mod watch_keys;
 mod watch_ranges;
 mod watch_response;
+mod watcher;
 
 pub use error::Error;
 pub use operation::{Operation, UnknownName};

@@ -97,6 +97,11 @@ impl Request {
         })
     }
 
+    /// Whether it has a put or a deletion.
+    pub fn writes(&self) -> bool {
+        self.any(|operation| !matches!(operation, Request::Range(_)))
+    }
+
     /// Whether it may add data.
     pub fn has_put(&self) -> bool {
         self.any(|operation| matches!(operation, Request::Put(_)))

@@ -12,59 +12,24 @@ use std::sync::Arc;
 
 use prost::Message;
 
-use crate::api::{Bytes, Event, KeyValue, SharedEvent, WatchCreateRequest, WatchResponse, filter};
+use crate::api::{Bytes, WatchCreateRequest, WatchResponse};
 use crate::error::Error;
 use crate::key_range::KeyRange;
-use crate::state::{Change, Keys, Revision, Version, in_range};
-use crate::topics::TopicShare;
+use crate::state::{Keys, Revision, in_range};
 pub use crate::topics::Topics;
-use crate::watch_cache::{EventCache, Selection};
 pub use crate::watch_index::{Audience, Subscription, WatchIndex};
-use crate::watch_index::{Hit, Listener, Trigger};
-use crate::watch_keys::KeyShare;
+use crate::watch_index::{Hit, Listener};
 pub use crate::watch_response::{NO_WATCH, refusal};
-use crate::watch_response::{compacted, fragments, response};
+use crate::watch_response::{fragments, response};
+pub use crate::watcher::{HasRoom, PollError};
+use crate::watcher::{Patience, RESPONSE_BYTES, Reading, Span, Watcher};
 
-/// A response takes no further revision once it is this large. One revision is never split, unless
-/// the client asked for fragments.
-const RESPONSE_BYTES: usize = 256 << 10;
-/// The most revisions in one response, as in etcd.
-const RESPONSE_REVISIONS: usize = 1_000;
-/// What a response costs towards that size, besides its events.
-const HEADER_BYTES: usize = 64;
+/// What a response costs towards the size of a poll, besides its events.
+const HEADER_BYTES: u64 = 64;
 /// A poll is quick if at most this many watchers have news, and each is at most this many changes
 /// behind.
 const QUICK_WATCHERS: usize = 256;
 const QUICK_CHANGES: usize = 256;
-
-/// The revisions in which a watcher may have events.
-#[derive(Clone, Copy, Debug)]
-struct Span {
-    first: Revision,
-    last: Revision,
-}
-
-impl Span {
-    /// No revisions. A watcher with this span is polled only for its progress notification.
-    const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
-}
-
-#[derive(Debug)]
-struct Watcher {
-    request: WatchCreateRequest,
-    range: Arc<KeyRange>,
-    _shares: (KeyShare, TopicShare),
-    /// Its latest trigger in the index.
-    trigger: Trigger,
-    /// The first revision whose events it may still get.
-    next: Revision,
-    /// The compacted revision at its creation. Nothing before it may be sent.
-    compacted: Revision,
-    /// Whether it got events since the last tick.
-    is_active: bool,
-    /// Whether its periodic progress notification is due.
-    owes_progress: bool,
-}
 
 /// The watchers of one stream.
 pub struct Watchers {
@@ -88,17 +53,6 @@ pub struct Watchers {
     has_ticked: bool,
     fragment_bytes: usize,
     steps: Cell<u64>,
-}
-
-/// What one poll reads.
-#[derive(Clone, Copy)]
-struct Reading<'a> {
-    keys: &'a Keys,
-    /// The last revision that both `keys` and the index have. Nothing later is sent.
-    through: Revision,
-    patience: Patience,
-    steps: &'a Cell<u64>,
-    cache: &'a EventCache,
 }
 
 impl Watchers {
@@ -216,14 +170,27 @@ impl Watchers {
     /// or wait for the index.
     ///
     /// # Errors
-    /// [`Error::Repairing`], if the next event has a damaged value. A later call goes on there.
-    pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, Error> {
+    /// If the next events have no room, or [`Error::Repairing`] if one of their values is damaged.
+    /// A later call goes on there.
+    pub fn poll_within(
+        &mut self,
+        keys: &Keys,
+        has_room: HasRoom,
+    ) -> Result<Vec<WatchResponse>, PollError> {
         let through = self.collect_hits(keys);
-        self.respond(keys, through, Patience::WaitForDisk)
+        self.respond(keys, through, Patience::WaitForDisk, has_room)
     }
 
-    /// The result of [`Watchers::poll`], if it takes little time and memory (rule R62).
-    pub fn poll_if_quick(&mut self, keys: &Keys) -> Option<Vec<WatchResponse>> {
+    /// [`Watchers::poll_within`] for a caller that has no bound on its memory.
+    ///
+    /// # Errors
+    /// [`Error::Repairing`], if the next event has a damaged value.
+    pub fn poll(&mut self, keys: &Keys) -> Result<Vec<WatchResponse>, PollError> {
+        self.poll_within(keys, &|_| true)
+    }
+
+    /// The result of [`Watchers::poll_within`], if it takes little time and memory (rule R62).
+    pub fn poll_if_quick(&mut self, keys: &Keys, has_room: HasRoom) -> Option<Vec<WatchResponse>> {
         let through = self.collect_hits(keys);
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
         // A watcher that is still due catches up, and may read old values from the disk.
@@ -232,7 +199,11 @@ impl Watchers {
         }
         let oldest = self.hits.iter().map(|hit| hit.first).min();
         let is_far_behind = oldest.is_some_and(|first| keys.changes_since(first) > QUICK_CHANGES);
-        if is_far_behind { None } else { self.respond(keys, through, Patience::None).ok() }
+        if is_far_behind {
+            None
+        } else {
+            self.respond(keys, through, Patience::None, has_room).ok()
+        }
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
@@ -248,7 +219,8 @@ impl Watchers {
         keys: &Keys,
         through: Revision,
         patience: Patience,
-    ) -> Result<Vec<WatchResponse>, Error> {
+        has_room: HasRoom,
+    ) -> Result<Vec<WatchResponse>, PollError> {
         self.schedule();
         let mut responses = Vec::new();
         let mut bytes = 0;
@@ -257,16 +229,18 @@ impl Watchers {
             let Some((id, span)) = self.next_due() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
             let cache = self.index.event_cache();
-            let reading = Reading { keys, through, patience, steps: &self.steps, cache };
+            let has_room = &|more| has_room(bytes + more);
+            let reading = Reading { keys, through, patience, steps: &self.steps, cache, has_room };
             let response = match watcher.poll(reading, span) {
                 Ok(response) => response,
-                Err(Error::Repairing) if responses.is_empty() => return Err(Error::Repairing),
-                Err(Error::Repairing) => break,
                 // The other watchers of the stream go on.
-                Err(error) => {
+                Err(PollError::Failed(error)) if error != Error::Repairing => {
                     let cancel_reason = error.to_string();
                     Some(WatchResponse { canceled: true, cancel_reason, ..response(id, through) })
                 }
+                Err(obstacle) if responses.is_empty() => return Err(obstacle),
+                // The next poll meets this obstacle first.
+                Err(_) => break,
             };
             let may_split = watcher.request.fragment;
             self.served = id;
@@ -279,7 +253,7 @@ impl Watchers {
             if response.canceled {
                 self.cancel(keys, id);
             }
-            bytes += HEADER_BYTES + response.encoded_len();
+            bytes += HEADER_BYTES + response.encoded_len() as u64;
             if may_split {
                 responses.extend(fragments(response, self.fragment_bytes));
             } else {
@@ -354,152 +328,10 @@ impl Watchers {
     }
 }
 
-/// Whether a poll may wait for values.
-#[derive(Clone, Copy)]
-enum Patience {
-    /// A value counts as being repaired if it is not at hand, or would make the response large.
-    None,
-    WaitForDisk,
-}
-
-impl Reading<'_> {
-    /// The event for `change`, if it is `wanted`.
-    fn event(&self, wanted: &Selection, change: &Change) -> Result<Option<SharedEvent>, Error> {
-        let numbers = change.new.numbers();
-        let is_delete = numbers.is_deletion();
-        let is_hidden = if is_delete { wanted.hides_deletions } else { wanted.hides_puts };
-        if is_hidden {
-            return Ok(None);
-        }
-        // A transaction can delete a key and create it again. The new key has no previous version.
-        let is_creation = numbers.version == 1;
-        let shows_old = wanted.shows_old_after.is_some_and(|after| change.revision() > after);
-        let kv = Some(self.load(&change.new)?);
-        let prev_kv = match &change.old {
-            Some(old) if shows_old && !is_creation => match self.load(old) {
-                // Replacing a lost value must not end the watchers of its key.
-                Err(Error::Unreadable) => None,
-                loaded => Some(loaded?),
-            },
-            _ => None,
-        };
-        Ok(Some(Event { is_delete, kv, prev_kv }.into()))
-    }
-
-    fn load(&self, version: &Version) -> Result<KeyValue, Error> {
-        match self.patience {
-            Patience::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
-            Patience::WaitForDisk => self.keys.load(version),
-        }
-    }
-}
-
 impl Drop for Watchers {
     fn drop(&mut self) {
         for watcher in self.watchers.values() {
             self.index.remove(watcher.trigger, &watcher.range);
         }
-    }
-}
-
-impl Watcher {
-    const fn new(
-        request: WatchCreateRequest,
-        range: Arc<KeyRange>,
-        shares: (KeyShare, TopicShare),
-        trigger: Trigger,
-        compacted: Revision,
-    ) -> Watcher {
-        Watcher {
-            next: request.start_revision,
-            request,
-            range,
-            _shares: shares,
-            trigger,
-            compacted,
-            is_active: false,
-            owes_progress: false,
-        }
-    }
-
-    /// Its next response. It has no events outside `span`.
-    fn poll(&mut self, reading: Reading, span: Span) -> Result<Option<WatchResponse>, Error> {
-        let keys = reading.keys;
-        let id = self.request.watch_id;
-        let span = Span { first: span.first.max(self.next), ..span };
-        let oldest = self.compacted.max(keys.history_from());
-        let may_have_lost_events = span.first <= span.last && span.first < oldest;
-        if may_have_lost_events {
-            return Ok(Some(compacted(id, keys)));
-        }
-        let events = match self.take_events(reading, span, oldest) {
-            // The other members have dropped what is compacted, so they cannot repair it.
-            Err(Error::Unreadable) if span.first < keys.compacted() => {
-                return Ok(Some(compacted(id, keys)));
-            }
-            taken => taken?,
-        };
-        if !events.is_empty() {
-            self.is_active = true;
-        }
-        let is_up_to_date = self.next == reading.through + 1;
-        let notifies = self.owes_progress && is_up_to_date;
-        self.owes_progress = false;
-        if events.is_empty() && !notifies {
-            return Ok(None);
-        }
-        // Some clients resume after the header's revision, so it never exceeds what was delivered.
-        Ok(Some(WatchResponse { events, ..response(id, self.next - 1) }))
-    }
-
-    /// Reads the events in `span` that fit into one response, and moves on behind them. The
-    /// versions before the revision `oldest` are compacted.
-    fn take_events(
-        &mut self,
-        reading: Reading,
-        span: Span,
-        oldest: Revision,
-    ) -> Result<Vec<SharedEvent>, Error> {
-        let Reading { keys, through, steps, cache, .. } = reading;
-        let WatchCreateRequest { key, range_end, filters, prev_kv, .. } = &self.request;
-        let wanted = Selection {
-            revisions: span.first..=span.last.min(through),
-            shows_old_after: prev_kv.then_some(oldest),
-            hides_puts: filters.contains(&filter::NO_PUT),
-            hides_deletions: filters.contains(&filter::NO_DELETE),
-            range: self.range.clone(),
-        };
-        // The index has noted nothing else for it, so it is up to date after these events.
-        let up_to_date = self.next.max(through + 1);
-        if let Some(events) = cache.get(&wanted) {
-            self.next = up_to_date;
-            return Ok(events);
-        }
-        let mut events = Vec::new();
-        let mut bytes = 0;
-        let mut revisions = 0;
-        let mut newest = 0;
-        for change in keys.history_of(key, range_end, wanted.revisions.clone(), steps) {
-            let is_new_revision = change.revision() > newest;
-            let is_full = bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS;
-            if is_new_revision && is_full {
-                self.next = change.revision();
-                return Ok(events);
-            }
-            let Some(event) = reading.event(&wanted, change)? else { continue };
-            if is_new_revision {
-                newest = change.revision();
-                revisions += 1;
-            }
-            bytes += event.encoded_len();
-            // One revision can have any size, and only a patient poll has room reserved (rule R87).
-            if bytes > RESPONSE_BYTES && matches!(reading.patience, Patience::None) {
-                return Err(Error::Repairing);
-            }
-            events.push(event);
-        }
-        cache.keep(wanted, &events);
-        self.next = up_to_date;
-        Ok(events)
     }
 }

@@ -3,7 +3,7 @@
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Event, WatchCreateRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
-use laconic_mvcc::watch::{WatchIndex, Watchers};
+use laconic_mvcc::watch::{PollError, WatchIndex, Watchers};
 
 use crate::model::Model;
 use crate::model_users::covers;
@@ -35,7 +35,7 @@ impl Watch {
         let mut count = 0;
         loop {
             let mut polled = watchers.poll(keys);
-            if matches!(polled, Err(Error::Repairing)) {
+            if matches!(polled, Err(PollError::Failed(Error::Repairing))) {
                 // The next read goes on. A repair without damage fails the run at its member.
                 self.stream = Some((server, watchers));
                 return count;

@@ -1,7 +1,7 @@
 //! What a request costs, in units of one small write.
 
-use crate::api::{RangeRequest, Request, sort_target};
-use crate::state::Keys;
+use crate::api::{RangeRequest, Request};
+use crate::state::{Keys, RangeSizes};
 
 /// Each of these takes a member about as long as one small write.
 const BYTES: u64 = 6_000;
@@ -12,6 +12,8 @@ const CHANGED_KEYS: u64 = 4;
 const LARGE_KEYS: u64 = 100;
 /// A read of one key is large if its value has this size.
 pub const LARGE_BYTES: u64 = 64 << 10;
+/// Sorting fewer bytes takes only milliseconds.
+const LARGE_SORT_BYTES: u64 = 4 << 20;
 
 /// The memory of a decoded operation or comparison, besides its keys and values.
 const PART_BYTES: u64 = 150;
@@ -26,11 +28,9 @@ fn parts(request: &Request) -> u64 {
     1 + txn.compare.len() as u64 + txn.operations().map(parts).sum::<u64>()
 }
 
-/// Whether `request` holds the values of a whole range to sort them.
-pub fn sorts_values(request: &Request) -> bool {
-    let sorts =
-        |it: &RangeRequest| it.sort_target == sort_target::VALUE && !it.range_end.is_empty();
-    request.any(|part| matches!(part, Request::Range(range) if sorts(range)))
+/// Whether ranges of these `sizes` sort so many values that they must take turns.
+pub const fn is_large_sort(sizes: RangeSizes) -> bool {
+    sizes.sorted >= LARGE_SORT_BYTES
 }
 
 /// What a request of this size costs.
@@ -63,21 +63,6 @@ fn count(keys: &Keys, start: &[u8], end: &[u8]) -> u64 {
     }
     let (count, _) = keys.count_range(start, end, keys.revision());
     count as u64
-}
-
-/// About how many bytes of old values the response to the write `request` has. Counting those of a
-/// range would take as long as its deletion, so each gets the mean size.
-pub fn old_value_bytes(request: &Request, keys: &Keys) -> u64 {
-    let of_key = |key| keys.get(key).map_or(0, |version| version.numbers().value_bytes);
-    match request {
-        Request::Put(put) if put.prev_kv => of_key(&put.key),
-        Request::DeleteRange(it) if it.prev_kv && it.range_end.is_empty() => of_key(&it.key),
-        Request::DeleteRange(it) if it.prev_kv => {
-            keys.bytes() / keys.count().max(1) as u64 * count(keys, &it.key, &it.range_end)
-        }
-        Request::Txn(txn) => txn.operations().map(|it| old_value_bytes(it, keys)).sum(),
-        Request::Put(_) | Request::DeleteRange(_) | Request::Range(_) => 0,
-    }
 }
 
 /// Whether `range` probably has a large response.

@@ -9,9 +9,7 @@ mod queue;
 mod rates;
 mod window;
 
-pub use cost::{
-    LARGE_BYTES, cost_of, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values,
-};
+pub use cost::{LARGE_BYTES, cost_of, cost_to_apply, is_large, is_large_sort, memory_of};
 pub use gate::{Gate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, QueuePosition};
 pub use rates::Rates;

@@ -9,6 +9,7 @@
 //! - `leases`, `alarms`, `members`, `limits` and `auth` are the small parts. `table` and `coverage`
 //!   serve `auth`.
 //! - `loader` fills a response, and `unread` leaves its slow parts to the client's own thread.
+//! - `sizes` finds out how large a response will be.
 //! - `restorer` builds the keys from a snapshot.
 
 mod alarms;
@@ -22,6 +23,7 @@ mod members;
 mod range;
 mod read_limit;
 mod restorer;
+mod sizes;
 mod table;
 mod txn;
 mod unread;
@@ -39,8 +41,10 @@ pub use leases::Leases;
 pub use limits::Limits;
 pub(crate) use limits::StoredLimits;
 pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
+pub(crate) use read_limit::returned_bytes;
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
+pub use sizes::{RangeSizes, old_value_bytes};
 pub use table::{Named, Table};
 pub(crate) use txn::{Client, OnLoss};
 pub use unread::Draft;
@@ -171,27 +175,13 @@ impl State {
         found
     }
 
-    /// Checks that a write would not read too much if it ran now (rule R56). Returns the size of
-    /// its ranges.
+    /// Checks that a request would not read too much if it ran now (rule R56). Returns the size of
+    /// its ranges. This needs only the index, and never waits for the disk.
     ///
     /// # Errors
     /// If it would.
-    pub fn check_cost(&self, request: &Request) -> Result<u64, Error> {
-        let try_range = |request: &Request, limit: &mut ReadLimit| {
-            let Request::Range(request) = request else { return Ok(()) };
-            let mut loader = Loader::lazy(*limit);
-            let read = range::read(&self.keys, request, &mut loader);
-            *limit = loader.limit;
-            match read {
-                Err(Error::ReadsTooMuch) => Err(Error::ReadsTooMuch),
-                // Other errors depend on the state in which the write will run.
-                _ => Ok(()),
-            }
-        };
-        let whole = ReadLimit::of(&self.keys);
-        let mut left = whole;
-        left.estimate(&self.keys, request, &try_range)?;
-        Ok(left.bytes_since(whole))
+    pub fn check_cost(&self, request: &Request) -> Result<RangeSizes, Error> {
+        RangeSizes::of(&self.keys, request)
     }
 
     /// Applies a write that is in no log, to see on a view what it would do.

@@ -1,5 +1,7 @@
 //! Answers a range request: finds its keys, filters and sorts them, and reads their values.
 
+use std::cmp::Reverse;
+
 use super::keys::Keys;
 use super::loader::Loader;
 use super::read_limit::ReadLimit;
@@ -70,6 +72,41 @@ pub(super) fn read(
         loader.load_all(keys, &found)?
     };
     Ok(RangeResponse { header: header(keys), kvs, more, count: count as i64 })
+}
+
+/// Counts the response to `request` towards `limit`, and reads no value. Returns the size of the
+/// versions that [`read`] would load in order to sort them.
+pub(super) fn measure(
+    keys: &Keys,
+    request: &RangeRequest,
+    limit: &mut ReadLimit,
+) -> Result<u64, Error> {
+    let revision = keys.resolve(request.revision)?;
+    let (mut found, _) = find(keys, request, revision, limit)?;
+    let whole_bytes = |it: &Version| it.key().len() as u64 + it.numbers().value_bytes;
+    let shown_bytes =
+        |it: &Version| if request.keys_only { it.key().len() as u64 } else { whole_bytes(it) };
+
+    let is_by_value = request.sort_target == sort_target::VALUE;
+    let mut after_sorting = *limit;
+    if is_by_value {
+        found.iter().try_for_each(|version| after_sorting.spend(whole_bytes(version)))?;
+    }
+    let sorted_bytes = after_sorting.bytes_since(*limit);
+
+    // The order matters only if the request's limit leaves some versions out.
+    if found.len() > request.max_keys() {
+        if is_by_value {
+            // The index cannot tell which values come first, so the largest ones count.
+            found.select_nth_unstable_by_key(request.max_keys(), |it| Reverse(shown_bytes(it)));
+        } else if request.needs_sorting() {
+            found = sorted(keys, found, request, *limit)?;
+        }
+        found.truncate(request.max_keys());
+    }
+
+    found.iter().try_for_each(|version| limit.spend(shown_bytes(version)))?;
+    Ok(sorted_bytes)
 }
 
 /// The versions that may be in the response, by key. Also the number of keys in the whole range,

@@ -4,6 +4,7 @@
 use super::keys::{Keys, OVERHEAD_BYTES};
 use crate::api::Request;
 use crate::error::Error;
+use crate::values::Version;
 
 /// How much a request may return beyond the size of the store.
 const SPARE_BYTES: u64 = 64 << 20;
@@ -11,6 +12,11 @@ const SPARE_BYTES: u64 = 64 << 20;
 const SPARE_VISITS: u64 = 4_000_000;
 /// The memory of a version in a response, besides its key and value.
 const RETURNED_BYTES: u64 = 128;
+
+/// The memory that `version` takes in a response. The index knows this without the value.
+pub fn returned_bytes(version: &Version) -> u64 {
+    version.key().len() as u64 + version.numbers().value_bytes + RETURNED_BYTES
+}
 
 /// What a request may still read.
 #[derive(Clone, Copy, Debug)]
@@ -24,6 +30,11 @@ impl ReadLimit {
     pub fn of(keys: &Keys) -> ReadLimit {
         let most_versions = keys.bytes() / OVERHEAD_BYTES;
         ReadLimit { bytes: keys.bytes() + SPARE_BYTES, visits: most_versions + SPARE_VISITS }
+    }
+
+    /// How many bytes the request may still return.
+    pub const fn bytes(self) -> u64 {
+        self.bytes
     }
 
     /// How many bytes it has counted since it was `earlier`.

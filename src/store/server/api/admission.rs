@@ -11,8 +11,7 @@ use std::time::Duration;
 use laconic_history::counts::prefixes;
 use laconic_history::{ServedRequest, Stage};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, Rates, Window, cost_of, sorts_values};
-use laconic_mvcc::api::Request;
+use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, Rates, Window, cost_of};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
@@ -134,17 +133,14 @@ impl Admission {
         self.reads.arrive(cost_of(account::request_bytes()), sender)
     }
 
-    /// Waits for the turn of a `request` that sorts values. Such a read may hold the whole store in
+    /// Waits for the turn of a read that sorts many values. Such a read may hold the whole store in
     /// memory, although its response is small.
-    pub async fn sort(&self, request: &Request) -> Result<Option<Arc<Ticket>>, Error> {
-        if !sorts_values(request) {
-            return Ok(None);
-        }
+    pub async fn sort(&self) -> Result<Ticket, Error> {
         let began = self.profiler.clock.now();
         let mut ticket = self.sorts.arrive(1, sender);
         ticket.wait().await?;
         self.count_wait(began);
-        Ok(Some(Arc::new(ticket)))
+        Ok(ticket)
     }
 
     /// Runs `read`, which returns much, in its turn. More of them at once would only take the

@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper::{HeaderMap, Request, StatusCode, Uri};
+use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use laconic_history::{ErrorKind, Operation, RequestError, Stock};
 use laconic_mvcc::Error;
@@ -22,11 +22,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
+use super::answers::{Answer, AnswerBody, Backlog, Transport};
 use super::context::Api;
 use super::gateway::{self, browsers};
 use super::grpc::access::{self, CREDENTIALS, Credentials};
-use super::grpc::{self, Call, Client};
-use super::{evidence, outlet, pages};
+use super::grpc::{self, Call, Client, Method, Route};
+use super::{evidence, pages};
 use crate::connections::authority;
 use crate::connections::cork::Corked;
 use crate::connections::listen::{
@@ -89,7 +90,7 @@ struct Session {
     service: ClientService,
     connection: ConnectionInfo,
     client: Client,
-    backlog: grpc::Backlog,
+    backlog: Arc<Backlog>,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
     has_backup: AtomicBool,
@@ -127,7 +128,12 @@ impl ClientService {
         let credentials = Credentials::new(info.address, user);
         let name = Arc::from(info.name());
         let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
-        let backlog = grpc::Backlog::new(self.api.answers.clone());
+
+        let is_http2 = authority::PREFACE.starts_with(&first);
+        let close = CancellationToken::new();
+        let transport =
+            if is_http2 { Transport::Http2 } else { Transport::Http1 { close: close.clone() } };
+        let backlog = Backlog::new(self.api.answers.clone(), transport);
         let session = Arc::new(Session {
             service: self,
             client: Client {
@@ -144,14 +150,16 @@ impl ClientService {
             leave,
             refuse: CancellationToken::new(),
         });
+
         let served = async {
             let visit = visit.clone();
-            if authority::PREFACE.starts_with(&first) {
+            if is_http2 {
                 let stream = tokio::io::join(authority::replace(input), output);
                 session.serve_http2(Counted::new(stream, Protocol::Http2, visit)).await
             } else {
                 let stream = tokio::io::join(input, output);
-                session.serve_http1(Counted::new(stream, Protocol::Http1, visit)).await
+                let served = session.serve_http1(Counted::new(stream, Protocol::Http1, visit));
+                close.run_until_cancelled(served).await.unwrap_or(Ok(()))
             }
         };
         match visit.closed.run_until_cancelled(served).await {
@@ -199,6 +207,8 @@ impl Session {
         let service = service_fn(|request| self.clone().answer(request));
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new());
+        // Otherwise hyper may copy a whole answer into a buffer that no room counts.
+        builder.writev(true);
         let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
         if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
             return result.map_err(io::Error::other);
@@ -250,21 +260,19 @@ impl Session {
         timeout(LEADERLESS_DELAY, refuse).await?
     }
 
-    async fn answer(
-        self: Arc<Self>,
-        request: Request<Incoming>,
-    ) -> Result<grpc::Answer, Infallible> {
+    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Answer, Infallible> {
         let visit = &self.client.visit;
         let guest = visit.is_guest().then(|| visit.open_call());
-        let answer = outlet::deliver(self.dispatch(request).await);
-        Ok(match guest {
-            // The call may just have named a user.
-            Some(guest) if visit.is_guest() => answer.map(|body| guest.until_sent(body)),
-            _ => answer,
-        })
+        let mut answer = self.dispatch(request).await;
+
+        // The call may just have named a user.
+        if let Some(guest) = guest.filter(|_| visit.is_guest()) {
+            answer.body_mut().count_for(guest);
+        }
+        Ok(answer)
     }
 
-    async fn dispatch(&self, request: Request<Incoming>) -> grpc::Answer {
+    async fn dispatch(&self, request: Request<Incoming>) -> Answer {
         let api = &self.service.api;
         let kind = request.headers().get(CONTENT_TYPE);
         let wants_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
@@ -277,7 +285,7 @@ impl Session {
         let origin = browsers::allowed_origin(&api.flags, request.headers());
         // The boxes keep these futures from enlarging that of every gRPC call.
         let mut answer = match browsers::intercept(&api.flags, &self.connection, &request) {
-            Some(answer) => answer,
+            Some(answer) => answer.map(AnswerBody::from),
             None if is_grpc => Box::pin(self.call(request)).await,
             None => Box::pin(self.answer_http(request)).await,
         };
@@ -287,18 +295,19 @@ impl Session {
         answer
     }
 
-    async fn call(&self, request: Request<Incoming>) -> grpc::Answer {
+    async fn call(&self, request: Request<Incoming>) -> Answer {
         let api = &self.service.api;
-        let path = request.uri().path();
-        if grpc::needs_no_quorum(path) || path.starts_with("/grpc.health.") {
-            if path.ends_with("/Snapshot") {
-                self.has_backup.store(true, Ordering::Relaxed);
-            }
-        } else if let Some(leaving) = self.refusal(&request) {
-            return Box::pin(self.send_elsewhere(&request, leaving)).await;
+        let route = Route::of(request.uri().path());
+        let method = &route.method;
+        if let Some(leaving) = self.refusal(method, request.headers()) {
+            return Box::pin(self.send_elsewhere(method, &request, leaving)).await;
         }
-        let call = Call::open(api.clone(), &self.client, request.uri().clone(), request.headers());
-        let answer = grpc::route(call.await, &self.backlog, request.map(Body::new)).await;
+        if method.operation == Operation::Backup {
+            self.has_backup.store(true, Ordering::Relaxed);
+        }
+
+        let call = Call::open(api.clone(), &self.client, method, request.headers()).await;
+        let answer = route.answer(call, &self.backlog, request.map(Body::new)).await;
         if api.node.is_cut_off() && grpc::was_sent_away(&answer) {
             self.leave.cancel();
         }
@@ -306,13 +315,16 @@ impl Session {
     }
 
     /// How to refuse a call that needs a quorum, if this member cannot serve it.
-    fn refusal(&self, request: &Request<Incoming>) -> Option<Leaving> {
+    fn refusal(&self, method: &Method, headers: &HeaderMap) -> Option<Leaving> {
+        if !method.needs_ready_member() {
+            return None;
+        }
+
         let api = &self.service.api;
-        let headers = request.headers();
         // A client that requires a leader expects etcd's error.
         let is_sent_away = api.node.is_cut_off()
             && !grpc::requires_leader(headers)
-            && grpc::is_sent_away(request.uri().path(), headers);
+            && grpc::is_sent_away(method, headers);
         if !self.is_admitted.get_or_init(|| api.node.view().is_ready && !is_sent_away) {
             Some(Leaving::NothingStarted)
         } else {
@@ -333,7 +345,7 @@ impl Session {
         }
     }
 
-    async fn answer_http(&self, request: Request<Incoming>) -> grpc::Answer {
+    async fn answer_http(&self, request: Request<Incoming>) -> Answer {
         self.count_if_unserved(request.uri().path());
         let api = &self.service.api;
         let has_grpc = self.service.has_grpc();
@@ -342,26 +354,28 @@ impl Session {
         // cannot use HTTP/2 without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
-            return self.explain(&request).await;
+            return self.explain(&request).await.map(AnswerBody::from);
         }
         if may_read_keys && path == evidence::QUORUM {
-            return evidence::quorum(api);
+            return evidence::quorum(api).map(AnswerBody::from);
         }
         let has_gateway = has_grpc && api.flags.enable_grpc_gateway;
         if !has_gateway || !gateway::owns(path) {
-            return pages::answer(api, request.uri(), request.headers()).await;
+            return pages::answer(api, request.uri(), request.headers())
+                .await
+                .map(AnswerBody::from);
         }
-        let open = async |uri: Uri, headers: HeaderMap| {
-            if !api.node.view().is_ready && !grpc::needs_no_quorum(uri.path()) {
+        let open = async |method: &'static Method, headers: HeaderMap| {
+            if !api.node.view().is_ready && method.needs_ready_member() {
                 return Err(Status::unavailable(Error::NoLeader.to_string()));
             }
-            Ok(Call::open(api.clone(), &self.client, uri, &headers).await)
+            Ok(Call::open(api.clone(), &self.client, method, &headers).await)
         };
         gateway::answer(request, &self.backlog, open).await
     }
 
     /// Answers a request for the live budget, the history or the latest records.
-    async fn explain(&self, request: &Request<Incoming>) -> grpc::Answer {
+    async fn explain(&self, request: &Request<Incoming>) -> hyper::Response<Body> {
         let api = &self.service.api;
         let credentials = self.client.credentials.with(request.headers());
         match CREDENTIALS.scope(credentials, access::confirm(api, Need::Root)).await {
@@ -380,10 +394,14 @@ impl Session {
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
     /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
-    async fn send_elsewhere(&self, request: &Request<Incoming>, leaving: Leaving) -> grpc::Answer {
-        let operation = grpc::operation(request.uri().path());
+    async fn send_elsewhere(
+        &self,
+        method: &Method,
+        request: &Request<Incoming>,
+        leaving: Leaving,
+    ) -> Answer {
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
-        self.service.api.profiler.count_error(&self.client.name, operation, &[], error);
+        self.service.api.profiler.count_error(&self.client.name, method.operation, &[], error);
         let is_http2 = request.version() == hyper::Version::HTTP_2;
         // The Go client retries the status below more often than a refused connection.
         let prefers_status = grpc::is_go_client(request.headers());

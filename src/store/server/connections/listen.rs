@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use laconic_history::RequestError;
+use nix::sys::socket::setsockopt;
+use nix::{libc, setsockopt_impl, sockopt_impl};
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -38,6 +40,11 @@ const TOO_MANY: &str = "too many connections";
 const MAX_LOGGED: usize = 1_000;
 /// How many of them the history gets in a second.
 const MAX_REMEMBERED: usize = 16;
+/// The kernel would take megabytes that it cannot send yet. For that long, a client on a slow link
+/// would look as if it had stopped reading. This limit does not count the bytes that are under way.
+const MAX_UNSENT_BYTES: u32 = 128 << 10;
+
+sockopt_impl!(UnsentLimit, SetOnly, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, u32);
 
 /// A connection, with or without TLS.
 pub type Connection = Box<dyn Stream>;
@@ -134,6 +141,7 @@ pub struct Port {
 struct Door {
     tls: Option<Arc<Tls>>,
     is_for_clients: bool,
+    is_measured: bool,
 }
 
 fn listen(address: SocketAddr, shares_port: bool) -> io::Result<TcpListener> {
@@ -196,8 +204,9 @@ pub fn open(
             let listener = listen(address, flags.socket_reuse_port);
             let listener = listener.map_err(|error| Failure::environment(place, error))?;
             let tls = tls.filter(|_| url.is_tls).cloned();
-            let is_for_clients = flag.starts_with("--listen-client") && !flags.no_instruments;
-            ports.push(Port { listener, door: Door { tls, is_for_clients } });
+            let is_for_clients = flag.starts_with("--listen-client");
+            let is_measured = is_for_clients && !flags.no_instruments;
+            ports.push(Port { listener, door: Door { tls, is_for_clients, is_measured } });
         }
     }
     Ok(ports)
@@ -293,17 +302,22 @@ async fn run(stream: TcpStream, address: IpAddr, door: Door, serve: Serve) {
 /// Does the TLS handshake if the port has TLS. `None`: the connection is rejected or has closed.
 async fn secure(
     stream: TcpStream,
-    Door { tls, is_for_clients }: Door,
+    Door { tls, is_for_clients, is_measured }: Door,
     from: IpAddr,
     streams: OpenStreams,
 ) -> Option<(Connection, Option<CertificateDer<'static>>)> {
     tune(&stream).ok()?;
+    if is_for_clients {
+        // An emulator may lack this option, and the connection works without it.
+        let _ = setsockopt(&stream, UnsentLimit, &MAX_UNSENT_BYTES);
+    }
+
     let mut first = [0];
     // The first byte shows a client with the wrong scheme, which then gets a clear log line.
     if stream.peek(&mut first).await.ok()? == 0 {
         return None;
     }
-    let stream = Measured::new(stream, is_for_clients.then_some(from), streams);
+    let stream = Measured::new(stream, is_measured.then_some(from), streams);
     let uses_tls = first == [TLS_HANDSHAKE];
     let Some(tls) = tls else {
         if uses_tls {

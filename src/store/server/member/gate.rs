@@ -62,9 +62,19 @@ impl Gate {
         Ticket { gate: self.clone(), cost, stage }
     }
 
+    /// The ticket for a request of this `cost`, unless that request would have to wait.
+    pub fn try_pass(&self, cost: u64) -> Option<Ticket> {
+        let is_admitted = locked(&self.0).try_admit(cost);
+        is_admitted.then(|| self.admitted(cost))
+    }
+
     /// Counts this `cost` at once, also if the window is full.
     pub fn pass(&self, cost: u64) -> Ticket {
         locked(&self.0).charge(cost);
+        self.admitted(cost)
+    }
+
+    fn admitted(&self, cost: u64) -> Ticket {
         let stage = Stage::Admitted { at: Instant::now() };
         Ticket { gate: self.clone(), cost, stage }
     }

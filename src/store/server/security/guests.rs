@@ -17,11 +17,8 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
-use http_body_util::BodyExt;
-use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::CancellationToken;
-use tonic::body::Body;
 
 use crate::tasks::locked;
 
@@ -278,13 +275,10 @@ impl GuestCall {
         });
     }
 
-    /// Keeps the call open, and counts the bytes of its response, until the client has them.
-    pub fn until_sent(self: Arc<GuestCall>, body: Body) -> Body {
-        let attach = move |bytes: Bytes| {
-            self.change(|holding| holding.unsent_bytes += bytes.len());
-            Bytes::from_owner(Unsent { bytes, call: self.clone() })
-        };
-        Body::new(body.map_frame(move |frame| frame.map_data(&attach)))
+    /// Counts this many `bytes` of the response, until the result is dropped.
+    pub fn count_unsent(self: &Arc<GuestCall>, bytes: usize) -> Unsent {
+        self.change(|holding| holding.unsent_bytes += bytes);
+        Unsent { bytes, call: self.clone() }
     }
 }
 
@@ -298,20 +292,14 @@ impl Drop for GuestCall {
 }
 
 /// A part of a response. The connection drops it when it has sent its last byte.
-struct Unsent {
-    bytes: Bytes,
+pub struct Unsent {
+    bytes: usize,
     call: Arc<GuestCall>,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
 }
 
 impl Drop for Unsent {
     fn drop(&mut self) {
-        self.call.change(|holding| holding.unsent_bytes -= self.bytes.len());
+        self.call.change(|holding| holding.unsent_bytes -= self.bytes);
     }
 }
 

@@ -7,7 +7,7 @@ use laconic_mvcc::admission::{cost_to_apply, is_large};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Members, State};
-use laconic_mvcc::watch::{WatchIndex, Watchers};
+use laconic_mvcc::watch::{PollError, WatchIndex, Watchers};
 use prost::Message;
 
 fn key(number: usize) -> Bytes {
@@ -119,10 +119,25 @@ fn r62_a_watcher_costs_what_it_receives_also_from_the_past() {
     state.apply(Write::Keys(Request::DeleteRange(all).into())).unwrap();
     assert!(!index.advance_if_quick(&state.keys));
     index.advance(&state.keys);
-    assert!(stream.poll_if_quick(&state.keys).is_none());
+    assert!(stream.poll_if_quick(&state.keys, &|_| true).is_none());
     let responses = stream.poll(&state.keys).unwrap();
     assert_eq!(responses.iter().map(|response| response.events.len()).sum::<usize>(), 900);
     assert!(stream.steps() < 200 * 250, "{} steps", stream.steps());
+}
+
+#[test]
+fn r87_a_watcher_without_room_names_its_size_and_loses_no_event() {
+    let state = filled(10);
+    let mut stream = Watchers::new(&index_at(&state), 1 << 20, || ());
+    let all = WatchCreateRequest { range_end: "\0".into(), start_revision: 1, ..<_>::default() };
+    stream.create(&state.keys, all);
+
+    let Err(PollError::NeedsRoom(needed)) = stream.poll_within(&state.keys, &|_| false) else {
+        panic!("the events were loaded without room")
+    };
+    let response = stream.poll_within(&state.keys, &|bytes| bytes <= needed).unwrap().remove(0);
+    assert_eq!(response.events.len(), 10);
+    assert!((1..10 * 128).contains(&(needed - response.encoded_len() as u64)));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::state::{Members, State};
+use laconic_mvcc::state::{Members, RangeSizes, State, old_value_bytes};
 use laconic_raft::Entry;
 use prost::Message;
 
@@ -94,7 +94,7 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
 fn r56_one_range_may_return_the_whole_store() {
     let state = filled(80, 1 << 20);
     assert!(state.read(&everything()).is_ok());
-    assert!(state.check_cost(&txn([everything(), put("a", 1)])).is_ok_and(|bytes| bytes > 0));
+    assert!(state.check_cost(&txn([everything(), put("a", 1)])).is_ok_and(|it| it.returned > 0));
 }
 
 #[test]
@@ -106,6 +106,50 @@ fn r56_a_transaction_that_compares_the_store_many_times_is_refused() {
         Request::Txn(TxnRequest { failure: vec![inner.into()], ..<_>::default() })
     };
     let state = filled(10_000, 0);
-    assert_eq!(state.check_cost(&comparing(10)), Ok(0));
+    assert_eq!(state.check_cost(&comparing(10)), Ok(RangeSizes::default()));
     assert_eq!(state.check_cost(&comparing(500)), Err(Error::ReadsTooMuch));
+}
+
+/// Twenty keys. The later a key is written, the lower it sorts, and the larger its value is.
+fn uneven() -> State {
+    let mut state = filled(0, 0);
+    for number in 1..=20 {
+        let write = put(format!("{:02}", 20 - number), number * 10_000);
+        state.apply(Write::Keys(write.into())).unwrap();
+    }
+    state
+}
+
+#[test]
+fn r87_the_index_gives_the_size_of_a_range() {
+    let state = uneven();
+    let Request::Range(all) = everything() else { unreachable!() };
+    let first_by =
+        |sort_target, sort_order| RangeRequest { limit: 3, sort_target, sort_order, ..all.clone() };
+    for range in [
+        all.clone(),
+        RangeRequest { limit: 2, ..all.clone() },
+        RangeRequest { revision: 5, ..all.clone() },
+        RangeRequest { keys_only: true, ..all.clone() },
+        RangeRequest { count_only: true, ..all.clone() },
+        RangeRequest { max_mod_revision: 7, ..all.clone() },
+        first_by(sort_target::KEY, sort_order::DESCEND),
+        first_by(sort_target::MOD, sort_order::ASCEND),
+        first_by(sort_target::VALUE, sort_order::DESCEND),
+    ] {
+        let request = Request::Range(range.clone());
+        let Ok(Response::Range(response)) = state.read(&request) else { panic!("{range:?}") };
+        let bytes: usize = response.kvs.iter().map(|it| it.key.len() + it.value.len() + 128).sum();
+
+        let sizes = state.check_cost(&request).unwrap();
+        assert_eq!(sizes.returned, bytes as u64, "{range:?}");
+        assert_eq!(sizes.sorted > 2_100_000, range.sort_target == sort_target::VALUE);
+    }
+}
+
+#[test]
+fn r87_the_index_gives_the_size_of_the_deleted_values() {
+    let two_smallest =
+        DeleteRangeRequest { key: "18".into(), range_end: "2".into(), prev_kv: true };
+    assert_eq!(old_value_bytes(&Request::DeleteRange(two_smallest), &uneven().keys), 30_260);
 }

@@ -9,30 +9,21 @@ mod streams;
 #[cfg(test)]
 mod tests;
 
-use std::convert::Infallible;
-use std::pin::Pin;
-use std::sync::{Arc, Weak};
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
 
 use http_body_util::{Full, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{HeaderMap, Request, Response, StatusCode, Uri};
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::{HeaderMap, Request, StatusCode};
 use percent_encoding::percent_decode_str;
-use prost::bytes::Bytes;
 use serde_json::json;
-use tokio::sync::mpsc;
-use tokio_stream::Stream;
 use tokio_stream::StreamExt;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::answers::{Answers, Room};
-use super::grpc::{self, Arriving, Backlog, Call, max_message_bytes};
-use super::outlet::{Delivery, Outlet};
-use crate::tasks;
+use super::answers::{Answer, AnswerBody, Backlog, Ending};
+use super::grpc::{self, Arriving, Call, Codec, Reply, Route, ToJson, max_message_bytes};
 use schema::{Method, SCHEMA};
-use streams::Responses;
 use streams::frame;
 
 /// The part of `path` that names a method, with its slash; `None` if it is not the gateway's.
@@ -94,8 +85,8 @@ fn error_line(status: &Status) -> String {
     format!("{}\n", json!({"error": error}))
 }
 
-fn response(status: StatusCode, body: Body) -> Response<Body> {
-    let mut response = Response::new(body);
+fn response(status: StatusCode, body: impl Into<AnswerBody>) -> Answer {
+    let mut response = Answer::new(body.into());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response
@@ -126,12 +117,12 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
     passed
 }
 
-/// Answers a request. `open` starts a gRPC call, from its path and its headers.
+/// Answers a request. `open` starts a gRPC call, from its method and its headers.
 pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     request: Request<Incoming>,
-    backlog: &Backlog,
-    open: impl FnOnce(Uri, HeaderMap) -> F,
-) -> Response<Body> {
+    backlog: &Arc<Backlog>,
+    open: impl FnOnce(&'static grpc::Method, HeaderMap) -> F,
+) -> Answer {
     let method = match find_method(request.method(), request.uri().path()) {
         Ok(method) => method,
         Err((http, status)) => return response(http, Body::new(error_body(&status))),
@@ -139,29 +130,15 @@ pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     let answered = async {
         check_timeout(request.headers())?;
         let uri = method.path.parse().map_err(|_| Status::internal("no such method"))?;
+        let route = Route::of(&method.path);
+
         // The caller comes first, because it decides how much of the body may be kept.
-        let call = open(uri, metadata(request.headers())).await?;
-        let request = Request::new(translate(method, request.into_body(), &call).await?);
-        let answers = call.api().answers.clone();
-        let (mut head, body) = grpc::route(call, backlog, request).await.into_parts();
-        if let Some(status) = Status::from_header_map(&head.headers) {
-            return Err(status);
-        }
-        let mut responses = Responses::new(body, method.response);
-        // The first message decides the HTTP status, also for a stream.
-        let delivery = head.extensions.remove::<Delivery>();
-        let outlet = delivery.as_ref().map_or_else(Weak::new, |it| Arc::downgrade(&it.outlet));
-        let body = match responses.next().await? {
-            Some(json) if method.returns_stream => stream(json, responses, answers, outlet),
-            Some(json) => Body::new(Full::new(Bytes::from(json))),
-            None => Body::empty(),
-        };
-        let mut answer = response(StatusCode::OK, body);
-        // The JSON takes the room that the gRPC response has reserved.
-        if let Some(delivery) = delivery {
-            answer.extensions_mut().insert(delivery);
-        }
-        Ok(answer)
+        let call = open(&route.method, metadata(request.headers())).await?;
+        let mut request = Request::new(translate(method, request.into_body(), &call).await?);
+        *request.uri_mut() = uri;
+
+        let reply = route.serve(call, backlog, Codec::for_gateway(method), request).await?;
+        deliver(method, reply).await
     };
     match answered.await {
         Ok(answer) => answer,
@@ -200,56 +177,36 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
     }
 }
 
-/// A line for each message, starting with `first`. The call ends when the client leaves.
-fn stream(
-    first: String,
-    mut responses: Responses,
-    answers: Arc<Answers>,
-    outlet: Weak<Outlet>,
-) -> Body {
-    let (lines, body) = mpsc::channel(1);
-    tasks::spawn(async move {
-        let mut json = first;
-        loop {
-            let line = format!("{{\"result\":{}}}\n", std::mem::take(&mut json));
-            let room = answers.count(line.len(), &outlet);
-            if lines.send((line, room)).await.is_err() {
-                return;
-            }
-            let next = tokio::select! {
-                () = lines.closed() => return,
-                next = responses.next() => next,
-            };
-            match next {
-                Ok(Some(next)) => json = next,
-                Ok(None) => return,
-                Err(status) => {
-                    // This fails if the client has left.
-                    let _ = lines.send((error_line(&status), None)).await;
-                    return;
-                }
-            }
-        }
-    });
-    Body::new(StreamBody::new(Lines { lines: body, _room: None }))
-}
+impl ToJson for Method {
+    /// Each response of a stream is one line.
+    fn to_json(&self, response: &[u8]) -> Result<String, Status> {
+        let (start, end) = if self.returns_stream { ("{\"result\":", "}\n") } else { ("", "") };
+        // Base64 adds a third, and the names of the fields add some more.
+        let mut json = String::with_capacity(response.len() / 2 * 3);
 
-/// The lines of a stream, each with its room among the member's unsent answers.
-struct Lines {
-    lines: mpsc::Receiver<(String, Option<Room>)>,
-    /// The room of the last line. The outlet asks for more only when that line has left.
-    _room: Option<Room>,
-}
-
-impl Stream for Lines {
-    type Item = Result<Frame<Bytes>, Infallible>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context) -> Poll<Option<Self::Item>> {
-        self._room = None;
-        let Some((line, room)) = ready!(self.lines.poll_recv(context)) else {
-            return Poll::Ready(None);
-        };
-        self._room = room;
-        Poll::Ready(Some(Ok(Frame::data(line.into()))))
+        json.push_str(start);
+        let written = mapping::to_json(self.response, response, &mut json);
+        written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
+        json.push_str(end);
+        Ok(json)
     }
+}
+
+/// The answer with the responses of `reply`, unless the call fails before its first response.
+async fn deliver(method: &Method, reply: Reply) -> Result<Answer, Status> {
+    let outflow = match reply {
+        Reply::Small(json) => return Ok(response(StatusCode::OK, Body::new(Full::new(json)))),
+        Reply::Flowing(outflow) => outflow,
+    };
+
+    // The first message decides the HTTP status, also for a stream.
+    outflow.until_started().await?;
+    let length = outflow.queued_bytes();
+    let last_line: Ending = |result| Some(Ok(Frame::data(error_line(&result.err()?).into())));
+
+    let mut answer = response(StatusCode::OK, outflow.into_body(last_line));
+    if !method.returns_stream {
+        answer.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
+    Ok(answer)
 }

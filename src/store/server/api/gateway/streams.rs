@@ -1,4 +1,4 @@
-//! Splits bodies into messages: JSON objects on the way in, and gRPC frames on the way out.
+//! Splits a request's body into JSON objects, and turns those into gRPC frames.
 
 use std::io;
 use std::pin::Pin;
@@ -12,15 +12,8 @@ use tokio_util::io::StreamReader;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::mapping::to_json;
 use super::reading::to_protobuf;
 use super::schema::Name;
-use crate::tasks;
-
-/// A flag for compression, and a length.
-const FRAME_HEADER_BYTES: usize = 5;
-/// This many bytes of a response count as one item for [`tasks::aside_if_many`].
-const ITEM_BYTES: usize = 64;
 
 /// Finds where each object ends. It looks at each byte once, however the bytes arrive.
 pub struct Objects {
@@ -129,53 +122,4 @@ pub fn to_frame(name: Name, object: io::Result<BytesMut>) -> Result<Bytes, Statu
     })?;
     let invalid = |cause| Status::invalid_argument(format!("invalid request: {cause}"));
     to_protobuf(name, &object).map(|message| frame(&message)).map_err(invalid)
-}
-
-/// The messages in the body of a gRPC response.
-pub struct Responses {
-    body: Body,
-    name: Name,
-    unread: BytesMut,
-}
-
-impl Responses {
-    /// The messages of type `name` in `body`.
-    pub fn new(body: Body, name: Name) -> Responses {
-        Responses { body, name, unread: BytesMut::new() }
-    }
-
-    /// Takes the next frame, if all of it has arrived.
-    fn take_frame(&mut self) -> Option<BytesMut> {
-        let [_, length @ ..] = self.unread.first_chunk::<FRAME_HEADER_BYTES>()?;
-        let size = FRAME_HEADER_BYTES + u32::from_be_bytes(*length) as usize;
-        if self.unread.len() < size {
-            return None;
-        }
-        let frame = self.unread.split_to(size);
-        if self.unread.is_empty() {
-            // An idle stream must not keep the buffer of its largest message.
-            self.unread = BytesMut::new();
-        }
-        Some(frame)
-    }
-
-    /// The next message as JSON; `None` after the last.
-    pub async fn next(&mut self) -> Result<Option<String>, Status> {
-        loop {
-            if let Some(frame) = self.take_frame() {
-                let mut json = String::new();
-                let write = || to_json(self.name, &frame[FRAME_HEADER_BYTES..], &mut json);
-                let written = tasks::aside_if_many(frame.len() / ITEM_BYTES, write).await;
-                written.ok_or_else(|| Status::internal("the response has no form in JSON"))?;
-                json.shrink_to_fit();
-                return Ok(Some(json));
-            }
-            let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
-            let status = frame.trailers_ref().and_then(Status::from_header_map);
-            if let Some(status) = status.filter(|status| status.code() != Code::Ok) {
-                return Err(status);
-            }
-            self.unread.extend_from_slice(&frame.into_data().unwrap_or_default());
-        }
-    }
 }

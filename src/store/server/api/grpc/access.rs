@@ -1,6 +1,6 @@
 //! Connects a call to the state's check of permissions.
 //!
-//! Every method needs the role `root`, unless [`need_of`] lowers that. Handlers then ask for what
+//! The table in `routes` gives each method its [`Permission`]. Handlers then ask for what
 //! their request needs. A write is checked once more when it applies. Only a serializable read may
 //! rely on this member's own users and roles, which may be outdated (rule R71).
 
@@ -15,6 +15,7 @@ use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State};
 
+use super::method::Permission;
 use super::users;
 use crate::api::context::Api;
 use crate::member::contact::Standing;
@@ -101,33 +102,13 @@ impl Credentials {
     }
 }
 
-/// Whether the method at `path` never needs a user.
-pub fn is_open_to_all(path: &str) -> bool {
-    let is_login = path.ends_with(".Auth/Authenticate") || path.ends_with(".Auth/AuthStatus");
-    is_login || path.starts_with("/grpc.health.")
-}
-
-/// What a call of the method at `path` needs before its handler runs.
-fn need_of(path: &str) -> Need<'static> {
-    match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
-        // These check each request, after the errors that etcd reports first.
-        "KV/Range" | "KV/RangeStream" | "KV/Put" | "KV/DeleteRange" | "KV/Txn" | "Watch/Watch" => {
-            Need::Nothing
-        }
-        _ if is_open_to_all(path) => Need::Nothing,
-        "Auth/UserGet" | "Auth/RoleGet" | "Cluster/MemberList" => Need::User,
-        "Maintenance/Status" | "Maintenance/Alarm" => Need::User,
-        path if path.starts_with("Lease/") || path.starts_with("/v3") => Need::User,
-        _ => Need::Root,
-    }
-}
-
-/// Checks a call of the method at `path`, before its handler runs.
-pub async fn admit(api: &Api, path: &str) -> Result<(), Error> {
-    match need_of(path) {
-        need @ Need::Root => confirm(api, need).await,
-        need if path.ends_with("/Alarm") => confirm(api, need).await,
-        need => require(api, need).await.map(drop),
+/// Checks that the current call has the `permission` of its method, before the handler runs.
+pub async fn admit(api: &Api, permission: Permission) -> Result<(), Error> {
+    match permission {
+        Permission::Public | Permission::PerRequest => Ok(()),
+        Permission::User => require(api, Need::User).await.map(drop),
+        Permission::CurrentUser => confirm(api, Need::User).await,
+        Permission::Root => confirm(api, Need::Root).await,
     }
 }
 

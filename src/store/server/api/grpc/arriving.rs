@@ -18,8 +18,8 @@ use tonic::body::Body;
 use super::call::Call;
 use super::errors::status;
 use super::messages::CountedBody;
+use crate::api::answers::SMALL_BYTES;
 use crate::api::context::Api;
-use crate::api::outlet::SMALL_BYTES;
 use crate::member::gate::Ticket;
 use crate::telemetry::account::Account;
 

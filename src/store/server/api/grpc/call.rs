@@ -3,19 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use hyper::{HeaderMap, Uri};
-use laconic_history::{Act, ErrorKind, Operation, RequestError, Timing};
+use laconic_history::{ErrorKind, Operation, RequestError, Timing};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
 use tokio::time::{Instant, timeout_at};
-use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::access::{self, CREDENTIALS, Credentials};
 use super::errors::{status, unreadable_request};
-use super::meter::{CallKind, Meter, timeout_of};
+use super::meter::{Meter, timeout_of};
+use super::method::{Lasts, Method, Permission, WithoutQuorum};
 use super::retry::{GoClient, learner_code, needs_first_token, not_started};
+use crate::api::answers::CallKind;
 use crate::api::context::Api;
 use crate::member::contact::Standing;
 use crate::member::view::View;
@@ -32,64 +33,14 @@ const LEADERLESS_FOR: Duration = Duration::from_secs(3);
 // A lookup by text would parse this name again in each call.
 static HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 
-pub type Answer = hyper::Response<Body>;
-
-/// An operator needs these calls most when the cluster has lost its quorum.
-pub fn needs_no_quorum(path: &str) -> bool {
-    matches!(
-        path.strip_prefix("/etcdserverpb."),
-        Some("Maintenance/Status" | "Maintenance/Snapshot" | "Auth/Authenticate")
-    )
-}
-
 /// Whether the client prefers an error to waiting for a leader.
 pub fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(&HAS_LEADER).is_some_and(|value| value == "true")
 }
 
-/// Whether a call of the method at `path` may never end by itself.
-fn is_open_ended(path: &str) -> bool {
-    let methods = ["/Watch", "/LeaseKeepAlive", "/Observe", "/Lock", "/Campaign"];
-    methods.iter().any(|method| path.ends_with(method))
-}
-
 /// The largest gRPC message that this member reads from a user.
 pub fn max_message_bytes(api: &Api) -> usize {
     api.flags.max_request_bytes as usize + OVERHEAD_BYTES
-}
-
-/// What the budget calls the method at `path`.
-pub fn operation(path: &str) -> Operation {
-    match path.rsplit('/').next().unwrap_or_default() {
-        "Range" | "RangeStream" => Operation::Range,
-        "Put" => Operation::Put,
-        "DeleteRange" => Operation::Delete,
-        "Txn" => Operation::Txn,
-        "Compact" => Operation::Compact,
-        "Watch" => Operation::Watch,
-        "LeaseGrant" => Operation::LeaseGrant,
-        "LeaseRevoke" => Operation::LeaseRevoke,
-        "LeaseKeepAlive" => Operation::KeepAliveStream,
-        "LeaseTimeToLive" | "LeaseLeases" => Operation::LeaseQuery,
-        "Authenticate" => Operation::Login,
-        "Defragment" => Operation::Defragment,
-        "Snapshot" => Operation::Backup,
-        _ if path.starts_with("/v3") => Operation::LockOrElection,
-        _ => Operation::Maintenance,
-    }
-}
-
-/// What the history remembers of each call of the method at `path`.
-fn act(path: &str) -> Option<Act> {
-    Some(match path.rsplit('/').next()? {
-        "Compact" => Act::Compaction,
-        "MoveLeader" => Act::LeaderMove,
-        "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote" => Act::MemberChange,
-        "UserChangePassword" | "UserDelete" => Act::UserChange,
-        "UserRevokeRole" | "RoleRevokePermission" | "RoleDelete" => Act::Revocation,
-        "AuthEnable" => Act::Lockdown,
-        _ => return None,
-    })
 }
 
 /// The other end of a connection.
@@ -112,7 +63,7 @@ pub struct Call {
     guest: Option<Arc<GuestCall>>,
     /// It counts among its connection's open streams, if it is one.
     _stream: Option<OpenStream>,
-    uri: Uri,
+    method: &'static Method,
     /// The client prefers an error to waiting for a leader, because it can try another member.
     requires_leader: bool,
     is_go_client: bool,
@@ -121,35 +72,42 @@ pub struct Call {
 }
 
 impl Call {
-    /// Starts a call of the method at `uri`, and finds out who makes it.
-    pub async fn open(api: Arc<Api>, client: &Client, uri: Uri, headers: &HeaderMap) -> Call {
-        let path = uri.path();
-        let waits_on_purpose = is_open_ended(path) || path.ends_with("/Snapshot");
-        let timing = if waits_on_purpose { Timing::Untimed } else { Timing::Timed };
+    /// Starts a call of `method`, and finds out who makes it.
+    pub async fn open(
+        api: Arc<Api>,
+        client: &Client,
+        method: &'static Method,
+        headers: &HeaderMap,
+    ) -> Call {
+        let timing = if method.lasts == Lasts::Briefly { Timing::Timed } else { Timing::Untimed };
         let caller = api.profiler.caller(headers);
-        let account = Account::open(&api.profiler, &client.name, operation(path), timing, caller);
-        account.span().record("otel.name", path.trim_start_matches('/'));
+        let account = Account::open(&api.profiler, &client.name, method.operation, timing, caller);
+        if let Some(name) = method.path.strip_prefix('/') {
+            account.span().record("otel.name", name);
+        }
+
         let go_client = GoClient::of(headers);
         let is_go_client = go_client.is_some();
         {
             let mut served = account.served();
-            served.act = act(path);
+            served.act = method.act;
             served.connection = client.connection;
             served.is_go_client = is_go_client;
         }
+
         let mut call = Call {
             account,
             api,
             credentials: client.credentials.with(headers),
             guest: None,
-            _stream: is_open_ended(path).then(|| client.streams.open()),
-            uri,
+            _stream: method.is_open_ended().then(|| client.streams.open()),
+            method,
             requires_leader: requires_leader(headers),
             is_go_client,
             learner_code: learner_code(go_client),
             timeout: timeout_of(headers),
         };
-        if call.path().ends_with("/Authenticate") {
+        if method.operation == Operation::Login {
             call.credentials.needs_token = needs_first_token(go_client);
         }
         if call.api.node.is_auth_enabled() {
@@ -164,7 +122,7 @@ impl Call {
         let mut refusal = self.credentials.refusal_in(&self.api, &self.api.node.view().state);
         // A guest's connection has counted this call already.
         let guest = (refusal.is_some() && !visit.is_guest()).then(|| visit.open_call());
-        if refusal.is_some() && !access::is_open_to_all(self.path()) {
+        if refusal.is_some() && self.method.permission != Permission::Public {
             let required = access::require(&self.api, Need::User);
             refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
         }
@@ -182,8 +140,8 @@ impl Call {
         }
     }
 
-    pub fn path(&self) -> &str {
-        self.uri.path()
+    pub const fn method(&self) -> &'static Method {
+        self.method
     }
 
     /// The largest message that this call may send.
@@ -200,7 +158,7 @@ impl Call {
         let is_too_large = matches!(cause.code(), Code::OutOfRange | Code::ResourceExhausted);
         if let Some(error) = self.credentials.refusal()
             && is_too_large
-            && !access::is_open_to_all(self.path())
+            && self.method.permission != Permission::Public
         {
             self.account.fail(error.into());
             return status(error);
@@ -281,30 +239,29 @@ impl Call {
         if let (CallKind::Unary, Some(timeout)) = (kind, self.timeout) {
             self.account.set_timeout(timeout);
         }
-        let path = (!self.api.profiler.is_off).then(|| self.uri.path());
-        Meter::start(kind, path, self.timeout)
+        let series = (!self.api.profiler.is_off).then(|| self.method.series());
+        Meter::start(series, self.timeout)
     }
 
     /// Runs `handler` if this member may serve the call, and the client may make it.
     pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
         let api = &self.api;
-        let path = self.uri.path();
         if self.requires_leader && api.node.view().leader.is_none() {
             Box::pin(self.wait_for_election()).await?;
         }
-        // A range is refused later, unless it is serializable.
-        if api.node.is_learner() && !needs_no_quorum(path) && !path.contains("KV/Range") {
+        if api.node.is_learner() && !self.method.is_for_learners() {
             return Err(Error::NotForLearner);
         }
+
         let permitted = CREDENTIALS.scope(self.credentials.clone(), async {
             if api.node.has_users_or_roles() {
                 // Without the box, this rare step would enlarge the future of every call.
-                Box::pin(access::admit(api, path)).await?;
+                Box::pin(access::admit(api, self.method.permission)).await?;
             }
             handler.await
         });
-        // A stream of renewals ends by itself, when it has answered those that it has begun.
-        let is_interrupted = is_open_ended(path) && !path.ends_with("/LeaseKeepAlive");
+
+        let is_interrupted = self.method.lasts == Lasts::UntilStopped;
         tokio::select! {
             biased;
             result = self.account.run(permitted) => result,
@@ -334,7 +291,8 @@ impl Call {
     /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
     /// client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
-        let is_resumed = self.is_go_client && self.path().ends_with("Watch/Watch");
+        let is_resumed =
+            self.is_go_client && self.method.without_quorum == WithoutQuorum::HandsOver;
         if !self.requires_leader && !is_resumed {
             return std::future::pending().await;
         }

@@ -5,7 +5,9 @@
 use std::io::Write;
 
 use flate2::write::GzEncoder;
+use http_body_util::StreamBody;
 use hyper::HeaderMap;
+use hyper::body::Frame;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use prost::Message;
 use prost::bytes::Bytes;
@@ -15,11 +17,13 @@ use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
 use super::messages::{CountedBody, Messages, PREFIX_BYTES};
+use crate::api::answers::{Answer, Encoding, Outflow, Parcel};
 use crate::telemetry::metrics::SERIES;
 
 /// Smaller responses are encoded in less than a millisecond.
 const COSTLY_BYTES: usize = 1 << 20;
 const COSTLY_GZIP_BYTES: usize = 16 << 10;
+const COSTLY_JSON_BYTES: usize = 64 << 10;
 
 /// The threads that encode costly responses.
 static THREADS: Semaphore = Semaphore::const_new(8);
@@ -40,11 +44,16 @@ pub fn decode<Q: Message + Default>(bytes: Bytes) -> Result<Q, Status> {
 /// A response that can be sent. Unlike [`Message`], this trait works behind `dyn`.
 pub trait Encode: Send {
     fn encode_to(&self, out: &mut Vec<u8>);
+    fn to_vec(&self) -> Vec<u8>;
 }
 
 impl<R: Message> Encode for R {
     fn encode_to(&self, out: &mut Vec<u8>) {
         self.encode_raw(out);
+    }
+
+    fn to_vec(&self) -> Vec<u8> {
+        self.encode_to_vec()
     }
 }
 
@@ -55,16 +64,57 @@ impl Encode for AnyResponse {
     fn encode_to(&self, out: &mut Vec<u8>) {
         self.0.encode_to(out);
     }
+
+    fn to_vec(&self) -> Vec<u8> {
+        self.0.to_vec()
+    }
 }
 
-/// How the messages of one call are compressed.
+/// Writes the responses of one method for the JSON gateway.
+pub trait ToJson: Sync {
+    /// The JSON for a `response` in protobuf's encoding.
+    fn to_json(&self, response: &[u8]) -> Result<String, Status>;
+}
+
+/// The encoded responses of a call.
+pub enum Reply {
+    /// A single response that needs no room.
+    Small(Bytes),
+    Flowing(Outflow),
+}
+
+/// How the messages of one call are compressed or translated.
 #[derive(Clone, Copy, Default)]
 pub struct Codec {
     receives_gzip: bool,
-    sends_gzip: bool,
+    sends: Form,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Form {
+    #[default]
+    Plain,
+    Gzip,
+    Json(&'static dyn ToJson),
 }
 
 impl Codec {
+    /// The codec of a call through the JSON gateway.
+    pub const fn for_gateway(method: &'static dyn ToJson) -> Codec {
+        Codec { receives_gzip: false, sends: Form::Json(method) }
+    }
+
+    pub(super) const fn encoding(self) -> Encoding {
+        match self.sends {
+            Form::Plain | Form::Gzip => Encoding::Protobuf,
+            Form::Json(_) => Encoding::Json,
+        }
+    }
+
+    const fn sends_gzip(self) -> bool {
+        matches!(self.sends, Form::Gzip)
+    }
+
     /// The codec of a call with these `headers`. It fails for any compression but gzip.
     pub fn of(headers: &HeaderMap) -> Result<Codec, Status> {
         match headers.get(&ENCODING).map(HeaderValue::as_bytes) {
@@ -73,8 +123,9 @@ impl Codec {
             Some(b"gzip") => {
                 let accepted = headers.get(ACCEPT_ENCODING).and_then(|list| list.to_str().ok());
                 let mut accepted = accepted.unwrap_or_default().split(',');
-                let sends_gzip = accepted.any(|name| name.trim() == "gzip");
-                Ok(Codec { receives_gzip: true, sends_gzip })
+                let accepts_gzip = accepted.any(|name| name.trim() == "gzip");
+                let sends = if accepts_gzip { Form::Gzip } else { Form::Plain };
+                Ok(Codec { receives_gzip: true, sends })
             }
             Some(other) => {
                 let name = other.escape_ascii();
@@ -98,17 +149,17 @@ impl Codec {
         self,
         responses: impl IntoIterator<Item: Encode, IntoIter: ExactSizeIterator>,
         bytes: usize,
-    ) -> Result<Bytes, Status> {
-        let encode = || {
-            let responses = responses.into_iter();
-            let known_bytes = if self.sends_gzip { 0 } else { bytes };
-            let mut out = Vec::with_capacity(known_bytes + responses.len() * PREFIX_BYTES);
-            for response in responses {
-                self.append(&response, &mut out)?;
-            }
-            Ok(out.into())
+    ) -> Result<Vec<Parcel>, Status> {
+        let encode = || match self.sends {
+            Form::Plain | Form::Gzip => Ok(vec![self.frame_all(responses.into_iter(), bytes)?]),
+            Form::Json(method) => responses.into_iter().map(|it| translate(it, method)).collect(),
         };
-        let costly_from = if self.sends_gzip { COSTLY_GZIP_BYTES } else { COSTLY_BYTES };
+
+        let costly_from = match self.sends {
+            Form::Plain => COSTLY_BYTES,
+            Form::Gzip => COSTLY_GZIP_BYTES,
+            Form::Json(_) => COSTLY_JSON_BYTES,
+        };
         if bytes < costly_from {
             return encode();
         }
@@ -116,14 +167,25 @@ impl Codec {
         tokio::task::block_in_place(encode)
     }
 
+    fn frame_all(
+        self,
+        responses: impl ExactSizeIterator<Item: Encode>,
+        bytes: usize,
+    ) -> Result<Parcel, Status> {
+        let known_bytes = if self.sends_gzip() { 0 } else { bytes };
+        let mut out = Vec::with_capacity(known_bytes + responses.len() * PREFIX_BYTES);
+        for response in responses {
+            self.append(&response, &mut out)?;
+        }
+        Ok(Parcel::new(out))
+    }
+
     fn append(self, response: &dyn Encode, out: &mut Vec<u8>) -> Result<(), Status> {
-        out.extend([self.sends_gzip.into(), 0, 0, 0, 0]);
+        out.extend([self.sends_gzip().into(), 0, 0, 0, 0]);
         let start = out.len();
-        if self.sends_gzip {
-            let mut plain = Vec::new();
-            response.encode_to(&mut plain);
+        if self.sends_gzip() {
             let mut encoder = GzEncoder::new(&mut *out, flate2::Compression::default());
-            encoder.write_all(&plain)?;
+            encoder.write_all(&response.to_vec())?;
             encoder.finish()?;
         } else {
             response.encode_to(out);
@@ -134,19 +196,38 @@ impl Codec {
         Ok(())
     }
 
-    /// The HTTP response with this `body`, which must end with [`trailers`].
-    pub fn answer(self, body: Body) -> hyper::Response<Body> {
-        let mut answer = hyper::Response::new(body);
+    /// The HTTP response for a client that speaks gRPC.
+    pub fn answer(self, reply: Reply) -> Answer {
+        let body = match reply {
+            Reply::Small(encoded) => {
+                let frames = [Ok(Frame::data(encoded)), trailers(Ok(()))];
+                Body::new(StreamBody::new(tokio_stream::iter(frames))).into()
+            }
+            Reply::Flowing(outflow) => outflow.into_body(|result| Some(trailers(result))),
+        };
+
+        let mut answer = Answer::new(body);
         answer.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
-        if self.sends_gzip {
+        if self.sends_gzip() {
             answer.headers_mut().insert(&ENCODING, HeaderValue::from_static("gzip"));
         }
         answer
     }
 }
 
+/// One response as JSON. Each form of the response is freed as soon as the next form exists.
+fn translate(response: impl Encode, method: &dyn ToJson) -> Result<Parcel, Status> {
+    let plain = response.to_vec();
+    drop(response);
+
+    let json = method.to_json(&plain)?;
+    drop(plain);
+
+    Ok(Parcel::new(json.into_bytes()))
+}
+
 /// The trailers of a call that ends with this `result`.
-pub fn trailers(result: Result<(), Status>) -> Result<HeaderMap, Status> {
+fn trailers(result: Result<(), Status>) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::with_capacity(1);
     match result {
         Ok(()) => {
@@ -154,7 +235,7 @@ pub fn trailers(result: Result<(), Status>) -> Result<HeaderMap, Status> {
         }
         Err(status) => status.add_header(&mut trailers)?,
     }
-    Ok(trailers)
+    Ok(Frame::trailers(trailers))
 }
 
 #[cfg(test)]
@@ -180,7 +261,7 @@ mod tests {
             [("identity", "gzip", 0), ("gzip", "deflate", 0), ("gzip", "deflate, gzip", 1)]
         {
             let codec = codec(encoding, accepted).unwrap();
-            let encoded = codec.encode(responses.clone(), 12).await.unwrap();
+            let encoded = codec.encode(responses.clone(), 12).await.unwrap()[0].take_piece();
             assert_eq!(encoded[0], flag);
             let mut messages = codec.split(Body::new(Full::new(encoded)), 100);
             for response in &responses {

@@ -1,22 +1,21 @@
-//! The KV service.
+//! The KV service. `reads` has the requests that write nothing.
 
 use std::sync::Arc;
 
 use laconic_history::counts::{longest_prefix, printable};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{
-    LARGE_BYTES, cost_to_apply, is_large, memory_of, old_value_bytes, sorts_values,
-};
+use laconic_mvcc::admission::{cost_to_apply, is_large_sort, memory_of};
 use laconic_mvcc::api::*;
-use laconic_mvcc::command::{Caller, Write};
+use laconic_mvcc::command::Write;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::quota::{self, Freshness, Verdict};
-use laconic_mvcc::state::{Outcome, State};
+use laconic_mvcc::state::{Outcome, RangeSizes, State, old_value_bytes};
 
-use super::backlog::Size;
-use super::{access, backlog, limits};
+use super::reads::read_keys;
+use super::{access, limits};
+use crate::api::answers::Reservation;
 use crate::api::context::Api;
-use crate::member::values::{self, Patience};
+use crate::member::values;
 use crate::tasks;
 use crate::telemetry::account;
 use crate::telemetry::metrics::SERIES;
@@ -52,23 +51,15 @@ pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
     Ok(HeaderResponse { header: api.header_at(revision) })
 }
 
-fn writes(request: &Request) -> bool {
-    request.any(|part| !matches!(part, Request::Range(_)))
-}
-
-pub fn size_of_txn(txn: &TxnRequest) -> Size {
-    if txn.operations().any(writes) { Size::LargeWrite } else { Size::LargeRead }
-}
-
 /// Refuses a write that would be too much for the other members (rule R56). Returns it, and
 /// the size of its ranges.
-async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error> {
+async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes), Error> {
     if request.is_deep() && !api.node.view().not_upgraded().is_empty() {
         return Err(Error::TooManyOps);
     }
     let (request, cost) = cost_of(api, request).await?;
-    if let Ok(bytes) = cost {
-        return Ok((request, bytes));
+    if let Ok(sizes) = cost {
+        return Ok((request, sizes));
     }
     // The keys may just have been deleted at another member.
     Box::pin(api.node.catch_up_if_behind()).await;
@@ -77,11 +68,12 @@ async fn check_cost(api: &Api, request: Request) -> Result<(Request, u64), Error
 }
 
 /// Returns `request`, and what this member's state says about its cost.
-async fn cost_of(api: &Api, request: Request) -> Result<(Request, Result<u64, Error>), Error> {
+async fn cost_of(
+    api: &Api,
+    request: Request,
+) -> Result<(Request, Result<RangeSizes, Error>), Error> {
     let is_wide = request.has_wide_read();
-    let turn = api.admission.sort(&request).await?;
     let check = |state: &State| {
-        let _turn = turn;
         let cost = state.check_cost(&request);
         Ok((request, cost))
     };
@@ -89,17 +81,17 @@ async fn cost_of(api: &Api, request: Request) -> Result<(Request, Result<u64, Er
 }
 
 /// What applying `request`, which has this many `bytes`, will cost, and the size of the old values
-/// that it returns. Each of its ranges needs a search of the keys, so a request with room for very
-/// many is estimated on another thread.
+/// that it returns. Each of its ranges needs a search of the keys, and each deleted key a look at
+/// the index. So a request that may have very many of those is estimated on another thread.
 async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
     const BYTES_PER_RANGE: usize = 8;
     let has_ranges = request.has_wide_read() || request.has_wide_delete();
     let searches = if has_ranges { bytes / BYTES_PER_RANGE } else { 0 };
-    let estimate = || {
-        let keys = &api.node.view().state.keys;
-        (cost_to_apply(request, keys), old_value_bytes(request, keys))
-    };
-    tasks::aside_if_many(searches, estimate).await
+    let keys = &api.node.view().state.keys;
+
+    let cost = tasks::aside_if_many(searches, || cost_to_apply(request, keys)).await;
+    let looks = searches + cost as usize;
+    (cost, tasks::aside_if_many(looks, || old_value_bytes(request, keys)).await)
 }
 
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
@@ -113,7 +105,7 @@ async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
     if let Request::Txn(_) = request {
         account::current().inspect(|it| it.set_request_bytes(memory_of(&request)));
     }
-    if writes(&request) { write_keys(api, request).await } else { read_keys(api, request).await }
+    if request.writes() { write_keys(api, request).await } else { read_keys(api, request).await }
 }
 
 async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
@@ -123,6 +115,18 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         return Err(Error::TooLarge);
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
+
+    // A write cannot be repeated, so its response needs room before the write begins. That wait
+    // comes first, while the write holds nothing that others need, such as its prefix's token.
+    let (request, ranges) = check_cost(api, request).await?;
+    let (cost, old_bytes) = estimate(api, &request, bytes).await;
+    if let Some(reservation) = Reservation::current() {
+        // A transaction's ranges may also return the values that it puts.
+        let has_range = request.any(|part| matches!(part, Request::Range(_)));
+        let new_bytes = if has_range { bytes as u64 } else { 0 };
+        reservation.reserve(ranges.returned + old_bytes + new_bytes).await?;
+    }
+
     // A put that its prefix refuses must not raise the alarm for all.
     let limited = if api.node.has_limits() {
         Some(Box::pin(limits::admit(api, &request)).await?)
@@ -134,16 +138,13 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         SERIES.count_put_bytes(&request);
         check_quota(api, bytes).await?;
     }
-    let (request, range_bytes) = check_cost(api, request).await?;
-    let (cost, old_bytes) = estimate(api, &request, bytes).await;
-    backlog::reserve_for_write(range_bytes + old_bytes).await?;
     let dependencies = if request.needs_values() {
         Box::pin(values::check_dependencies(&api.node, &request)).await?
     } else {
         None
     };
+
     let first_key = request.first_key().cloned().unwrap_or_default();
-    let sorting = sorts_values(&request).then(|| Box::new(request.clone()));
     let candidate = held_locks::candidate_key(&request);
     let outcome = access::write_as(api, Write::Keys(request.into()), caller, cost).await;
     drop(limited);
@@ -155,15 +156,14 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     if let Some(key) = candidate {
         api.meters.locks.add(key, account::client());
     }
+
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
     let is_needless = draft.is_needless();
     // The write has taken effect, so a full queue must not fail it.
-    let turn = match sorting {
-        Some(request) => api.admission.sort(&request).await.ok(),
-        None => None,
-    };
+    let turn = if is_large_sort(ranges) { api.admission.sort().await.ok() } else { None };
     let response = values::complete(&api.node, draft).await.map_err(Error::after_effect)?;
     drop(turn);
+
     record_large_deletion(api, &first_key, &response);
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
@@ -198,86 +198,6 @@ fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
         left: api.node.view().state.keys.count() as u64,
         revision: header.as_ref().map_or(0, |header| header.revision),
     });
-}
-
-/// Whether this member may answer the read `request` without asking the leader.
-fn is_serializable(request: &Request) -> bool {
-    let is_serializable_range = |it: &Request| matches!(it, Request::Range(it) if it.serializable);
-    let Request::Txn(txn) = request else { return is_serializable_range(request) };
-    // A transaction with only comparisons is linearizable. So is one with a nested one, as in etcd.
-    let has_operation = txn.operations().next().is_some();
-    has_operation && txn.operations().all(is_serializable_range)
-}
-
-/// The highest revision at which any range of `request` reads; 0 if none names one.
-fn highest_revision(request: &Request) -> i64 {
-    match request {
-        Request::Range(range) => range.revision,
-        Request::Txn(txn) => txn.operations().map(highest_revision).max().unwrap_or(0),
-        Request::Put(_) | Request::DeleteRange(_) => 0,
-    }
-}
-
-async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
-    // A call without a user must not hold its request while it waits (rule R70).
-    access::check_identity(api)?;
-    if !is_serializable(&request) {
-        if api.node.is_learner() {
-            return Err(Error::NotForLearner);
-        }
-        api.admission.linearizable().await?;
-    } else {
-        api.node.catch_up_with(highest_revision(&request)).await;
-    }
-    let caller = access::require(api, Need::Keys(&request)).await?;
-    let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
-    if !is_one_key || request.needs_values() {
-        return Box::pin(scan_keys(api, request, caller)).await;
-    }
-    let draft = {
-        let state = &api.node.view().state;
-        // The state that is read may be newer than the one that was checked above.
-        state.permit(caller.as_ref(), Need::Keys(&request))?;
-        state.draft(&request)?
-    };
-    // One small value is found more quickly than another thread is woken.
-    if draft.value_bytes() >= LARGE_BYTES {
-        drop(draft);
-        return Box::pin(scan_keys(api, request, caller)).await;
-    }
-    let response = values::complete(&api.node, draft).await?;
-    account::update(|served| account::note_read(served, &request, &response));
-    Ok(response)
-}
-
-fn is_list(api: &Api, request: &Request) -> bool {
-    matches!(request, Request::Range(range) if is_large(range, &api.node.view().state.keys))
-}
-
-/// Answers a read that may take long.
-async fn scan_keys(api: &Api, request: Request, caller: Option<Caller>) -> Result<Response, Error> {
-    let is_list = is_list(api, &request);
-    let account = account::current();
-    let turn = api.admission.sort(&request).await?;
-    let request = Arc::new(request);
-    let read = move |state: &State| {
-        // The thread keeps the turn, so a client that leaves cannot start another sort.
-        let _turn = &turn;
-        state.permit(caller.as_ref(), Need::Keys(&request))?;
-        let response = state.read(&request)?;
-        if let Some(account) = &account {
-            account::note_read(&mut account.served(), &request, &response);
-        }
-        Ok(response)
-    };
-    let mut patience = Patience::new(&api.node);
-    loop {
-        let scan = api.scan(read.clone());
-        let response = if is_list { api.admission.list(scan).await } else { scan.await };
-        if !patience.waits_after(response.as_ref().err().copied()).await {
-            return response;
-        }
-    }
 }
 
 macro_rules! method {

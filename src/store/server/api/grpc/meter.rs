@@ -1,7 +1,7 @@
 //! The deadline of a call, and its metrics.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use hyper::HeaderMap;
@@ -11,7 +11,6 @@ use metrics::{Counter, Label, counter};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
-use crate::tasks::locked;
 use crate::telemetry::metrics::families::{CALL_SECONDS, CALLS_HANDLED, CALLS_STARTED};
 use crate::telemetry::metrics::{Latency, count_answer, histogram};
 
@@ -33,15 +32,17 @@ pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
     unit.checked_mul(count.parse().ok()?)
 }
 
+/// Which sides of a call send a stream.
 #[derive(Clone, Copy)]
-pub enum CallKind {
+pub enum Shape {
     Unary,
-    Stream,
+    ServerStream,
+    BidiStream,
 }
 
 /// How a method counts among the requests of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Counted {
+pub enum Counted {
     /// A client waits for its answer.
     Timed(OperationKind),
     /// It waits on purpose, as for a lock. So its time means nothing, and its client may cancel it.
@@ -53,22 +54,6 @@ enum Counted {
 }
 
 impl Counted {
-    fn of(service: &str, method: &str) -> Counted {
-        use OperationKind::{Get, Put};
-        let services_of_operators = ["Maintenance", "Cluster", "Health"];
-        match method {
-            _ if services_of_operators.iter().any(|name| service.ends_with(name)) => Counted::Never,
-            "Watch" | "LeaseKeepAlive" | "Observe" => Counted::OpenEnded,
-            "Lock" | "Campaign" => Counted::Waiting(Put),
-            "RangeStream" => Counted::Waiting(Get),
-            "Range" | "LeaseTimeToLive" | "LeaseLeases" | "Leader" => Counted::Timed(Get),
-            "Authenticate" | "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList" => {
-                Counted::Timed(Get)
-            }
-            _ => Counted::Timed(Put),
-        }
-    }
-
     /// Counts a call that has ended with `code`.
     fn count(self, code: Code, took: Duration) {
         let outcome = if code == Code::Ok { AnswerKind::Ok } else { AnswerKind::Fail };
@@ -90,10 +75,10 @@ fn labels(values: &[&str]) -> Vec<Label> {
 }
 
 /// The series of one method. Finding them by their labels would slow every call down.
-struct MethodSeries {
+pub struct MethodSeries {
     kind: &'static str,
-    service: String,
-    method: String,
+    service: &'static str,
+    method: &'static str,
     counted: Counted,
     started: Counter,
     /// It exists from the first call on, because etcd's dashboard subtracts it from `started`.
@@ -103,31 +88,23 @@ struct MethodSeries {
 }
 
 impl MethodSeries {
-    /// `path` is `/SERVICE/METHOD`. The method must exist, or clients could add series without end.
-    fn of(kind: CallKind, path: &str) -> &'static MethodSeries {
-        static ALL: Mutex<Vec<(String, &MethodSeries)>> = Mutex::new(Vec::new());
-        let mut all = locked(&ALL);
-        // A member's clients use few methods, and most paths differ in their length.
-        if let Some((_, series)) = all.iter().find(|(known, _)| known == path) {
-            return series;
-        }
-        let kind = match kind {
-            CallKind::Unary => "unary",
-            CallKind::Stream => "bidi_stream",
+    /// `path` is `/SERVICE/METHOD`.
+    pub fn new(path: &'static str, shape: Shape, counted: Counted) -> MethodSeries {
+        let kind = match shape {
+            Shape::Unary => "unary",
+            Shape::ServerStream => "server_stream",
+            Shape::BidiStream => "bidi_stream",
         };
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
-        // Series last as long as the process, so no call needs to count references.
-        let series = Box::leak(Box::new(MethodSeries {
+        MethodSeries {
             kind,
-            service: service.to_owned(),
-            method: method.to_owned(),
-            counted: Counted::of(service, method),
+            service,
+            method,
+            counted,
             started: counter!(CALLS_STARTED, labels(&[kind, service, method])),
             succeeded: counter!(CALLS_HANDLED, labels(&[kind, service, method, "OK"])),
             seconds: OnceLock::new(),
-        }));
-        all.push((path.to_owned(), series));
-        series
+        }
     }
 
     fn count_end(&self, code: Code, took: Duration) {
@@ -160,9 +137,8 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// The meter of a call of the method at `path`. Without one, it only keeps the deadline.
-    pub fn start(kind: CallKind, path: Option<&str>, timeout: Option<Duration>) -> Meter {
-        let series = path.map(|path| MethodSeries::of(kind, path));
+    /// Without `series`, the meter only keeps the deadline.
+    pub fn start(series: Option<&'static MethodSeries>, timeout: Option<Duration>) -> Meter {
         series.iter().for_each(|series| series.started.increment(1));
         Meter {
             series,

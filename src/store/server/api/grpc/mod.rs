@@ -1,18 +1,15 @@
 //! etcd's gRPC services, one in each file.
 //!
-//! `routes` finds the handler of a `call`, and `unary` or `stream` runs it. `access` checks the
-//! client's permissions against the current `users`. `meter` enforces its deadline, `parts` limits
-//! its operations, and `errors` gives each error its status. `messages` splits the body of a
-//! request, and `codec` frames the responses.
-//! `arriving` counts the memory of large requests, and `backlog` that of large responses. A stream
-//! sends its responses in `batches`.
+//! `routes` has each `method` with its handler, which `unary` or `stream` runs for a `call`.
+//! `access` checks the client's permissions against the current `users`. `meter` enforces the
+//! deadline, `parts` limits the operations, and `errors` gives each error its status. `messages`
+//! splits the body of a request, and `codec` frames the responses. `arriving` counts the memory of
+//! large requests.
 
 pub mod access;
 mod arriving;
 mod auth;
-mod backlog;
 mod backup;
-mod batches;
 mod call;
 mod cluster;
 mod codec;
@@ -25,8 +22,10 @@ mod limits;
 mod maintenance;
 mod messages;
 mod meter;
+mod method;
 mod parts;
 mod range_stream;
+mod reads;
 mod retry;
 mod routes;
 mod stream;
@@ -36,41 +35,66 @@ mod watch;
 mod watch_guard;
 mod watch_requests;
 
+use std::sync::Arc;
+
 use hyper::Request;
 use laconic_history::{ErrorKind, RequestError};
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::api::answers::{Answer, Backlog, CallKind, Reservation};
 pub use arriving::Arriving;
-pub use backlog::Backlog;
-pub use call::{
-    Answer, Call, Client, max_message_bytes, needs_no_quorum, operation, requires_leader,
-};
-use codec::Codec;
+pub use call::{Call, Client, max_message_bytes, requires_leader};
+pub use codec::{Codec, Reply, ToJson};
 pub use meter::timeout_of;
+pub use method::Method;
 pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
-use routes::Route;
+use routes::Handler;
+pub use routes::{Route, operation};
 use unary::Unary;
 
-/// Serves a gRPC call with the body of `request`. `backlog` belongs to its connection.
-pub async fn route(call: Call, backlog: &Backlog, request: Request<Body>) -> Answer {
-    let codec = match Codec::of(request.headers()) {
-        Ok(codec) => codec,
-        Err(status) => return status.into_http(),
-    };
-    let body = request.into_body();
-    match routes::find(call.path()) {
-        Some(Route::Unary(start)) => {
-            let unary = Unary { call: &call, codec, start, backlog };
-            // Each layer above would copy this large future.
-            Box::pin(unary.serve(body)).await.unwrap_or_else(Status::into_http)
-        }
-        Some(Route::Stream(start)) => start(stream::Input { call, codec, body }),
-        None => {
-            let path = call.path();
-            let text = format!("Laconic does not implement {path}");
-            call.account().fail(RequestError::new(ErrorKind::Unserved, text.clone()));
-            Status::unimplemented(text).into_http()
+impl Route {
+    /// Serves a client that speaks gRPC. `backlog` belongs to the connection.
+    pub async fn answer(
+        &self,
+        call: Call,
+        backlog: &Arc<Backlog>,
+        request: Request<Body>,
+    ) -> Answer {
+        let codec = match Codec::of(request.headers()) {
+            Ok(codec) => codec,
+            Err(status) => return status.into_http(),
+        };
+        let reply = self.serve(call, backlog, codec, request).await;
+        reply.map_or_else(Status::into_http, |reply| codec.answer(reply))
+    }
+
+    /// Runs the handler on the body of `request`, and encodes its responses with `codec`.
+    pub async fn serve(
+        &self,
+        call: Call,
+        backlog: &Arc<Backlog>,
+        codec: Codec,
+        request: Request<Body>,
+    ) -> Result<Reply, Status> {
+        let reserve_for = |kind| Reservation::new(backlog.clone(), kind, codec.encoding());
+        match self.handler {
+            Handler::Unary(start) => {
+                let reservation = reserve_for(CallKind::Unary);
+                let unary = Unary { call: &call, codec, start, reservation };
+                // Each layer above would copy this large future.
+                Box::pin(unary.serve(request.into_body())).await
+            }
+            Handler::ServerStream(start) | Handler::BidiStream(start) => {
+                let reservation = reserve_for(CallKind::Stream);
+                let input = stream::Input { call, codec, body: request.into_body(), reservation };
+                Ok(Reply::Flowing(start(input)))
+            }
+            Handler::Unimplemented => {
+                let text = format!("Laconic does not implement {}", request.uri().path());
+                call.account().fail(RequestError::new(ErrorKind::Unserved, text.clone()));
+                Err(Status::unimplemented(text))
+            }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Counts the parts of a request before it is decoded. An empty operation has two bytes on the
 //! wire, and takes about 150 in memory (rule R70).
 
+use laconic_history::Operation;
 use laconic_mvcc::api::MAX_TXN_DEPTH;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -39,14 +40,14 @@ fn count_in_txn(txn: &[u8], levels: usize) -> usize {
     count
 }
 
-/// Whether `message`, a request for the method at `path`, has too many operations or other items.
-pub fn are_too_many(path: &str, message: &[u8], max_txn_ops: usize) -> bool {
+/// Whether `message`, a request for `operation`, has too many operations or other items.
+pub fn are_too_many(operation: Operation, message: &[u8], max_txn_ops: usize) -> bool {
     let max = MAX_PARTS.max(max_txn_ops.saturating_mul(3));
     // Each part takes two bytes at least.
     if message.len() / 2 <= max {
         return false;
     }
-    let levels = if path.ends_with("/Txn") { MAX_TXN_DEPTH } else { 1 };
+    let levels = if operation == Operation::Txn { MAX_TXN_DEPTH } else { 1 };
     count_in_txn(message, levels) > max
 }
 
@@ -65,13 +66,14 @@ mod tests {
 
     #[test]
     fn r70_empty_operations_are_counted_at_every_depth() {
-        let is_refused = |txn: &TxnRequest, max| are_too_many("/Txn", &txn.encode_to_vec(), max);
+        let is_refused =
+            |txn: &TxnRequest, max| are_too_many(Operation::Txn, &txn.encode_to_vec(), max);
         let flat = txn(20_000, RequestOp::default());
         assert!(is_refused(&flat, 128) && !is_refused(&flat, 20_000));
         let two_levels = txn(64, Request::Txn(txn(64, RequestOp::default())).into());
         assert!(!is_refused(&two_levels, 128));
         assert!(is_refused(&txn(1, Request::Txn(two_levels).into()), 128));
         let urls = b"\x0a\x00".repeat(100_000);
-        assert!(are_too_many("/MemberAdd", &urls, 128));
+        assert!(are_too_many(Operation::Maintenance, &urls, 128));
     }
 }

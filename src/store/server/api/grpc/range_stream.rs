@@ -1,4 +1,5 @@
-//! `KV/RangeStream`: a range in chunks, all at one revision. Only one chunk is in memory.
+//! `KV/RangeStream`: a range in chunks, all at one revision. Each chunk is read like a range,
+//! so it has its room before it is loaded.
 
 use std::sync::Arc;
 
@@ -76,6 +77,8 @@ pub async fn range_stream(
             && target != sort_target::KEY
             && !part.range_end.is_empty()
         {
+            // The sorted chunk takes the room of the unsorted one.
+            kvs.clear();
             kvs = sorted(&api, &part, end, target).await?;
         }
         let Some(next) = next.filter(|_| more && left > 0) else {

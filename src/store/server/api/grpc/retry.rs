@@ -1,10 +1,12 @@
 //! Refusals that make a client try another member. Clients differ in what they retry.
 
+use hyper::HeaderMap;
 use hyper::header::HeaderName;
-use hyper::{HeaderMap, Response};
 use laconic_mvcc::Error;
-use tonic::body::Body;
 use tonic::{Code, Status};
+
+use super::method::{Method, WithoutQuorum};
+use crate::api::answers::Answer;
 
 static API_VERSION: HeaderName = HeaderName::from_static("client-api-version");
 
@@ -40,18 +42,20 @@ pub fn not_started() -> Status {
     Status::unavailable("there is no connection available")
 }
 
-/// Whether a member that is cut off refuses a call of the method at `path` before it reads it. The
-/// others may be serializable. A watch could go on, but only the Go client resumes it elsewhere.
-pub fn is_sent_away(path: &str, headers: &HeaderMap) -> bool {
-    match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
-        "Watch/Watch" => is_go_client(headers),
-        "KV/Put" | "KV/DeleteRange" | "KV/Compact" => true,
-        path => path.starts_with("Lease/") || path.starts_with("/v3"),
+/// Whether a member that is cut off refuses a call of `method` before it reads the request.
+pub fn is_sent_away(method: &Method, headers: &HeaderMap) -> bool {
+    match method.without_quorum {
+        WithoutQuorum::Refuses => true,
+        WithoutQuorum::HandsOver => is_go_client(headers),
+        WithoutQuorum::Answers
+        | WithoutQuorum::Reports
+        | WithoutQuorum::ReadsLocally
+        | WithoutQuorum::Tries => false,
     }
 }
 
 /// Whether `answer` tells its client to use another member.
-pub fn was_sent_away(answer: &Response<Body>) -> bool {
+pub fn was_sent_away(answer: &Answer) -> bool {
     let Some(status) = Status::from_header_map(answer.headers()) else { return false };
     let texts = [Error::CutOff.to_string(), Error::NoLeader.to_string()];
     status.message() == not_started().message() || texts.iter().any(|it| it == status.message())

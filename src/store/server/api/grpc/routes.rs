@@ -1,75 +1,202 @@
-//! The handler of each gRPC method. A new method also needs its permission in `access`, and its
-//! messages in the gateway's `schema.txt`.
+//! The table of gRPC methods. One row says all that the server knows about a method. To be served
+//! in JSON too, a method also needs its messages in the gateway's `schema.txt`.
 
-use super::backlog::Size;
+use std::sync::{LazyLock, OnceLock};
+
+use laconic_history::{Act, Operation};
+use laconic_records::OperationKind::{Get, Put};
+use rustc_hash::FxHashMap;
+
+use super::meter::Counted::{self, *};
+use super::meter::Shape;
+use super::method::Lasts::{self, *};
+use super::method::Method;
+use super::method::Permission::{self, *};
+use super::method::WithoutQuorum::{self, *};
 use super::{auth, backup, cluster, election, health, kv, lease, limits, maintenance};
 use super::{range_stream, stream, unary, watch};
+use Handler::*;
 
 /// How a method is served.
-pub enum Route {
+#[derive(Clone, Copy)]
+pub enum Handler {
     Unary(unary::Start),
-    Stream(stream::Start),
+    ServerStream(stream::Start),
+    BidiStream(stream::Start),
+    Unimplemented,
 }
 
-/// The route of the method at `path`; `None` if Laconic does not have it.
-pub fn find(path: &str) -> Option<Route> {
-    use Route::{Stream, Unary};
-    Some(match path.strip_prefix("/etcdserverpb.").unwrap_or(path) {
-        "KV/Range" => Unary(|input| input.pass_to_large(kv::range, |_| Size::LargeRead)),
-        "KV/RangeStream" => Stream(|input| input.pass_to(range_stream::range_stream)),
-        "KV/Put" => Unary(|input| input.pass_to_large(kv::put, |it| Size::of_write(it.prev_kv))),
-        "KV/DeleteRange" => {
-            Unary(|input| input.pass_to_large(kv::delete_range, |it| Size::of_write(it.prev_kv)))
-        }
-        "KV/Txn" => Unary(|input| input.pass_to_large(kv::txn, kv::size_of_txn)),
-        "KV/Compact" => Unary(|input| input.pass_to(kv::compact)),
-        "Watch/Watch" => Stream(|input| input.pass_to(watch::watch)),
-        "Lease/LeaseGrant" => Unary(|input| input.pass_to(lease::grant)),
-        "Lease/LeaseRevoke" => Unary(|input| input.pass_to(lease::revoke)),
-        "Lease/LeaseKeepAlive" => Stream(|input| input.pass_to(lease::keep_alive)),
-        "Lease/LeaseTimeToLive" => Unary(|input| input.pass_to(lease::time_to_live)),
-        "Lease/LeaseLeases" => Unary(|input| input.pass_to(lease::list)),
-        "Cluster/MemberAdd" => Unary(|input| input.pass_to(cluster::add)),
-        "Cluster/MemberRemove" => Unary(|input| input.pass_to(cluster::remove)),
-        "Cluster/MemberUpdate" => Unary(|input| input.pass_to(cluster::update)),
-        "Cluster/MemberList" => Unary(|input| input.pass_to(cluster::list)),
-        "Cluster/MemberPromote" => Unary(|input| input.pass_to(cluster::promote)),
-        "Maintenance/Alarm" => Unary(|input| input.pass_to(maintenance::alarm)),
-        "Maintenance/Status" => Unary(|input| input.pass_to(maintenance::status)),
-        "Maintenance/Defragment" => Unary(|input| input.pass_to(maintenance::defragment)),
-        "Maintenance/Hash" | "Maintenance/HashKV" => {
-            Unary(|input| input.pass_to(maintenance::hash))
-        }
-        "Maintenance/Snapshot" => Stream(|input| input.pass_to(backup::snapshot)),
-        "Maintenance/MoveLeader" => Unary(|input| input.pass_to(maintenance::move_leader)),
-        "/laconic.Limits/Set" => Unary(|input| input.pass_to(limits::set)),
-        "/laconic.Limits/List" => Unary(|input| input.pass_to(limits::list)),
-        "/v3lockpb.Lock/Lock" => Unary(|input| input.pass_to(election::lock)),
-        "/v3lockpb.Lock/Unlock" => Unary(|input| input.pass_to(election::unlock)),
-        "/v3electionpb.Election/Campaign" => Unary(|input| input.pass_to(election::campaign)),
-        "/v3electionpb.Election/Proclaim" => Unary(|input| input.pass_to(election::proclaim)),
-        "/v3electionpb.Election/Leader" => Unary(|input| input.pass_to(election::leader)),
-        "/v3electionpb.Election/Observe" => Stream(|input| input.pass_to(election::observe)),
-        "/v3electionpb.Election/Resign" => Unary(|input| input.pass_to(election::resign)),
-        "/grpc.health.v1.Health/Check" => Unary(|input| input.pass_to(health::check)),
-        "/grpc.health.v1.Health/Watch" => Stream(|input| input.pass_to(health::watch)),
-        "Auth/Authenticate" => Unary(|input| input.pass_to(auth::authenticate)),
-        "Auth/AuthStatus" => Unary(|input| input.pass_to(auth::status)),
-        "Auth/AuthEnable" => Unary(|input| input.pass_to(auth::enable)),
-        "Auth/AuthDisable" => Unary(|input| input.pass_to(auth::disable)),
-        "Auth/UserAdd" => Unary(|input| input.pass_to(auth::add_user)),
-        "Auth/UserGet" => Unary(|input| input.pass_to(auth::get_user)),
-        "Auth/UserList" => Unary(|input| input.pass_to(auth::list_users)),
-        "Auth/UserDelete" => Unary(|input| input.pass_to(auth::delete_user)),
-        "Auth/UserChangePassword" => Unary(|input| input.pass_to(auth::change_password)),
-        "Auth/UserGrantRole" => Unary(|input| input.pass_to(auth::grant_role)),
-        "Auth/UserRevokeRole" => Unary(|input| input.pass_to(auth::revoke_role)),
-        "Auth/RoleAdd" => Unary(|input| input.pass_to(auth::add_role)),
-        "Auth/RoleGet" => Unary(|input| input.pass_to(auth::get_role)),
-        "Auth/RoleList" => Unary(|input| input.pass_to(auth::list_roles)),
-        "Auth/RoleDelete" => Unary(|input| input.pass_to(auth::delete_role)),
-        "Auth/RoleGrantPermission" => Unary(|input| input.pass_to(auth::grant_permission)),
-        "Auth/RoleRevokePermission" => Unary(|input| input.pass_to(auth::revoke_permission)),
-        _ => return None,
-    })
+/// The path and the handler, and then the fields of [`Method`].
+type Row =
+    (&'static str, Handler, Permission, WithoutQuorum, Lasts, Counted, Operation, Option<Act>);
+
+#[rustfmt::skip]
+const TABLE: &[Row] = &[
+    ("/etcdserverpb.KV/Range", Unary(|it| it.pass_to(kv::range)),
+        PerRequest, ReadsLocally, Briefly, Timed(Get), Operation::Range, None),
+    ("/etcdserverpb.KV/RangeStream", ServerStream(|it| it.pass_to(range_stream::range_stream)),
+        PerRequest, ReadsLocally, Briefly, Waiting(Get), Operation::Range, None),
+    ("/etcdserverpb.KV/Put", Unary(|it| it.pass_to(kv::put)),
+        PerRequest, Refuses, Briefly, Timed(Put), Operation::Put, None),
+    ("/etcdserverpb.KV/DeleteRange", Unary(|it| it.pass_to(kv::delete_range)),
+        PerRequest, Refuses, Briefly, Timed(Put), Operation::Delete, None),
+    ("/etcdserverpb.KV/Txn", Unary(|it| it.pass_to_txn(kv::txn)),
+        PerRequest, Tries, Briefly, Timed(Put), Operation::Txn, None),
+    ("/etcdserverpb.KV/Compact", Unary(|it| it.pass_to(kv::compact)),
+        Root, Refuses, Briefly, Timed(Put), Operation::Compact, Some(Act::Compaction)),
+
+    ("/etcdserverpb.Watch/Watch", BidiStream(|it| it.pass_to(watch::watch)),
+        PerRequest, HandsOver, UntilStopped, OpenEnded, Operation::Watch, None),
+
+    ("/etcdserverpb.Lease/LeaseGrant", Unary(|it| it.pass_to(lease::grant)),
+        User, Refuses, Briefly, Timed(Put), Operation::LeaseGrant, None),
+    ("/etcdserverpb.Lease/LeaseRevoke", Unary(|it| it.pass_to(lease::revoke)),
+        User, Refuses, Briefly, Timed(Put), Operation::LeaseRevoke, None),
+    ("/etcdserverpb.Lease/LeaseKeepAlive", BidiStream(|it| it.pass_to(lease::keep_alive)),
+        User, Refuses, UntilDrained, OpenEnded, Operation::KeepAliveStream, None),
+    ("/etcdserverpb.Lease/LeaseTimeToLive",
+        Unary(|it| it.repeat_until_it_fits(lease::time_to_live)),
+        User, Refuses, Briefly, Timed(Get), Operation::LeaseQuery, None),
+    ("/etcdserverpb.Lease/LeaseLeases", Unary(|it| it.repeat_until_it_fits(lease::list)),
+        User, Refuses, Briefly, Timed(Get), Operation::LeaseQuery, None),
+
+    ("/etcdserverpb.Cluster/MemberAdd", Unary(|it| it.pass_to(cluster::add)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+    ("/etcdserverpb.Cluster/MemberRemove", Unary(|it| it.pass_to(cluster::remove)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+    ("/etcdserverpb.Cluster/MemberUpdate", Unary(|it| it.pass_to(cluster::update)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+    ("/etcdserverpb.Cluster/MemberList", Unary(|it| it.pass_to(cluster::list)),
+        User, Tries, Briefly, Never, Operation::Maintenance, None),
+    ("/etcdserverpb.Cluster/MemberPromote", Unary(|it| it.pass_to(cluster::promote)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+
+    ("/etcdserverpb.Maintenance/Alarm", Unary(|it| it.pass_to(maintenance::alarm)),
+        CurrentUser, Tries, Briefly, Never, Operation::Maintenance, None),
+    ("/etcdserverpb.Maintenance/Status", Unary(|it| it.pass_to(maintenance::status)),
+        User, Answers, Briefly, Never, Operation::Maintenance, None),
+    ("/etcdserverpb.Maintenance/Defragment", Unary(|it| it.pass_to(maintenance::defragment)),
+        Root, Tries, Briefly, Never, Operation::Defragment, None),
+    ("/etcdserverpb.Maintenance/Hash", Unary(|it| it.pass_to(maintenance::hash)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, None),
+    ("/etcdserverpb.Maintenance/HashKV", Unary(|it| it.pass_to(maintenance::hash)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, None),
+    ("/etcdserverpb.Maintenance/Snapshot", ServerStream(|it| it.pass_to(backup::snapshot)),
+        Root, Answers, Long, Never, Operation::Backup, None),
+    ("/etcdserverpb.Maintenance/MoveLeader", Unary(|it| it.pass_to(maintenance::move_leader)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::LeaderMove)),
+
+    ("/laconic.Limits/Set", Unary(|it| it.pass_to(limits::set)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/laconic.Limits/List", Unary(|it| it.pass_to(limits::list)),
+        Root, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+
+    ("/v3lockpb.Lock/Lock", Unary(|it| it.pass_to(election::lock)),
+        User, Refuses, UntilStopped, Waiting(Put), Operation::LockOrElection, None),
+    ("/v3lockpb.Lock/Unlock", Unary(|it| it.pass_to(election::unlock)),
+        User, Refuses, Briefly, Timed(Put), Operation::LockOrElection, None),
+
+    ("/v3electionpb.Election/Campaign", Unary(|it| it.pass_to(election::campaign)),
+        User, Refuses, UntilStopped, Waiting(Put), Operation::LockOrElection, None),
+    ("/v3electionpb.Election/Proclaim", Unary(|it| it.pass_to(election::proclaim)),
+        User, Refuses, Briefly, Timed(Put), Operation::LockOrElection, None),
+    ("/v3electionpb.Election/Leader", Unary(|it| it.repeat_until_it_fits(election::leader)),
+        User, Refuses, Briefly, Timed(Get), Operation::LockOrElection, None),
+    ("/v3electionpb.Election/Observe", ServerStream(|it| it.pass_to(election::observe)),
+        User, Refuses, UntilStopped, OpenEnded, Operation::LockOrElection, None),
+    ("/v3electionpb.Election/Resign", Unary(|it| it.pass_to(election::resign)),
+        User, Refuses, Briefly, Timed(Put), Operation::LockOrElection, None),
+
+    ("/grpc.health.v1.Health/Check", Unary(|it| it.pass_to(health::check)),
+        Public, Reports, Briefly, Never, Operation::Maintenance, None),
+    ("/grpc.health.v1.Health/Watch", ServerStream(|it| it.pass_to(health::watch)),
+        Public, Reports, UntilStopped, Never, Operation::Watch, None),
+
+    ("/etcdserverpb.Auth/Authenticate", Unary(|it| it.pass_to(auth::authenticate)),
+        Public, Answers, Briefly, Timed(Get), Operation::Login, None),
+    ("/etcdserverpb.Auth/AuthStatus", Unary(|it| it.pass_to(auth::status)),
+        Public, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/AuthEnable", Unary(|it| it.pass_to(auth::enable)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Lockdown)),
+    ("/etcdserverpb.Auth/AuthDisable", Unary(|it| it.pass_to(auth::disable)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/UserAdd", Unary(|it| it.pass_to(auth::add_user)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/UserGet", Unary(|it| it.pass_to(auth::get_user)),
+        User, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/UserList", Unary(|it| it.pass_to(auth::list_users)),
+        Root, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/UserDelete", Unary(|it| it.pass_to(auth::delete_user)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::UserChange)),
+    ("/etcdserverpb.Auth/UserChangePassword", Unary(|it| it.pass_to(auth::change_password)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::UserChange)),
+    ("/etcdserverpb.Auth/UserGrantRole", Unary(|it| it.pass_to(auth::grant_role)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/UserRevokeRole", Unary(|it| it.pass_to(auth::revoke_role)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+    ("/etcdserverpb.Auth/RoleAdd", Unary(|it| it.pass_to(auth::add_role)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/RoleGet", Unary(|it| it.pass_to(auth::get_role)),
+        User, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/RoleList", Unary(|it| it.pass_to(auth::list_roles)),
+        Root, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/RoleDelete", Unary(|it| it.pass_to(auth::delete_role)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+    ("/etcdserverpb.Auth/RoleGrantPermission", Unary(|it| it.pass_to(auth::grant_permission)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
+    ("/etcdserverpb.Auth/RoleRevokePermission", Unary(|it| it.pass_to(auth::revoke_permission)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+];
+
+/// The row for every other path.
+const UNKNOWN: Row = ("", Unimplemented, Root, Tries, Briefly, Never, Operation::Maintenance, None);
+
+/// A method with its handler.
+pub struct Route {
+    pub method: Method,
+    pub(super) handler: Handler,
+}
+
+impl Route {
+    /// The route for a call of `path`.
+    pub fn of(path: &str) -> &'static Route {
+        static BY_PATH: LazyLock<FxHashMap<&str, Route>> = LazyLock::new(|| {
+            TABLE.iter().map(Route::new).map(|route| (route.method.path, route)).collect()
+        });
+        static OTHER: LazyLock<Route> = LazyLock::new(|| Route::new(&UNKNOWN));
+
+        BY_PATH.get(path).unwrap_or_else(|| &OTHER)
+    }
+
+    fn new(row: &Row) -> Route {
+        let &(path, handler, permission, without_quorum, lasts, counted, operation, act) = row;
+        let shape = match handler {
+            Unary(_) | Unimplemented => Shape::Unary,
+            ServerStream(_) => Shape::ServerStream,
+            BidiStream(_) => Shape::BidiStream,
+        };
+        let series = OnceLock::new();
+        let method = Method {
+            path,
+            shape,
+            permission,
+            without_quorum,
+            lasts,
+            counted,
+            operation,
+            act,
+            series,
+        };
+        Route { method, handler }
+    }
+}
+
+/// The operation of the method that has this `name` in etcd's metrics, such as `Put`. Locks and
+/// elections count as maintenance there, because their clients run into deadlines on purpose.
+pub fn operation(name: &str) -> Operation {
+    let has_name = |(path, ..): &&Row| path.rsplit('/').next() == Some(name);
+    match TABLE.iter().find(has_name) {
+        None | Some((.., Operation::LockOrElection, _)) => Operation::Maintenance,
+        Some((.., operation, _)) => *operation,
+    }
 }

@@ -2,66 +2,59 @@
 
 use std::error::Error as _;
 use std::marker::PhantomData;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use laconic_mvcc::Error;
 use prost::Message;
-use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::arriving::Arriving;
-use super::batches::{Batch, Batches};
-use super::call::{Answer, Call};
+use super::call::Call;
 use super::codec::{Codec, decode};
 use super::messages::Messages;
-use super::meter::CallKind;
-use crate::api::answers::{Answers, Room};
+use crate::api::answers::{CallKind, Outflow, Outlet, Reservation};
 use crate::api::context::Api;
-use crate::api::outlet::{Delivery, Outlet, SMALL_BYTES};
 use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
-/// Starts a method's handler, and returns the answer with its stream of responses.
-pub type Start = fn(Input) -> Answer;
+/// Starts a method's handler, and returns its stream of responses.
+pub type Start = fn(Input) -> Outflow;
 
 /// A call whose streams are not open yet.
 pub struct Input {
     pub call: Call,
     pub codec: Codec,
     pub body: Body,
+    pub reservation: Arc<Reservation>,
 }
 
 type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
     /// Passes the streams to `handler`. It is dropped when the client leaves.
-    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> Answer
+    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> Outflow
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let Input { call, codec, body } = self;
+        let Input { call, codec, body, reservation } = self;
         let failure = ReadFailure::default();
         let messages = codec.split(Arriving::of_grpc(body, &call), call.max_message_bytes());
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
-        let outlet = Arc::<Outlet>::default();
-        // With room for one batch, a client that does not read stops its handler.
-        let (sender, batches) = mpsc::channel(1);
+
+        let outlet = reservation.open_outlet();
         let responses = Responses {
             codec,
-            batches: sender.clone(),
-            answers: call.api().answers.clone(),
-            outlet: Arc::downgrade(&outlet),
+            reservation: reservation.clone(),
+            outlet: outlet.clone(),
             response: PhantomData,
         };
-        let handler = Box::pin(handler(call.api().clone(), requests, responses));
-        tasks::spawn(supervise(call, handler, sender, failure));
 
-        let mut answer = codec.answer(Body::new(Batches::new(batches)));
-        answer.extensions_mut().insert(Delivery { outlet, for_member: None, for_connection: None });
-        answer
+        let handler = Box::pin(handler(call.api().clone(), requests, responses));
+        tasks::spawn(reservation.scope(supervise(call, handler, outlet.clone(), failure)));
+        Outflow::new(outlet)
     }
 }
 
@@ -105,40 +98,39 @@ impl<Q: Message + Default> Requests<Q> {
 /// The responses of a stream.
 pub struct Responses<R> {
     codec: Codec,
-    batches: mpsc::Sender<Result<Batch, Status>>,
-    answers: Arc<Answers>,
-    outlet: Weak<Outlet>,
+    reservation: Arc<Reservation>,
+    outlet: Arc<Outlet>,
     response: PhantomData<fn(R)>,
 }
 
 impl<R: Message> Responses<R> {
-    /// Sends a response when the client has room for it.
-    pub async fn send(&self, response: R) -> Result<(), Error> {
-        self.send_all(vec![response], None).await
+    /// The room for the next responses. A handler reserves that room before it loads large values.
+    pub fn reservation(&self) -> &Reservation {
+        &self.reservation
     }
 
-    /// Sends several responses in one write to the connection, when the client has room.
-    /// The caller may have `reserved` room before it has built them.
-    pub async fn send_all(
-        &self,
-        responses: Vec<R>,
-        reserved: Option<Box<Room>>,
-    ) -> Result<(), Error> {
+    /// Sends one response, as [`Responses::send_all`] does.
+    pub async fn send(&self, response: R) -> Result<(), Error> {
+        self.send_all(vec![response]).await
+    }
+
+    /// Sends several responses in one write to the connection. Returns when the client has nearly
+    /// all of them, so a client that does not read stops the handler before it loads any more.
+    pub async fn send_all(&self, responses: Vec<R>) -> Result<(), Error> {
         let bytes = responses.iter().map(Message::encoded_len).sum();
         SERIES.client_bytes_sent.increment(bytes as u64);
-        let mut room = reserved.filter(|_| bytes >= SMALL_BYTES);
-        if room.is_none() && bytes >= SMALL_BYTES {
-            room = Some(Box::pin(self.answers.room_for_stream(bytes as u64)).await.into());
+        self.reservation.reserve(bytes as u64).await?;
+
+        match self.codec.encode(responses, bytes).await {
+            Ok(parcels) => self.reservation.send(parcels, &self.outlet),
+            Err(status) => {
+                self.outlet.end(Err(status));
+                return Err(Error::Stopped);
+            }
         }
-        if let Some(room) = &mut room {
-            room.ticket.set_cost(bytes as u64);
-            room.send_through(self.outlet.clone());
-        }
-        // Until they are encoded, the responses may share their values with those of other streams.
-        let place = self.batches.reserve().await.map_err(|_| Error::Stopped)?;
-        let encoded = self.codec.encode(responses, bytes).await;
-        place.send(encoded.map(|encoded| Batch { encoded, room }));
-        Ok(())
+
+        self.outlet.until_drained().await;
+        if self.outlet.is_closed() { Err(Error::Stopped) } else { Ok(()) }
     }
 }
 
@@ -146,13 +138,13 @@ impl<R: Message> Responses<R> {
 async fn supervise(
     call: Call,
     handler: BoxFuture<Result<(), Error>>,
-    batches: mpsc::Sender<Result<Batch, Status>>,
+    outlet: Arc<Outlet>,
     failure: ReadFailure,
 ) {
     let served = async {
         let result = tokio::select! {
             biased;
-            () = batches.closed() => return Err(Status::cancelled("")),
+            () = outlet.until_closed() => return Err(Status::cancelled("")),
             result = call.serve(handler) => result,
             error = call.until_leaderless() => Err(error),
             status = call.until_evicted() => return Err(status),
@@ -162,9 +154,5 @@ async fn supervise(
             None => result.map_err(|error| call.status(error, CallKind::Stream)),
         }
     };
-    let result = call.meter(CallKind::Stream).run(served).await;
-    if let Err(status) = result {
-        // This fails if the client has left.
-        let _ = batches.send(Err(status)).await;
-    }
+    outlet.end(call.meter(CallKind::Stream).run(served).await);
 }

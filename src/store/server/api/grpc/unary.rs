@@ -5,20 +5,19 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use http_body_util::StreamBody;
-use hyper::body::Frame;
 use laconic_mvcc::Error;
+use laconic_mvcc::api::{Request, TxnRequest, TxnResponse};
 use prost::Message;
 use prost::bytes::Bytes;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::arriving::Arriving;
-use super::backlog::{Backlog, Reservation, Size};
-use super::call::{Answer, Call};
-use super::codec::{AnyResponse, Codec, decode, trailers};
-use super::meter::{CallKind, Meter};
+use super::call::Call;
+use super::codec::{AnyResponse, Codec, Reply, decode};
+use super::meter::Meter;
 use super::parts;
+use crate::api::answers::{CallKind, Outflow, Reservation, SMALL_BYTES};
 use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 use crate::telemetry::metrics::SERIES;
@@ -32,7 +31,7 @@ type Started = Result<BoxFuture<Result<Output, Error>>, Status>;
 /// A request that is not decoded yet.
 pub struct Input<'a> {
     api: &'a Arc<Api>,
-    backlog: &'a Backlog,
+    reservation: &'a Arc<Reservation>,
     meter: &'a Meter,
     message: Bytes,
 }
@@ -41,13 +40,12 @@ pub struct Input<'a> {
 pub struct Output {
     response: AnyResponse,
     bytes: usize,
-    reservation: Option<Box<Reservation>>,
 }
 
 impl Output {
-    fn new(response: impl Message + 'static, reservation: Option<Box<Reservation>>) -> Output {
+    fn new(response: impl Message + 'static) -> Output {
         let bytes = response.encoded_len();
-        Output { response: AnyResponse(Box::new(response)), bytes, reservation }
+        Output { response: AnyResponse(Box::new(response)), bytes }
     }
 }
 
@@ -59,18 +57,25 @@ impl Input<'_> {
         R: Message + 'static,
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
-        let request = decode(self.message)?;
-        let api = self.api.clone();
-        Ok(Box::pin(async move { Ok(Output::new(handler(api, request).await?, None)) }))
+        let request = decode(self.message.clone())?;
+        self.run(handler, request)
     }
 
-    /// Passes the request to a `handler` whose response can be large. That waits for room in the
-    /// connection's backlog.
-    pub fn pass_to_large<Q, R, F>(
-        self,
-        handler: fn(Arc<Api>, Q) -> F,
-        size_of: fn(&Q) -> Size,
-    ) -> Started
+    /// Passes a transaction to `handler`. The metrics count it as a read if it writes nothing.
+    pub fn pass_to_txn<F>(self, handler: fn(Arc<Api>, TxnRequest) -> F) -> Started
+    where
+        F: Future<Output = Result<TxnResponse, Error>> + Send + 'static,
+    {
+        let txn: TxnRequest = decode(self.message.clone())?;
+        if !txn.operations().any(Request::writes) {
+            self.meter.count_as_read();
+        }
+        self.run(handler, txn)
+    }
+
+    /// Passes the request to a `handler` that only reads, and that does not know the size of its
+    /// response in advance. A response that has no room is dropped, and built again when it has.
+    pub fn repeat_until_it_fits<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
     where
         Q: Message + Default + Clone + 'static,
         R: Message + 'static,
@@ -78,27 +83,29 @@ impl Input<'_> {
     {
         let request: Q = decode(self.message)?;
         let api = self.api.clone();
-        Ok(match size_of(&request) {
-            Size::Small => {
-                Box::pin(async move { Ok(Output::new(handler(api, request).await?, None)) })
+        let reservation = self.reservation.clone();
+        Ok(Box::pin(async move {
+            loop {
+                let output = Output::new(handler(api.clone(), request.clone()).await?);
+                let bytes = output.bytes as u64;
+                if reservation.try_reserve(bytes) {
+                    return Ok(output);
+                }
+
+                drop(output);
+                reservation.reserve(bytes).await?;
             }
-            Size::LargeWrite => {
-                let backlog = self.backlog.clone();
-                Box::pin(async move {
-                    let (response, reserved) = backlog.around_write(handler(api, request)).await?;
-                    Ok(Output::new(response, reserved))
-                })
-            }
-            Size::LargeRead => {
-                self.meter.count_as_read();
-                let backlog = self.backlog.clone();
-                Box::pin(async move {
-                    let read = || handler(api.clone(), request.clone());
-                    let (response, reservation) = backlog.fit(read).await?;
-                    Ok(Output::new(response, reservation))
-                })
-            }
-        })
+        }))
+    }
+
+    fn run<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F, request: Q) -> Started
+    where
+        Q: Send + 'static,
+        R: Message + 'static,
+        F: Future<Output = Result<R, Error>> + Send + 'static,
+    {
+        let api = self.api.clone();
+        Ok(Box::pin(async move { Ok(Output::new(handler(api, request).await?)) }))
     }
 }
 
@@ -107,22 +114,28 @@ pub struct Unary<'a> {
     pub call: &'a Call,
     pub codec: Codec,
     pub start: Start,
-    pub backlog: &'a Backlog,
+    pub reservation: Arc<Reservation>,
 }
 
 impl Unary<'_> {
     /// Reads the request from `body`, and answers it.
-    pub async fn serve(&self, body: Body) -> Result<Answer, Status> {
+    pub async fn serve(&self, body: Body) -> Result<Reply, Status> {
         let output = self.run(body).await.inspect_err(|it| self.call.count_bad_request(it))?;
         SERIES.client_bytes_sent.increment(output.bytes as u64);
         self.call.account().on_answered(output.bytes);
-        let encoded = self.codec.encode([output.response], output.bytes).await?;
-        let frames = [Ok(Frame::data(encoded)), trailers(Ok(())).map(Frame::trailers)];
-        let mut answer = self.codec.answer(Body::new(StreamBody::new(tokio_stream::iter(frames))));
-        if let Some(reservation) = output.reservation {
-            answer.extensions_mut().insert(reservation.into_delivery(self.call.account().clone()));
+
+        let mut parcels = self.codec.encode([output.response], output.bytes).await?;
+        if let [only] = &mut parcels[..]
+            && only.bytes() < SMALL_BYTES
+        {
+            return Ok(Reply::Small(only.take_piece()));
         }
-        Ok(answer)
+
+        let outlet = self.reservation.open_outlet();
+        outlet.keep_open(self.call.account().clone());
+        self.reservation.send(parcels, &outlet);
+        outlet.end(Ok(()));
+        Ok(Reply::Flowing(Outflow::new(outlet)))
     }
 
     /// Handles the call within its deadline, and counts it in the metrics.
@@ -144,10 +157,13 @@ impl Unary<'_> {
         let message = requests.single().await.map_err(|cause| self.call.unreadable(cause))?;
         self.call.account().set_request_bytes(message.len() as u64);
         let api = self.call.api();
-        if parts::are_too_many(self.call.path(), &message, api.flags.max_txn_ops) {
+        if parts::are_too_many(self.call.method().operation, &message, api.flags.max_txn_ops) {
             return Err(self.call.status(Error::TooManyOps, CallKind::Unary));
         }
-        let handler = (self.start)(Input { api, backlog: self.backlog, meter, message })?;
-        self.call.serve(handler).await.map_err(|error| self.call.status(error, CallKind::Unary))
+
+        let handler = (self.start)(Input { api, reservation: &self.reservation, meter, message })?;
+        let served = pin!(self.call.serve(handler));
+        let output = self.reservation.clone().scope(served).await;
+        output.map_err(|error| self.call.status(error, CallKind::Unary))
     }
 }

@@ -9,15 +9,13 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
-use laconic_mvcc::watch::{Watchers, refusal};
-use prost::Message;
+use laconic_mvcc::watch::{PollError, Watchers, refusal};
 use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
 use super::watch_requests::WatchRequests;
-use crate::api::answers::{self, Room};
 use crate::api::context::Api;
 use crate::member::values::Patience;
 use crate::tasks;
@@ -25,9 +23,6 @@ use crate::telemetry::account;
 use crate::telemetry::metrics::{SERIES, WatchStream};
 use crate::telemetry::sensors::held_locks::lock_of;
 use crate::telemetry::sensors::holdings::Holding;
-
-/// The old values of one revision can have any size, so only a few streams may load some at once.
-const OLD_VALUE_BYTES: u64 = answers::MAX_BYTES / 8;
 
 const TOO_MANY: &str = "too many watchers";
 
@@ -41,7 +36,7 @@ pub async fn watch(
     let _counted = WatchStream::open();
     let mut requests = WatchRequests::new(api.clone(), requests);
     let woken = Arc::new(Notify::new());
-    let mut stream = StreamWatchers::new(&api, woken.clone());
+    let mut stream = StreamWatchers::new(&api, &responses, woken.clone());
     let mut rare_changes = api.audience.subscribe_to_rare_changes();
     let mut ticks = progress_ticks(api.flags.watch_progress_notify_interval);
     // A client may close its side and still want events.
@@ -70,7 +65,7 @@ pub async fn watch(
             }
             SERIES.events.increment(ready.iter().map(|it| it.events.len() as u64).sum());
             account::note_events(ready.iter().flat_map(|response| &response.events));
-            stream.send(ready, &responses).await?;
+            stream.send(ready).await?;
         }
     }
 }
@@ -97,10 +92,7 @@ struct StreamWatchers<'a> {
     holding: Holding,
     /// The IDs of those that wait for a lock. The first one opens their holding.
     waiters: Option<(HashSet<i64>, Holding)>,
-    /// Whether any of them has asked for `prev_kv`.
-    wants_old_values: bool,
-    /// The room of the responses that the last poll has read from the disk.
-    room: Option<Box<Room>>,
+    responses: &'a Responses<WatchResponse>,
 }
 
 /// Whether `request` is how etcd's client library waits for a lock or an election: it watches the
@@ -112,7 +104,11 @@ fn waits_for_lock(request: &WatchCreateRequest, keys: &Keys) -> bool {
 
 impl<'a> StreamWatchers<'a> {
     /// `woken` is notified when a watcher may have new events.
-    fn new(api: &'a Api, woken: Arc<Notify>) -> StreamWatchers<'a> {
+    fn new(
+        api: &'a Api,
+        responses: &'a Responses<WatchResponse>,
+        woken: Arc<Notify>,
+    ) -> StreamWatchers<'a> {
         let max_bytes = api.flags.max_request_bytes as usize;
         let watchers =
             Watchers::new(&api.audience.watch_index, max_bytes, move || woken.notify_one());
@@ -125,8 +121,7 @@ impl<'a> StreamWatchers<'a> {
             permits: Vec::new(),
             holding,
             waiters: None,
-            wants_old_values: false,
-            room: None,
+            responses,
         }
     }
 
@@ -136,6 +131,11 @@ impl<'a> StreamWatchers<'a> {
             Some(ready) => Ok(ready),
             None => Box::pin(self.poll_patiently()).await,
         };
+        if ready.as_ref().is_ok_and(Vec::is_empty) {
+            // The stream may now be idle for long.
+            self.responses.reservation().release();
+        }
+
         if self.permits.len() > self.watchers.count() {
             self.permits.truncate(self.watchers.count());
             self.holding.reduce_to(self.watchers.count());
@@ -155,19 +155,15 @@ impl<'a> StreamWatchers<'a> {
     }
 
     /// Sends `ready` when the client has room, and shows the history how far behind it is.
-    async fn send(
-        &mut self,
-        ready: Vec<WatchResponse>,
-        responses: &Responses<WatchResponse>,
-    ) -> Result<(), Error> {
+    async fn send(&mut self, ready: Vec<WatchResponse>) -> Result<(), Error> {
         ready.iter().filter(|response| response.canceled).for_each(|it| self.on_canceled(it));
         let events = ready.iter().filter_map(|response| response.events.last()?.kv.as_ref());
         let Some(revision) = events.map(|version| version.mod_revision).min() else {
-            return responses.send_all(ready, self.room.take()).await;
+            return self.responses.send_all(ready).await;
         };
         let clock = self.api.profiler.clock;
         self.holding.begin_send(clock.now(), revision, self.watchers.behind());
-        responses.send_all(ready, self.room.take()).await?;
+        self.responses.send_all(ready).await?;
         self.holding.end_send(clock.now(), self.watchers.behind() > 0);
         Ok(())
     }
@@ -197,36 +193,45 @@ impl<'a> StreamWatchers<'a> {
         self.api.profiler.count_error(&account::client(), Operation::Watch, &prefix, error);
     }
 
+    /// Polls until the next events have room, and their values can be read.
     async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut patience = Patience::new(&self.api.node);
         loop {
-            // A stream that waited for room with its responses in hand would escape the bound.
-            let one_value = u64::from(self.api.flags.max_request_bytes);
-            let most = if self.wants_old_values { OLD_VALUE_BYTES } else { one_value };
-            let room = self.api.answers.room_for_stream(most.max(1)).await;
-            let ready = tasks::aside_for_disk(|| self.poll_slowly()).await;
-            let bytes: usize = ready.iter().flatten().map(Message::encoded_len).sum();
-            self.room = (bytes > 0).then(|| Box::new(room));
-            if let Some(room) = &mut self.room {
-                room.ticket.set_cost(bytes as u64);
-            }
-            if !patience.waits_after(ready.as_ref().err().copied()).await {
-                return ready;
+            match tasks::aside_for_disk(|| self.poll_slowly()).await {
+                Ok(ready) => return Ok(ready),
+                Err(PollError::NeedsRoom(bytes)) => {
+                    self.responses.reservation().reserve(bytes).await?;
+                }
+                Err(PollError::Failed(error)) => {
+                    self.responses.reservation().release();
+                    if !patience.waits_after(Some(error)).await {
+                        return Err(error);
+                    }
+                }
             }
         }
     }
 
     fn poll_if_quick(&mut self) -> Option<Vec<WatchResponse>> {
         let state = &self.api.node.view().state;
-        if self.guard.has_checked(state) { self.watchers.poll_if_quick(&state.keys) } else { None }
+        if !self.guard.has_checked(state) {
+            return None;
+        }
+        let reservation = self.responses.reservation();
+        self.watchers.poll_if_quick(&state.keys, &|bytes| reservation.try_reserve(bytes))
     }
 
-    fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, Error> {
+    fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, PollError> {
         let state = &self.api.node.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
         let revoked = self.guard.revoke(self.api, state, &mut self.watchers)?;
-        // A poll can fail, and must not take these with it. The next one follows at once.
-        if revoked.is_empty() { self.watchers.poll(&state.keys) } else { Ok(revoked) }
+        if !revoked.is_empty() {
+            // A poll can fail, and must not take these with it. The next one follows at once.
+            return Ok(revoked);
+        }
+
+        let reservation = self.responses.reservation();
+        self.watchers.poll_within(&state.keys, &|bytes| reservation.try_reserve(bytes))
     }
 
     async fn on_request(&mut self, request: WatchRequest) -> Option<WatchResponse> {
@@ -256,7 +261,6 @@ impl<'a> StreamWatchers<'a> {
             return refusal(keys, TOO_MANY);
         };
         self.permits.push(permit);
-        self.wants_old_values |= request.prev_kv;
         self.holding.add(&request.key);
         let client = account::client();
         self.api

@@ -1,0 +1,71 @@
+//! The size of a response, from the index alone. A member reserves that much memory before it loads
+//! any value (rule R87).
+
+use std::cell::Cell;
+
+use super::keys::Keys;
+use super::range;
+use super::read_limit::{ReadLimit, returned_bytes};
+use crate::api::Request;
+use crate::error::Error;
+
+/// The memory that the ranges of one request need.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RangeSizes {
+    /// The bytes that the ranges return. Of a transaction's branches, the larger one counts.
+    pub returned: u64,
+    /// The bytes that the ranges load in order to sort by value.
+    pub sorted: u64,
+}
+
+impl RangeSizes {
+    /// The sizes for `request`, unless it may read too much.
+    pub(super) fn of(keys: &Keys, request: &Request) -> Result<RangeSizes, Error> {
+        let sorted = Cell::new(0);
+        let count_range = |request: &Request, limit: &mut ReadLimit| {
+            let Request::Range(request) = request else { return Ok(()) };
+            match range::measure(keys, request, limit) {
+                Ok(bytes) => sorted.set(sorted.get() + bytes),
+                Err(Error::ReadsTooMuch) => return Err(Error::ReadsTooMuch),
+                // Other errors depend on the state in which the request will run.
+                Err(_) => {}
+            }
+            Ok(())
+        };
+
+        let whole = ReadLimit::of(keys);
+        let mut left = whole;
+        left.estimate(keys, request, &count_range)?;
+        Ok(RangeSizes { returned: left.bytes_since(whole), sorted: sorted.get() })
+    }
+
+    /// The most that any request loads from `keys` before it is refused.
+    pub fn largest(keys: &Keys) -> RangeSizes {
+        let bytes = ReadLimit::of(keys).bytes();
+        RangeSizes { returned: bytes, sorted: bytes }
+    }
+}
+
+/// The memory of the previous versions that the write `request` would return now.
+pub fn old_value_bytes(request: &Request, keys: &Keys) -> u64 {
+    let mut bytes = 0;
+    add_old_values(request, keys, &mut bytes);
+    bytes
+}
+
+fn add_old_values(request: &Request, keys: &Keys, bytes: &mut u64) {
+    // Thousands of deletions may name the same keys, but no response exceeds this limit.
+    if *bytes >= ReadLimit::of(keys).bytes() {
+        return;
+    }
+
+    match request {
+        Request::Put(put) if put.prev_kv => *bytes += keys.get(&put.key).map_or(0, returned_bytes),
+        Request::DeleteRange(deletion) if deletion.prev_kv => {
+            let deleted = keys.range(&deletion.key, &deletion.range_end, keys.revision());
+            *bytes += deleted.map(returned_bytes).sum::<u64>();
+        }
+        Request::Txn(txn) => txn.operations().for_each(|it| add_old_values(it, keys, bytes)),
+        Request::Put(_) | Request::DeleteRange(_) | Request::Range(_) => {}
+    }
+}

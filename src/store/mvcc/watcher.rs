@@ -1,0 +1,268 @@
+//! One watcher: a position in the history, and the events that follow that position.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use prost::Message;
+
+use crate::api::{Event, KeyValue, SharedEvent, WatchCreateRequest, WatchResponse, filter};
+use crate::error::Error;
+use crate::key_range::KeyRange;
+use crate::state::{Change, Keys, Revision, Version, returned_bytes};
+use crate::topics::TopicShare;
+use crate::watch_cache::{EventCache, Selection};
+use crate::watch_index::Trigger;
+use crate::watch_keys::KeyShare;
+use crate::watch_response::{compacted, response};
+
+/// A response takes no further revision once it is this large. One revision is never split, unless
+/// the client asked for fragments.
+pub const RESPONSE_BYTES: u64 = 256 << 10;
+/// The most revisions in one response, as in etcd.
+const RESPONSE_REVISIONS: usize = 1_000;
+
+/// Says whether the member has memory for responses with this many bytes (rule R87).
+pub type HasRoom<'a> = &'a dyn Fn(u64) -> bool;
+
+/// Why a poll has not returned the next events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PollError {
+    /// The events need room for this many bytes. None of their values was loaded.
+    NeedsRoom(u64),
+    /// A value could not be read.
+    Failed(Error),
+}
+
+impl From<Error> for PollError {
+    fn from(error: Error) -> PollError {
+        PollError::Failed(error)
+    }
+}
+
+/// The revisions in which a watcher may have events.
+#[derive(Clone, Copy, Debug)]
+pub struct Span {
+    pub first: Revision,
+    pub last: Revision,
+}
+
+impl Span {
+    /// No revisions. A watcher with this span is polled only for its progress notification.
+    pub const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
+}
+
+#[derive(Debug)]
+pub struct Watcher {
+    pub request: WatchCreateRequest,
+    pub range: Arc<KeyRange>,
+    _shares: (KeyShare, TopicShare),
+    /// Its latest trigger in the index.
+    pub trigger: Trigger,
+    /// The first revision whose events it may still get.
+    pub next: Revision,
+    /// The compacted revision at its creation. Nothing before it may be sent.
+    compacted: Revision,
+    /// Whether it got events since the last tick.
+    pub is_active: bool,
+    /// Whether its periodic progress notification is due.
+    pub owes_progress: bool,
+}
+
+/// What one poll reads.
+#[derive(Clone, Copy)]
+pub struct Reading<'a> {
+    pub keys: &'a Keys,
+    /// The last revision that both `keys` and the index have. Nothing later is sent.
+    pub through: Revision,
+    pub patience: Patience,
+    pub steps: &'a Cell<u64>,
+    pub cache: &'a EventCache,
+    pub has_room: HasRoom<'a>,
+}
+
+/// Whether a poll may wait for values.
+#[derive(Clone, Copy)]
+pub enum Patience {
+    /// A value counts as being repaired if it is not at hand, or would make the response large.
+    None,
+    WaitForDisk,
+}
+
+/// The versions of one event, whose values are not loaded yet.
+struct Planned<'a> {
+    new: &'a Version,
+    old: Option<&'a Version>,
+}
+
+impl<'a> Planned<'a> {
+    /// The event for `change`, if that event is `wanted`.
+    fn of(change: &'a Change, wanted: &Selection) -> Option<Planned<'a>> {
+        let numbers = change.new.numbers();
+        let is_hidden =
+            if numbers.is_deletion() { wanted.hides_deletions } else { wanted.hides_puts };
+        if is_hidden {
+            return None;
+        }
+
+        // A transaction can delete a key and create it again. The new key has no previous version.
+        let is_creation = numbers.version == 1;
+        let shows_old = wanted.shows_old_after.is_some_and(|after| change.revision() > after);
+        let old = change.old.as_ref().filter(|_| shows_old && !is_creation);
+        Some(Planned { new: &change.new, old })
+    }
+}
+
+/// The events of one response, as the index has them.
+#[derive(Default)]
+struct Plan<'a> {
+    events: Vec<Planned<'a>>,
+    /// The memory that the events will take.
+    bytes: u64,
+    /// The first revision that did not fit, if there is one.
+    rest_from: Option<Revision>,
+}
+
+impl<'a> Plan<'a> {
+    fn of(changes: impl Iterator<Item = &'a Change>, wanted: &Selection) -> Plan<'a> {
+        let mut plan = Plan::default();
+        let mut revisions = 0;
+        let mut newest = 0;
+        for change in changes {
+            let is_new_revision = change.revision() > newest;
+            let is_full = plan.bytes >= RESPONSE_BYTES || revisions == RESPONSE_REVISIONS;
+            if is_new_revision && is_full {
+                plan.rest_from = Some(change.revision());
+                break;
+            }
+
+            let Some(event) = Planned::of(change, wanted) else { continue };
+            if is_new_revision {
+                newest = change.revision();
+                revisions += 1;
+            }
+            plan.bytes += returned_bytes(event.new) + event.old.map_or(0, returned_bytes);
+            plan.events.push(event);
+        }
+        plan
+    }
+}
+
+impl Reading<'_> {
+    fn reserve(&self, bytes: u64) -> Result<(), PollError> {
+        if (self.has_room)(bytes) { Ok(()) } else { Err(PollError::NeedsRoom(bytes)) }
+    }
+
+    fn event(&self, planned: &Planned) -> Result<SharedEvent, Error> {
+        let kv = Some(self.load(planned.new)?);
+        let prev_kv = match planned.old.map(|old| self.load(old)) {
+            // Replacing a lost value must not end the watchers of its key.
+            Some(Err(Error::Unreadable)) => None,
+            loaded => loaded.transpose()?,
+        };
+        Ok(Event { is_delete: planned.new.numbers().is_deletion(), kv, prev_kv }.into())
+    }
+
+    fn load(&self, version: &Version) -> Result<KeyValue, Error> {
+        match self.patience {
+            Patience::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
+            Patience::WaitForDisk => self.keys.load(version),
+        }
+    }
+}
+
+impl Watcher {
+    pub const fn new(
+        request: WatchCreateRequest,
+        range: Arc<KeyRange>,
+        shares: (KeyShare, TopicShare),
+        trigger: Trigger,
+        compacted: Revision,
+    ) -> Watcher {
+        Watcher {
+            next: request.start_revision,
+            request,
+            range,
+            _shares: shares,
+            trigger,
+            compacted,
+            is_active: false,
+            owes_progress: false,
+        }
+    }
+
+    /// Its next response. It has no events outside `span`.
+    pub fn poll(
+        &mut self,
+        reading: Reading,
+        span: Span,
+    ) -> Result<Option<WatchResponse>, PollError> {
+        let keys = reading.keys;
+        let id = self.request.watch_id;
+        let span = Span { first: span.first.max(self.next), ..span };
+        let oldest = self.compacted.max(keys.history_from());
+        let may_have_lost_events = span.first <= span.last && span.first < oldest;
+        if may_have_lost_events {
+            return Ok(Some(compacted(id, keys)));
+        }
+        let events = match self.take_events(reading, span, oldest) {
+            // The other members have dropped what is compacted, so they cannot repair it.
+            Err(PollError::Failed(Error::Unreadable)) if span.first < keys.compacted() => {
+                return Ok(Some(compacted(id, keys)));
+            }
+            taken => taken?,
+        };
+        if !events.is_empty() {
+            self.is_active = true;
+        }
+        let is_up_to_date = self.next == reading.through + 1;
+        let notifies = self.owes_progress && is_up_to_date;
+        self.owes_progress = false;
+        if events.is_empty() && !notifies {
+            return Ok(None);
+        }
+        // Some clients resume after the header's revision, so it never exceeds what was delivered.
+        Ok(Some(WatchResponse { events, ..response(id, self.next - 1) }))
+    }
+
+    /// Reads the events in `span` that fit into one response, and moves on behind them. The
+    /// versions before the revision `oldest` are compacted.
+    fn take_events(
+        &mut self,
+        reading: Reading,
+        span: Span,
+        oldest: Revision,
+    ) -> Result<Vec<SharedEvent>, PollError> {
+        let Reading { keys, through, steps, cache, .. } = reading;
+        let WatchCreateRequest { key, range_end, filters, prev_kv, .. } = &self.request;
+        let wanted = Selection {
+            revisions: span.first..=span.last.min(through),
+            shows_old_after: prev_kv.then_some(oldest),
+            hides_puts: filters.contains(&filter::NO_PUT),
+            hides_deletions: filters.contains(&filter::NO_DELETE),
+            range: self.range.clone(),
+        };
+        // The index has noted nothing else for it, so it is up to date after these events.
+        let up_to_date = self.next.max(through + 1);
+        if let Some(events) = cache.get(&wanted) {
+            reading.reserve(events.iter().map(|event| event.encoded_len() as u64).sum())?;
+            self.next = up_to_date;
+            return Ok(events);
+        }
+
+        let changes = keys.history_of(key, range_end, wanted.revisions.clone(), steps);
+        let plan = Plan::of(changes, &wanted);
+        // One revision can have any size, and copying a large one would delay other clients.
+        if plan.bytes > RESPONSE_BYTES && matches!(reading.patience, Patience::None) {
+            return Err(Error::Repairing.into());
+        }
+        reading.reserve(plan.bytes)?;
+
+        let events = plan.events.iter().map(|planned| reading.event(planned));
+        let events = events.collect::<Result<Vec<_>, _>>()?;
+        if plan.rest_from.is_none() {
+            cache.keep(wanted, &events);
+        }
+        self.next = plan.rest_from.unwrap_or(up_to_date);
+        Ok(events)
+    }
+}

@@ -1,0 +1,183 @@
+//! Gets the room for a call's next answer, before that answer is loaded.
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use laconic_mvcc::Error;
+
+use super::ledger::Answers;
+use super::outlet::{CallKind, Outlet, Parcel};
+use super::reader::{Reader, Transport};
+use super::room::{COMMON, Gates, Room, SMALL_BYTES, Share, shares_for};
+use crate::api::admission::sender;
+use crate::tasks::locked;
+
+/// The pause before a stream asks a full queue again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+tokio::task_local! {
+    static CURRENT: Arc<Reservation>;
+}
+
+/// The unread answers of one connection.
+pub struct Backlog {
+    answers: Arc<Answers>,
+    gates: Gates,
+    reader: Arc<Reader>,
+}
+
+impl Backlog {
+    pub fn new(answers: Arc<Answers>, transport: Transport) -> Arc<Backlog> {
+        let reader = Arc::new(Reader::new(transport));
+        Arc::new(Backlog { answers, gates: Gates::for_connection(), reader })
+    }
+
+    fn try_take(&self, bytes: u64) -> Option<Room> {
+        shares_for(bytes).find_map(|share| {
+            let in_connection = self.gates.of(share).try_pass(bytes)?;
+            let in_member = self.answers.gates.of(share).try_pass(bytes)?;
+            Some(Room::new(share, bytes, in_member, in_connection))
+        })
+    }
+
+    /// Counts memory that is in use already, even if all shares are full.
+    fn take_now(&self, bytes: u64) -> Room {
+        let in_member = self.answers.gates.of(COMMON).pass(bytes);
+        Room::new(COMMON, bytes, in_member, self.gates.of(COMMON).pass(bytes))
+    }
+
+    async fn take_from(&self, share: Share, bytes: u64) -> Result<Room, Error> {
+        let mut in_connection = self.gates.of(share).arrive(bytes, sender);
+        in_connection.wait().await?;
+
+        let _waiter = self.answers.waiters.add((share, self.reader.clone()));
+        let mut in_member = self.answers.gates.of(share).arrive(bytes, sender);
+        in_member.wait().await?;
+        Ok(Room::new(share, bytes, in_member, in_connection))
+    }
+
+    /// Waits for all shares that are open to this many `bytes`, and takes the first that has room.
+    async fn take(&self, bytes: u64) -> Result<Room, Error> {
+        let waits = shares_for(bytes).map(|share| Box::pin(self.take_from(share, bytes)));
+        let mut waits = Vec::from_iter(waits);
+        let first = poll_fn(|context| {
+            let mut polls = waits.iter_mut().map(|wait| wait.as_mut().poll(context));
+            polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+        });
+
+        tokio::select! {
+            biased;
+            room = first => room,
+            never = self.answers.make_room() => never,
+        }
+    }
+}
+
+/// The form in which a call's answers wait for their client.
+#[derive(Clone, Copy)]
+pub enum Encoding {
+    Protobuf,
+    Json,
+}
+
+/// The room for the next answer of one call. A thread that loads the answer keeps a reference, so
+/// a client that leaves frees no room that is still in use.
+pub struct Reservation {
+    backlog: Arc<Backlog>,
+    kind: CallKind,
+    encoding: Encoding,
+    room: Mutex<Option<Room>>,
+}
+
+impl Reservation {
+    /// A reservation that has no room yet.
+    pub fn new(backlog: Arc<Backlog>, kind: CallKind, encoding: Encoding) -> Arc<Reservation> {
+        Arc::new(Reservation { backlog, kind, encoding, room: Mutex::new(None) })
+    }
+
+    /// Runs the `handler` of this reservation's call.
+    pub fn scope<F: Future>(self: Arc<Self>, handler: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, handler)
+    }
+
+    /// The reservation of the call that this task serves. The member's own writes have none.
+    pub fn current() -> Option<Arc<Reservation>> {
+        CURRENT.try_with(Arc::clone).ok()
+    }
+
+    /// A new outlet for this call's answers.
+    pub fn open_outlet(&self) -> Arc<Outlet> {
+        Outlet::new(self.backlog.reader.clone(), self.kind, self.backlog.answers.holders.clone())
+    }
+
+    /// The memory of an answer that has this many `bytes` before it is encoded.
+    const fn memory_of(&self, bytes: u64) -> u64 {
+        match self.encoding {
+            Encoding::Protobuf => bytes,
+            // Keys and values are in base64.
+            Encoding::Json => bytes + bytes / 3,
+        }
+    }
+
+    /// Gets room for an answer of this many `bytes`, unless that would mean waiting.
+    pub fn try_reserve(&self, bytes: u64) -> bool {
+        let needed = self.memory_of(bytes);
+        if needed < SMALL_BYTES as u64 {
+            return true;
+        }
+
+        // An answer that has grown a little while it waited must not lose its turn.
+        let mut room = locked(&self.room);
+        if room.as_ref().is_some_and(|room| needed <= room.bytes() + room.bytes() / 8) {
+            return true;
+        }
+
+        let Some(larger) = self.backlog.try_take(needed) else { return false };
+        *room = Some(larger);
+        true
+    }
+
+    /// Waits until there is room for an answer of this many `bytes`. That can take as long as other
+    /// clients take to read, so the caller must hold nothing that other calls need.
+    pub async fn reserve(&self, bytes: u64) -> Result<(), Error> {
+        if self.try_reserve(bytes) {
+            return Ok(());
+        }
+        // The box keeps this rare path from enlarging the future of every call.
+        Box::pin(self.wait_for(self.memory_of(bytes))).await
+    }
+
+    async fn wait_for(&self, needed: u64) -> Result<(), Error> {
+        self.release();
+        let room = loop {
+            match self.backlog.take(needed).await {
+                // A full queue must not end a stream.
+                Err(_) if self.kind == CallKind::Stream => tokio::time::sleep(RETRY_PAUSE).await,
+                taken => break taken?,
+            }
+        };
+        *locked(&self.room) = Some(room);
+        Ok(())
+    }
+
+    /// Gives back room that is not needed after all.
+    pub fn release(&self) {
+        *locked(&self.room) = None;
+    }
+
+    /// Passes an answer to `outlet`, with a room of exactly its size. This never waits: the answer
+    /// to a write can be larger than it was when it was measured, and it cannot be built again.
+    pub fn send(&self, parcels: Vec<Parcel>, outlet: &Arc<Outlet>) {
+        let reserved = locked(&self.room).take();
+        let bytes: usize = parcels.iter().map(Parcel::bytes).sum();
+        if bytes < SMALL_BYTES {
+            return outlet.push(parcels, None);
+        }
+
+        let mut room = reserved.unwrap_or_else(|| self.backlog.take_now(bytes as u64));
+        room.resize(bytes as u64);
+        outlet.push(parcels, Some(room));
+    }
+}

@@ -1,0 +1,90 @@
+//! The properties of a gRPC method. The table in `routes` gives all of them for each method.
+
+use std::sync::OnceLock;
+
+use laconic_history::{Act, Operation};
+
+use super::meter::{Counted, MethodSeries, Shape};
+
+/// What a caller needs before the method's handler runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Permission {
+    /// The method never needs a user.
+    Public,
+    /// The handler checks each request, after the errors that etcd reports first.
+    PerRequest,
+    /// Any user. The handler may ask for more.
+    User,
+    /// Any user, according to users that have every acknowledged change (rule R71).
+    CurrentUser,
+    /// The role `root`, according to those users.
+    Root,
+}
+
+/// What a member that has no quorum, or cannot serve, does with a call (rule R72).
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum WithoutQuorum {
+    /// The member answers, also as a learner. An operator needs these calls most at such a time.
+    Answers,
+    /// The member answers that it is not serving.
+    Reports,
+    /// The member answers a serializable request, also as a learner.
+    ReadsLocally,
+    /// The member starts the handler, which fails if it needs the leader.
+    Tries,
+    /// The member sends only etcd's Go client away, because that client resumes the call elsewhere.
+    HandsOver,
+    /// The member sends the client away before it reads the request.
+    Refuses,
+}
+
+/// How long a call lasts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Lasts {
+    /// The client waits for the call's end, so the time of the call is a latency.
+    Briefly,
+    /// The call sends the whole store, at the client's pace.
+    Long,
+    /// The call may never end by itself, so a stopping member interrupts it.
+    UntilStopped,
+    /// The call may never end by itself. At a stop, its handler answers what it has begun.
+    UntilDrained,
+}
+
+/// One method of gRPC.
+pub struct Method {
+    /// `/SERVICE/NAME`.
+    pub path: &'static str,
+    pub shape: Shape,
+    pub permission: Permission,
+    pub without_quorum: WithoutQuorum,
+    pub lasts: Lasts,
+    pub counted: Counted,
+    /// What the budget and the doctor call it.
+    pub operation: Operation,
+    /// What the history remembers of each call.
+    pub act: Option<Act>,
+    pub(super) series: OnceLock<MethodSeries>,
+}
+
+impl Method {
+    /// Its metrics. They appear with the first call.
+    pub(super) fn series(&self) -> &MethodSeries {
+        self.series.get_or_init(|| MethodSeries::new(self.path, self.shape, self.counted))
+    }
+
+    /// Whether a member that is not ready refuses it.
+    pub const fn needs_ready_member(&self) -> bool {
+        !matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::Reports)
+    }
+
+    /// Whether a learner starts its handler.
+    pub const fn is_for_learners(&self) -> bool {
+        matches!(self.without_quorum, WithoutQuorum::Answers | WithoutQuorum::ReadsLocally)
+    }
+
+    /// Whether a call may never end by itself.
+    pub const fn is_open_ended(&self) -> bool {
+        matches!(self.lasts, Lasts::UntilStopped | Lasts::UntilDrained)
+    }
+}
