@@ -182,12 +182,12 @@ impl Admission {
         Box::pin(timeout(self.node.request_timeout(), in_turn)).await.unwrap_or(Err(Error::Timeout))
     }
 
-    /// Waits for the turn of `ticket`. A member that is cut off sends its client away (rule R72).
+    /// Waits for the turn of `ticket`. A member that cannot serve sends its client away (rule R72).
     async fn wait(&self, ticket: &mut Ticket) -> Result<(), Error> {
         let began = self.profiler.clock.now();
         let mut changes = self.audience.subscribe_to_rare_changes();
         let result = loop {
-            if self.node.is_cut_off() {
+            if self.node.cannot_serve() {
                 break Err(Error::CutOff);
             }
             tokio::select! {

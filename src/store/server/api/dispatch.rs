@@ -183,11 +183,11 @@ impl ClientService {
 
     /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
     /// delays that until it is ready. Without a leader that may be never, and the operator needs a
-    /// backup, so the delay is then short. So is that of a member that is cut off.
+    /// backup, so the delay is then short. So is that of a member that cannot serve.
     async fn delay_handshake(&self) {
         let mut views = self.api.node.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
-        let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CutOff;
+        let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CannotServe;
         tokio::select! {
             _ = views.wait_for(can_serve) => return,
             () = sleep_until(until.max(self.elected_by)) => {}
@@ -308,7 +308,7 @@ impl Session {
 
         let call = Call::open(api.clone(), &self.client, method, request.headers()).await;
         let answer = route.answer(call, &self.backlog, request.map(Body::new)).await;
-        if api.node.is_cut_off() && grpc::was_sent_away(&answer) {
+        if api.node.cannot_serve() && grpc::was_sent_away(&answer) {
             self.leave.cancel();
         }
         answer
@@ -322,7 +322,7 @@ impl Session {
 
         let api = &self.service.api;
         // A client that requires a leader expects etcd's error.
-        let is_sent_away = api.node.is_cut_off()
+        let is_sent_away = api.node.cannot_serve()
             && !grpc::requires_leader(headers)
             && grpc::is_sent_away(method, headers);
         if !self.is_admitted.get_or_init(|| api.node.view().is_ready && !is_sent_away) {

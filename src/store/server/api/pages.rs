@@ -160,7 +160,7 @@ async fn why_not_serving(api: &Api) -> Option<&'static str> {
         Some("DISK STALLED")
     } else if api.node.view().leader.is_none() {
         Some("RAFT NO LEADER")
-    } else if !api.node.view().is_ready || api.node.is_cut_off() {
+    } else if !api.node.view().is_ready || api.node.cannot_serve() {
         Some("CATCHING UP")
     } else {
         None

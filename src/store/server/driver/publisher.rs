@@ -70,7 +70,7 @@ impl Publisher {
     /// Whether this member has served clients, and now cannot.
     pub fn sends_clients_away(&self) -> bool {
         let view = self.views.borrow();
-        view.is_ready && view.standing == Standing::CutOff
+        view.is_ready && view.standing == Standing::CannotServe
     }
 
     pub fn set_link(&self, member: Member, state: LinkState) {
@@ -164,7 +164,10 @@ fn wake_streams(
 
 fn log_new_standing(old: Standing, new: Standing, node: &Node) {
     match (old, new) {
-        (Standing::InContact | Standing::Refused | Standing::LastSurvivor, Standing::CutOff) => {
+        (
+            Standing::InContact | Standing::Refused | Standing::LastSurvivor,
+            Standing::CannotServe,
+        ) => {
             let cause = if node.is_left_behind() {
                 "this member cannot store what the others commit"
             } else {
@@ -172,7 +175,7 @@ fn log_new_standing(old: Standing, new: Standing, node: &Node) {
             };
             tracing::warn!("{cause}, so it sends its clients elsewhere");
         }
-        (Standing::CutOff, Standing::InContact) => tracing::info!("this member serves again"),
+        (Standing::CannotServe, Standing::InContact) => tracing::info!("this member serves again"),
         _ => {}
     }
 }

@@ -23,7 +23,7 @@ pub enum Standing {
     InContact,
     /// It cannot serve, and sends its clients away. Either it has had no leader that answers for
     /// longer than that, or its disk has failed and the others commit without it.
-    CutOff,
+    CannotServe,
     /// It has no leader, and the machines of a majority refuse its connections. Those members are
     /// probably down, but a firewall in front of members that serve looks the same.
     Refused,
@@ -157,7 +157,7 @@ impl Contact {
 
         self.is_overdue = !leads && now.since(self.good_at) >= limit(node);
         if self.is_overdue || node.is_left_behind() {
-            Standing::CutOff
+            Standing::CannotServe
         } else {
             Standing::InContact
         }

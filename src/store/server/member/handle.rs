@@ -80,8 +80,8 @@ impl Handle {
     }
 
     /// Whether this member cannot serve, and sends its clients away (rule R72).
-    pub fn is_cut_off(&self) -> bool {
-        self.views.borrow().standing == Standing::CutOff
+    pub fn cannot_serve(&self) -> bool {
+        self.views.borrow().standing == Standing::CannotServe
     }
 
     pub fn is_auth_enabled(&self) -> bool {

@@ -54,7 +54,7 @@ pub async fn may_act_as(
     if is_listed(&logged) {
         return true;
     }
-    if view.leader.is_some() && !handle.is_cut_off() {
+    if view.leader.is_some() && !handle.cannot_serve() {
         // The leader will send the change, and the caller will try again.
         return false;
     }

@@ -246,6 +246,10 @@ impl Call {
     /// Runs `handler` if this member may serve the call, and the client may make it.
     pub async fn serve<T>(&self, handler: BoxFuture<Result<T, Error>>) -> Result<T, Error> {
         let api = &self.api;
+        // A member whose disk has failed still names its leader.
+        if self.requires_leader && api.node.cannot_serve() {
+            return Err(Error::CutOff);
+        }
         if self.requires_leader && api.node.view().leader.is_none() {
             Box::pin(self.wait_for_election()).await?;
         }
@@ -277,7 +281,7 @@ impl Call {
             let View { leader, standing, is_ready, .. } = *self.api.node.view();
             match standing {
                 _ if leader.is_some() => return Ok(()),
-                Standing::CutOff => return Err(Error::CutOff),
+                Standing::CannotServe => return Err(Error::CutOff),
                 Standing::InContact if is_ready => {}
                 Standing::InContact | Standing::Refused | Standing::LastSurvivor => {
                     return Err(Error::NoLeader);
@@ -288,7 +292,7 @@ impl Call {
     }
 
     /// Ends with the error that sends a stream to another member: when it requires a leader, and
-    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member is cut off. The Go
+    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member cannot serve. The Go
     /// client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed =
@@ -298,7 +302,7 @@ impl Call {
         }
         let mut changes = self.api.audience.subscribe_to_rare_changes();
         let mut deadline = None;
-        while !self.api.node.is_cut_off() {
+        while !self.api.node.cannot_serve() {
             let standing = self.api.node.view().standing;
             let lacks_quorum = matches!(standing, Standing::Refused | Standing::LastSurvivor);
             let lacks_leader = self.requires_leader && lacks_quorum;

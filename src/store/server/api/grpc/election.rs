@@ -269,13 +269,13 @@ async fn join_queue(
     joined.await.map_err(|_| Error::Stopped)?
 }
 
-/// Waits until the key of `rival` is gone. A member that is cut off would never see that.
+/// Waits until the key of `rival` is gone. A member that cannot serve would never see that.
 async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
     let mut changes = Changes::of(api, &key, &Bytes::new());
     let mut rare_changes = api.audience.subscribe_to_rare_changes();
     while exists(&api.node.view().state.keys, &key, rival.create_revision()) {
-        if api.node.is_cut_off() {
+        if api.node.cannot_serve() {
             // `CutOff` would tell the client that its call has not started.
             return Err(Error::NoLeader);
         }

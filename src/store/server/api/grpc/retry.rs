@@ -42,7 +42,7 @@ pub fn not_started() -> Status {
     Status::unavailable("there is no connection available")
 }
 
-/// Whether a member that is cut off refuses a call of `method` before it reads the request.
+/// Whether a member that cannot serve refuses a call of `method` before it reads the request.
 pub fn is_sent_away(method: &Method, headers: &HeaderMap) -> bool {
     match method.without_quorum {
         WithoutQuorum::Refuses => true,
