@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -96,15 +97,34 @@ def test_r87_smaller_answers_do_not_wait_for_slow_lists(lab: Lab) -> None:
 
 
 @pytest.mark.extended
-def test_r87_lists_at_100_kb_a_second_are_not_reset(lab: Lab) -> None:
-    member = filled(lab, 60)
+def test_r87_a_client_that_reads_in_bursts_is_not_reset(lab: Lab) -> None:
+    """That is how curl limits its rate."""
+    member = filled(lab, 40)
+    fields = {name: text(key) for name, key in LARGE.items()}
+
+    def count_keys(_: int) -> int:
+        with request(member.address, "/v3/kv/range", fields) as response:
+            burst = response.read(3 * MB)
+            time.sleep(6)
+            return len(json.loads(burst + response.read())["kvs"])
+
+    with ThreadPoolExecutor(6) as pool:
+        assert list(pool.map(count_keys, range(6))) == [40] * 6
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("calls", [1, 20])
+def test_r87_lists_at_100_kb_a_second_are_not_reset(lab: Lab, calls: int) -> None:
+    """Each connection has 60 MiB to read, in this many `calls`."""
+    member = filled(lab, 60 // calls)
     link = Relay(member, 100_000)
-    lists = [lab.connect(link.address).method("Range").future(LARGE, PATIENCE) for _ in range(6)]
-    until(lambda: link.received > 8 * MB)
+    readers = [lab.connect(link.address) for _ in range(7)]
+    lists = [reader.method("Range").future(LARGE, 2 * PATIENCE) for reader in readers * calls]
+    until(lambda: link.received > 18 * MB)
     assert member.metric(WAITING, "answer") > 0
 
     link.speed_up()
-    assert all(len(call.result().kvs) == 60 for call in lists)
+    assert all(len(call.result().kvs) == 60 // calls for call in lists)
 
 
 @pytest.mark.extended

@@ -44,7 +44,7 @@ pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
 pub(crate) use read_limit::returned_bytes;
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
-pub use sizes::{RangeSizes, old_value_bytes};
+pub use sizes::{RangeSizes, written_value_bytes};
 pub use table::{Named, Table};
 pub(crate) use txn::{Client, OnLoss};
 pub use unread::Draft;

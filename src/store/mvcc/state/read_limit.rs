@@ -11,7 +11,7 @@ const SPARE_BYTES: u64 = 64 << 20;
 /// How many keys a request may look at beyond the number in the store.
 const SPARE_VISITS: u64 = 4_000_000;
 /// The memory of a version in a response, besides its key and value.
-const RETURNED_BYTES: u64 = 128;
+pub(super) const RETURNED_BYTES: u64 = 128;
 
 /// The memory that `version` takes in a response. The index knows this without the value.
 pub fn returned_bytes(version: &Version) -> u64 {

@@ -3,10 +3,10 @@
 
 use std::cell::Cell;
 
-use super::keys::Keys;
+use super::keys::{Keys, in_range};
 use super::range;
-use super::read_limit::{ReadLimit, returned_bytes};
-use crate::api::Request;
+use super::read_limit::{RETURNED_BYTES, ReadLimit, returned_bytes};
+use crate::api::{PutRequest, RangeRequest, Request};
 use crate::error::Error;
 
 /// The memory that the ranges of one request need.
@@ -46,11 +46,52 @@ impl RangeSizes {
     }
 }
 
-/// The memory of the previous versions that the write `request` would return now.
-pub fn old_value_bytes(request: &Request, keys: &Keys) -> u64 {
-    let mut bytes = 0;
+/// What the writes of `request` would add to its response now: the previous versions that they
+/// return, and the new versions that its ranges read.
+pub fn written_value_bytes(request: &Request, keys: &Keys) -> u64 {
+    let mut bytes = reread_bytes(request);
     add_old_values(request, keys, &mut bytes);
-    bytes
+    bytes.min(ReadLimit::of(keys).bytes())
+}
+
+/// The most that the ranges of `request` can return of its own puts, which the index lacks.
+fn reread_bytes(request: &Request) -> u64 {
+    if !request.any(|part| matches!(part, Request::Range(_))) {
+        return 0;
+    }
+    let mut puts = Vec::new();
+    let mut ranges = Vec::new();
+    collect(request, &mut puts, &mut ranges);
+
+    // A request can have thousands of both, so each range looks its sum up.
+    puts.sort_unstable_by_key(|put| &put.key);
+    let mut total = 0;
+    let mut bytes_before = vec![total];
+    for put in &puts {
+        total += (put.key.len() + put.value.len()) as u64 + RETURNED_BYTES;
+        bytes_before.push(total);
+    }
+
+    let bytes_in = |range: &RangeRequest| {
+        let first = puts.partition_point(|put| put.key < range.key);
+        let count =
+            puts[first..].partition_point(|put| in_range(&put.key, &range.key, &range.range_end));
+        bytes_before[first + count] - bytes_before[first]
+    };
+    ranges.into_iter().filter(|range| !range.count_only).map(bytes_in).sum()
+}
+
+fn collect<'a>(
+    request: &'a Request,
+    puts: &mut Vec<&'a PutRequest>,
+    ranges: &mut Vec<&'a RangeRequest>,
+) {
+    match request {
+        Request::Put(put) => puts.push(put),
+        Request::Range(range) => ranges.push(range),
+        Request::Txn(txn) => txn.operations().for_each(|it| collect(it, puts, ranges)),
+        Request::DeleteRange(_) => {}
+    }
 }
 
 fn add_old_values(request: &Request, keys: &Keys, bytes: &mut u64) {

@@ -79,7 +79,7 @@ impl Space {
     }
 
     /// Makes the reserve again, if there is room. A member can do without it.
-    pub(crate) fn restore_reserve(&self) {
+    pub fn restore_reserve(&self) {
         let before = self.volume.size(RESERVE).unwrap_or(0);
         let _ = reserve::restore(&*self.volume, self.segment_bytes);
         let after = self.volume.size(RESERVE).unwrap_or(0);

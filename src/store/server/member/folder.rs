@@ -146,6 +146,9 @@ impl OwnFolder {
         let identity = locked(&self.identity);
         self.values.space().make_room(IDENTITY_ROOM_BYTES)?;
         identity.write(&mut self.values.volume().files()?)?;
+
+        // The reserve is as old as the identity, so the same job has probably deleted it.
+        self.values.space().restore_reserve();
         Ok(Some(self.path.join(deleted)))
     }
 

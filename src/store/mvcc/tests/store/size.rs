@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::state::{Members, RangeSizes, State, old_value_bytes};
+use laconic_mvcc::state::{Members, RangeSizes, State, written_value_bytes};
 use laconic_raft::Entry;
 use prost::Message;
 
@@ -134,7 +134,7 @@ fn r87_the_index_gives_the_size_of_a_range() {
         RangeRequest { count_only: true, ..all.clone() },
         RangeRequest { max_mod_revision: 7, ..all.clone() },
         first_by(sort_target::KEY, sort_order::DESCEND),
-        first_by(sort_target::MOD, sort_order::ASCEND),
+        first_by(sort_target::MOD, sort_order::NONE),
         first_by(sort_target::VALUE, sort_order::DESCEND),
     ] {
         let request = Request::Range(range.clone());
@@ -151,5 +151,14 @@ fn r87_the_index_gives_the_size_of_a_range() {
 fn r87_the_index_gives_the_size_of_the_deleted_values() {
     let two_smallest =
         DeleteRangeRequest { key: "18".into(), range_end: "2".into(), prev_kv: true };
-    assert_eq!(old_value_bytes(&Request::DeleteRange(two_smallest), &uneven().keys), 30_260);
+    assert_eq!(written_value_bytes(&Request::DeleteRange(two_smallest), &uneven().keys), 30_260);
+}
+
+#[test]
+fn r87_each_range_counts_the_puts_of_its_own_transaction() {
+    let get =
+        |key: &'static str| Request::Range(RangeRequest { key: key.into(), ..<_>::default() });
+    let puts = [put("c", 871), txn([put("a", 9_871)])];
+    let write = txn(puts.into_iter().chain([get("a"), get("a"), get("b"), everything()]));
+    assert_eq!(written_value_bytes(&write, &uneven().keys), 31_000);
 }

@@ -190,9 +190,10 @@ impl Buf for Chunk {
         }
 
         if let Some(Origin { outlet, taken_at, .. }) = &self.0.origin {
-            outlet.on_progress();
+            let now = Instant::now();
+            outlet.on_progress(now, count);
             if count == self.remaining() {
-                outlet.reader.on_sent(*taken_at);
+                outlet.reader.on_sent(now, *taken_at);
             }
         }
 

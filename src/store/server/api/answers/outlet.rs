@@ -105,8 +105,7 @@ struct State {
     /// The counted bytes that the connection has taken, and has not yet freed.
     in_connection: usize,
     listed: Option<Listed<Weak<Outlet>>>,
-    /// Since when the outlet has had a room without a break, and when it last made progress.
-    behind_since: Instant,
+    /// When the outlet last made progress, or began to wait for its client.
     moved_at: Instant,
     is_closed: bool,
     waker: Option<Waker>,
@@ -163,15 +162,13 @@ impl Outlet {
         kind: CallKind,
         holders: Roster<Weak<Outlet>>,
     ) -> Arc<Outlet> {
-        let now = Instant::now();
         let state = State {
             queue: VecDeque::new(),
             result: None,
             rooms: VecDeque::new(),
             in_connection: 0,
             listed: None,
-            behind_since: now,
-            moved_at: now,
+            moved_at: Instant::now(),
             is_closed: false,
             waker: None,
         };
@@ -202,8 +199,7 @@ impl Outlet {
         let is_counted = room.is_some();
         if is_counted && state.rooms.is_empty() {
             state.listed = Some(self.holders.add(Arc::downgrade(self)));
-            state.behind_since = Instant::now();
-            state.moved_at = state.behind_since;
+            state.moved_at = Instant::now();
         }
         state.rooms.extend(room);
         state.queue.extend(parcels.into_iter().map(|parcel| Queued { parcel, is_counted }));
@@ -273,13 +269,10 @@ impl Outlet {
         Poll::Ready(Next::Data(next))
     }
 
-    /// The connection has sent some bytes.
-    pub(super) fn on_progress(&self) {
-        let now = Instant::now();
-        let mut state = locked(&self.state);
-        state.moved_at = now;
-        let behind_since = if state.rooms.is_empty() { now } else { state.behind_since };
-        self.reader.on_progress(now, behind_since);
+    /// The connection has sent this many `bytes`.
+    pub(super) fn on_progress(&self, now: Instant, bytes: usize) {
+        locked(&self.state).moved_at = now;
+        self.reader.on_progress(now, bytes);
     }
 
     /// The connection has freed this many counted `bytes`.

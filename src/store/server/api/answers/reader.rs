@@ -2,7 +2,7 @@
 //!
 //! The streams of a connection take turns, so on a slow link a stream can wait long for its next
 //! turn. That is no stall. A stream stalls only while its whole connection takes nothing, or while
-//! other streams overtake it, which shows that the client has closed this stream's window.
+//! it misses many turns, which shows that the client has closed this stream's window.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -12,10 +12,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::tasks::locked;
 
-/// How long a stream may stall before its reader counts as stopped. Buffers on the way make slow
-/// progress show in bursts, so a client gets more time once it has shown that it keeps reading.
+/// How long a stream may stall before its reader counts as stopped.
 const MIN_PATIENCE: Duration = Duration::from_secs(2);
-const MAX_PATIENCE: Duration = Duration::from_secs(10);
+const MAX_PATIENCE: Duration = Duration::from_secs(20);
+/// Buffers on the way, and clients that limit their own rate, take much at once and then nothing
+/// for long. So a client also gets the time to read all that it has taken at 100 kB a second.
+const PATIENCE_PER_BYTE_US: u64 = 10;
+/// h2 has several queues, so a stream whose window is open can miss a few rounds too.
+const MISSED_ROUNDS: usize = 8;
 
 /// The protocol of a connection.
 pub enum Transport {
@@ -35,42 +39,47 @@ pub struct Reader {
 struct Progress {
     /// When the connection last took bytes of any stream.
     moved_at: Instant,
-    /// When the connection got the newest of the chunks that it has sent completely.
-    newest_sent: Instant,
-    /// The longest time for which a stream was behind, and was still being read.
-    longest_read: Duration,
+    /// When the latest rounds ended, the newest first. A round ends when the connection has sent a
+    /// chunk that it got during that round, because that chunk has queued behind all other streams.
+    round_ends: [Instant; MISSED_ROUNDS],
+    /// How many bytes the connection has taken.
+    bytes: u64,
 }
 
 impl Reader {
     pub fn new(transport: Transport) -> Reader {
         let now = Instant::now();
-        let progress = Progress { moved_at: now, newest_sent: now, longest_read: Duration::ZERO };
+        let progress = Progress { moved_at: now, round_ends: [now; MISSED_ROUNDS], bytes: 0 };
         Reader { transport, progress: Mutex::new(progress) }
     }
 
-    /// The connection has taken bytes of a stream that has had unsent bytes since `behind_since`.
-    pub fn on_progress(&self, now: Instant, behind_since: Instant) {
+    /// The connection has taken this many `bytes` of any stream.
+    pub fn on_progress(&self, now: Instant, bytes: usize) {
         let mut progress = locked(&self.progress);
         progress.moved_at = now;
-        progress.longest_read = progress.longest_read.max(now - behind_since);
+        progress.bytes += bytes as u64;
     }
 
     /// The connection has sent all of a chunk that it got at `taken_at`.
-    pub fn on_sent(&self, taken_at: Instant) {
-        let mut progress = locked(&self.progress);
-        progress.newest_sent = progress.newest_sent.max(taken_at);
+    pub fn on_sent(&self, now: Instant, taken_at: Instant) {
+        let round_ends = &mut locked(&self.progress).round_ends;
+        if taken_at >= round_ends[0] {
+            round_ends.rotate_right(1);
+            round_ends[0] = now;
+        }
     }
 
     /// How long a stream has stalled that last made progress at `moved_at`.
     pub fn stall(&self, now: Instant, moved_at: Instant) -> Duration {
         let progress = locked(&self.progress);
-        let silent_for = now.saturating_duration_since(progress.moved_at.max(moved_at));
-        let overtaken_by = progress.newest_sent.saturating_duration_since(moved_at);
-        silent_for.max(overtaken_by)
+        let is_passed_over = moved_at < progress.round_ends[MISSED_ROUNDS - 1];
+        let since = if is_passed_over { moved_at } else { moved_at.max(progress.moved_at) };
+        now.saturating_duration_since(since)
     }
 
     /// After a stall of this length, the reader of a stream counts as stopped.
     pub fn patience(&self) -> Duration {
-        MAX_PATIENCE.min(MIN_PATIENCE + locked(&self.progress).longest_read)
+        let earned = Duration::from_micros(locked(&self.progress).bytes * PATIENCE_PER_BYTE_US);
+        MAX_PATIENCE.min(MIN_PATIENCE + earned)
     }
 }

@@ -21,14 +21,16 @@ pub const COMMON: Share = Share { position: 0, bytes: 192 << 20, largest_answer:
 
 /// An answer takes the first share that has room, so the later shares stay free for as long as
 /// possible. Thus no answer waits because much larger answers are read slowly.
-pub const SHARES: [Share; 4] = [
+pub const SHARES: [Share; 5] = [
     COMMON,
     // A page of a list.
     Share { position: 1, bytes: 32 << 20, largest_answer: 16 << 20 },
-    // The largest value, or the events of a watcher that catches up.
+    // The largest value.
     Share { position: 2, bytes: 16 << 20, largest_answer: 2 << 20 },
+    // The events of a watcher that catches up.
+    Share { position: 3, bytes: 8 << 20, largest_answer: 512 << 10 },
     // A usual value, or a part of a backup.
-    Share { position: 3, bytes: 16 << 20, largest_answer: 128 << 10 },
+    Share { position: 4, bytes: 8 << 20, largest_answer: 128 << 10 },
 ];
 
 /// The shares that are open to an answer with this many `bytes`.

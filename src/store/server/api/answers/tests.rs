@@ -51,8 +51,8 @@ fn after(seconds: u64) -> Instant {
 fn r87_large_answers_leave_room_for_smaller_ones() {
     let answers = Answers::new();
     let fill = |bytes| Vec::from_iter(std::iter::from_fn(|| unread(&connect(&answers), bytes)));
-    let held = [64 * MIB, 8 * MIB, MIB, MIB / 8].map(fill);
-    assert_eq!(held.each_ref().map(Vec::len), [3, 4, 16, 128]);
+    let held = [64 * MIB, 8 * MIB, MIB, MIB / 2, MIB / 8].map(fill);
+    assert_eq!(held.each_ref().map(Vec::len), [3, 4, 16, 16, 64]);
 }
 
 #[test]
@@ -101,7 +101,7 @@ async fn r87_a_paused_client_is_not_reset_for_the_memory_of_others() {
     let steady = unread(&connect(&answers), 160 * MIB).unwrap();
     let _wait = waiting(&connect(&answers), 20 * MIB);
 
-    steady.reader.on_progress(after(3_600), Instant::now());
+    steady.reader.on_progress(after(3_600), 1);
     assert!(!answers.look(after(3_599)));
 }
 
@@ -122,12 +122,14 @@ fn r87_a_stream_stalls_only_if_its_connection_is_silent_or_other_streams_overtak
     assert_eq!(reader.stall(at(5), start).as_secs(), 5);
     assert_eq!(reader.patience().as_secs(), 2);
 
-    // The connection is busy with chunks that are as old as this stream's.
-    reader.on_progress(at(60), start);
-    reader.on_sent(start);
-    assert_eq!(reader.stall(at(60), start).as_secs(), 0);
+    // The connection is busy, and this stream's turn comes only after one long round.
+    reader.on_progress(at(60), 800_000);
+    (1..50).for_each(|second| reader.on_sent(at(second), start));
     assert_eq!(reader.patience().as_secs(), 10);
 
-    reader.on_sent(at(50));
-    assert_eq!(reader.stall(at(60), start).as_secs(), 50);
+    for second in 50..57 {
+        assert_eq!(reader.stall(at(60), start).as_secs(), 0);
+        reader.on_sent(at(second + 1), at(second));
+    }
+    assert_eq!(reader.stall(at(60), start).as_secs(), 60);
 }

@@ -292,8 +292,8 @@ impl Call {
     }
 
     /// Ends with the error that sends a stream to another member: when it requires a leader, and
-    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member cannot serve. The Go
-    /// client resumes a watch by itself, so that one need not require a leader.
+    /// none has been possible for [`LEADERLESS_FOR`], or as soon as this member cannot serve. The
+    /// Go client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed =
             self.is_go_client && self.method.without_quorum == WithoutQuorum::HandsOver;

@@ -9,7 +9,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::quota::{self, Freshness, Verdict};
-use laconic_mvcc::state::{Outcome, RangeSizes, State, old_value_bytes};
+use laconic_mvcc::state::{Outcome, RangeSizes, State, written_value_bytes};
 
 use super::reads::read_keys;
 use super::{access, limits};
@@ -80,9 +80,9 @@ async fn cost_of(
     if is_wide { api.scan(check).await } else { check(&api.node.view().state) }
 }
 
-/// What applying `request`, which has this many `bytes`, will cost, and the size of the old values
-/// that it returns. Each of its ranges needs a search of the keys, and each deleted key a look at
-/// the index. So a request that may have very many of those is estimated on another thread.
+/// What applying `request`, which has this many `bytes`, will cost, and the size of the old and new
+/// values that it returns. Each of its ranges needs a search of the keys, and each deleted key a
+/// look at the index. So a request that may have very many of those is estimated on another thread.
 async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
     const BYTES_PER_RANGE: usize = 8;
     let has_ranges = request.has_wide_read() || request.has_wide_delete();
@@ -91,7 +91,7 @@ async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
 
     let cost = tasks::aside_if_many(searches, || cost_to_apply(request, keys)).await;
     let looks = searches + cost as usize;
-    (cost, tasks::aside_if_many(looks, || old_value_bytes(request, keys)).await)
+    (cost, tasks::aside_if_many(looks, || written_value_bytes(request, keys)).await)
 }
 
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
@@ -119,12 +119,9 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     // A write cannot be repeated, so its response needs room before the write begins. That wait
     // comes first, while the write holds nothing that others need, such as its prefix's token.
     let (request, ranges) = check_cost(api, request).await?;
-    let (cost, old_bytes) = estimate(api, &request, bytes).await;
+    let (cost, value_bytes) = estimate(api, &request, bytes).await;
     if let Some(reservation) = Reservation::current() {
-        // A transaction's ranges may also return the values that it puts.
-        let has_range = request.any(|part| matches!(part, Request::Range(_)));
-        let new_bytes = if has_range { bytes as u64 } else { 0 };
-        reservation.reserve(ranges.returned + old_bytes + new_bytes).await?;
+        reservation.reserve(ranges.returned + value_bytes).await?;
     }
 
     // A put that its prefix refuses must not raise the alarm for all.
