@@ -172,6 +172,7 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     assert_serves(member, values)
 
 
+@pytest.mark.extended
 def test_r88_each_start_names_what_an_interrupted_clean_up_has_left(lab: Lab) -> None:
     member, values = flat_member(lab, LAST_FLAT)
     left = ["damaged-log-00000001", "state-00000000000000000999.new", "values-00000099"]
@@ -184,6 +185,7 @@ def test_r88_each_start_names_what_an_interrupted_clean_up_has_left(lab: Lab) ->
         assert member.process.log().count(f"are yours: {', '.join(left)}\n") == starts
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("free_pages", [0, 1])
 def test_r88_a_full_disk_without_a_reserve_is_not_converted(lab: Lab, free_pages: int) -> None:
     member, values = flat_member(lab, LAST_FLAT)
