@@ -139,9 +139,9 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     least_per_commit = {"minimum": least["messages"] / commits}
     check(board, "Messages per commit", per_commit)
     check(board, "Minimum per commit", least_per_commit)
-    check(board, "Messages per commit over time", per_commit | least_per_commit)
+    check(board, "Messages per commit, one-minute window", per_commit | least_per_commit)
     check(board, "Above the minimum", {"above": messages / least["messages"] - 1}, 0.02)
-    check(board, "Messages per read", {"sent": for_reads / reads})
+    check(board, "Messages per read, one-minute window", {"sent": for_reads / reads})
     syncs = {"syncs": spent(report, "syncs") / commits, "minimum": least["syncs"] / commits}
     check(board, "Syncs per commit", syncs)
     parts = {
@@ -157,7 +157,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     causes, sent = rates(every, "sent", cause), rate(every, "sent")
     again = causes.get("resend", 0) + causes.get("retry", 0)
     waste = {"waste": (again + causes.get("catch_up", 0)) / sent, "resends": again / sent}
-    check(board, "Waste", waste, 0.01)
+    check(board, "Waste, one-minute window", waste, 0.01)
     for_writes = sum(purposes[name] for name in ("write", "forward", "notice", "catch_up"))
     used = {"messages_per_commit": for_writes / commits, "messages_per_read": for_reads / reads}
     shares = {name: used[name] / limit for name, limit in zip(used, (2, 8), strict=True)}

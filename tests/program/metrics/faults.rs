@@ -23,7 +23,7 @@ const MOVED: [(&str, &str); 14] = [
     ("Requests waiting for a leader", "the leader is cut off, later killed"),
     ("Truncated entries", "the leader is cut off, with puts under way"),
     ("Lag by follower", "the leader is cut off"),
-    ("Waste", "5 % of messages are lost"),
+    ("Waste, one-minute window", "5 % of messages are lost"),
     ("Resend timeouts", "5 % of messages are lost"),
     ("Late or lost answers", "5 % of messages are lost"),
     ("Lag", "the leader is cut off"),
