@@ -184,7 +184,7 @@ computations() {
     heading "profiles side by side, a search that is interrupted and goes on, a run forked"
     ./laconic profiles show quiet >"$runs/mine.toml"
     ./laconic compare profiles quiet "$runs/mine.toml" -o "$runs/spreads.svg" | tail -n 4
-    local tune=(./laconic tune simple-2 --out "$runs/tuned")
+    local tune=(./laconic tune simple-2 --profile textbook --out "$runs/tuned")
     # With one job the search takes several seconds on any machine.
     exits_with 130 timeout --preserve-status --signal=INT 1 "${tune[@]}" --jobs 1
     "${tune[@]}" | tail -n 14

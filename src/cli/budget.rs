@@ -1,6 +1,7 @@
 //! `laconic budget`: the messages of a run or a served cluster, their minimum, and what to change.
 
 mod arguments;
+mod experiments;
 mod runs;
 #[cfg(feature = "serve")]
 mod served;
@@ -20,6 +21,7 @@ use show::{chart_of, show, status};
 
 pub use arguments::BudgetArguments;
 pub(super) use arguments::{DiffFormat, DifferenceForm};
+pub(super) use experiments::{Plan, SEEDS};
 pub(super) use runs::{analyse, experiment_of};
 
 /// Analyses the runs.

@@ -28,6 +28,7 @@ mod members;
 mod moving;
 mod names;
 mod output;
+mod overrides;
 mod period;
 mod postmortem;
 mod profiles;

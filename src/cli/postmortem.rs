@@ -1,5 +1,6 @@
 //! `laconic postmortem`: analyses a cluster's last failure from black boxes or records.
 
+mod from_faults;
 mod from_records;
 mod served;
 
@@ -30,6 +31,9 @@ keeps 65,536 records: overwritten values are shown as `?`. A run without boxes,
 virtual or imported, is read from its records. In a capture, a member counts as
 failed if it sent nothing in the last three seconds. The boxes of laconic serve
 show no failure (kind none) unless a member has missed another.
+
+If a virtual run had pauses or other faults but no crash, the output has the
+cause of each election instead. Its JSON has only failure and events.
 
 JSON (--json): failure (replica, at_us, kind, silent_for_us), leaders,
 replicas (role, term, last, commit, last_sent, box_ends_us, records, torn),
@@ -69,6 +73,9 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
         #[cfg(not(feature = "serve"))]
         return Err(super::serve::not_built());
     };
+    if let Some(status) = from_faults::explain(folder, arguments.json)? {
+        return Ok(status);
+    }
     let mut evidence = BoxEvidence::collect(folder)?;
     let simulator = evidence.simulator.take();
     let simulator = simulator.as_ref().map(|(start_us, records)| (*start_us, &**records));

@@ -6,6 +6,8 @@ use laconic_budget::read_run;
 use laconic_records::archive::{HistoryError, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record};
 use laconic_sim::external::ExternalRun;
+use laconic_sim::scenario::Scenario;
+use laconic_util::text_file::shell_word;
 use serde_json::Value;
 
 use super::failure::Failure;
@@ -25,6 +27,14 @@ pub enum SavedRun {
 impl SavedRun {
     /// Opens the run in `folder`.
     pub fn open(folder: &Path) -> Result<SavedRun, Failure> {
+        let name = folder.to_string_lossy();
+        let is_scenario_file = folder.is_file() && Scenario::load(&name).is_ok();
+        if is_scenario_file || (!folder.exists() && Scenario::embedded(&name).is_some()) {
+            let command = format!("laconic sim {} --out run", shell_word(&name));
+            let words = format!("is a scenario, not a run: save a run with `{command}`");
+            return Err(Failure::input_at(folder, words));
+        }
+
         if ExternalRun::is_in(folder) {
             return ExternalRun::read(folder).map(SavedRun::External).map_err(Failure::input);
         }

@@ -9,14 +9,16 @@ mod size;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
-use laconic_budget as budget;
+use laconic_budget::blocks::heading;
+use laconic_budget::{self as budget, Block, BudgetReport};
 use laconic_sim::folder::{self, Scratch};
 use laconic_sim::report::RunReport;
-use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::scenario::COURSE;
 use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, claim, complain, open, print, print_styled, write};
+use super::overrides::Overrides;
 use super::trace::{DrawingOptions, draw_run};
 use arguments::Job;
 use campaign::Campaign;
@@ -28,6 +30,7 @@ pub(super) use engines::whole_real_run;
 
 /// Runs what the arguments ask for.
 pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
+    check_replicas(arguments)?;
     let mut jobs = jobs(arguments)?;
     let single = jobs.len() == 1;
     let asked = [(&arguments.report, "--report"), (&arguments.trace, "--trace")];
@@ -66,6 +69,22 @@ pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
     Ok(status)
 }
 
+/// `--replicas` names programs, but is easily taken for the size of the cluster.
+fn check_replicas(arguments: &SimArguments) -> Result<(), Failure> {
+    let Some(first) = arguments.replicas.first() else { return Ok(()) };
+    if !first.exists()
+        && let Ok(size) = first.to_string_lossy().parse::<u64>()
+    {
+        return Err(Failure::input(format!(
+            "--replicas names programs; to change the scenario's key, use --set replicas={size}"
+        )));
+    }
+    if !arguments.real {
+        return Err(Failure::input("--replicas runs other programs, which needs --real"));
+    }
+    Ok(())
+}
+
 /// Checks the files that a single run writes besides its folder.
 fn check_outputs(arguments: &SimArguments) -> Result<(), Failure> {
     let files = [&arguments.report, &arguments.trace, &arguments.metrics, &arguments.open_metrics];
@@ -86,7 +105,7 @@ fn run_one(
     job: &mut Job,
 ) -> Result<ExitStatus, Failure> {
     let Some(output) = &arguments.trace else {
-        return print_result(arguments, &engine.run(job)?);
+        return print_result(arguments, engine, job, engine.run(job)?);
     };
     // The trace is drawn from the files in the run's folder.
     let scratch = Scratch::unused();
@@ -94,13 +113,40 @@ fn run_one(
     let done = engine.run(job)?;
     let (_, problems) = draw_run(&folder, output, DrawingOptions::whole(output))?;
     problems.iter().for_each(complain);
-    print_result(arguments, &done)
+    print_result(arguments, engine, job, done)
+}
+
+/// The end of a run's output. Without measured `advice`, it only names the findings.
+fn summary(report: &BudgetReport, advice: Vec<Block>) -> Vec<Block> {
+    if report.program.is_some() || !advice.is_empty() {
+        return [budget::summary(report), advice].concat();
+    }
+
+    let mut blocks = budget::summary(&BudgetReport { findings: Vec::new(), ..report.clone() });
+    let found = report.findings.iter().filter(|finding| !finding.changes.is_empty());
+    let titles = Vec::from_iter(found.map(|finding| format!("{}.", finding.title)));
+    if !titles.is_empty() {
+        let words = "`laconic budget` and `--report` measure which changes help, and their price.";
+        blocks.extend([
+            heading("Possible savings"),
+            Block::List(titles),
+            Block::Paragraph(words.to_owned()),
+        ]);
+    }
+    blocks
 }
 
 /// Reports a single run.
-fn print_result(arguments: &SimArguments, done: &Done) -> Result<ExitStatus, Failure> {
-    if let (Some(path), Some(report)) = (&arguments.report, &done.budget) {
-        let page = budget::html(std::slice::from_ref(report)).map_err(Failure::environment)?;
+fn print_result(
+    arguments: &SimArguments,
+    engine: &Engine,
+    job: &Job,
+    mut done: Done,
+) -> Result<ExitStatus, Failure> {
+    let mut advice = Vec::new();
+    if let (Some(path), Some(report)) = (&arguments.report, &mut done.budget) {
+        let (page, measured) = engine.page(job, &done.outcome, report)?;
+        advice = measured;
         write(path, &page)?;
         if arguments.open {
             open(path);
@@ -111,7 +157,7 @@ fn print_result(arguments: &SimArguments, done: &Done) -> Result<ExitStatus, Fai
     } else {
         print(&RunReport(&done.outcome).to_string())?;
         if let Some(report) = &done.budget {
-            print_styled(&budget::text(&budget::summary(report)))?;
+            print_styled(&budget::text(&summary(report, advice)))?;
         }
         print(&written(arguments))?;
     }
@@ -157,8 +203,9 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
     let several = has_several(arguments) || arguments.repeat > 1;
     let mut jobs = Vec::new();
     let drawn = RandomState::new().hash_one("seed") >> 32;
+    let overrides = Overrides::new(&arguments.set);
     for name in names {
-        let (scenario, warnings) = Scenario::load_noting(name).map_err(Failure::input)?;
+        let (scenario, warnings) = overrides.load_scenario(name)?;
         if let Some(warning) = warnings.first().filter(|_| arguments.strict) {
             return Err(Failure::input(warning));
         }

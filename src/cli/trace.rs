@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use laconic_budget::outages::AppliedFault;
 use laconic_budget::read_run;
 use laconic_instruments::trace::{Arrows, Labels, SpanFile, Window, draw_named};
 use laconic_raft::{Member, Micros};
@@ -252,7 +253,8 @@ pub(super) fn draw_run(
         }
         Vec::new()
     });
-    let labels = labels(names_in(run), highest.saturating_add(1));
+    let faults = read_run(run).map(|json| AppliedFault::all_of(&json)).unwrap_or_default();
+    let labels = Labels { faults, ..labels(names_in(run), highest.saturating_add(1)) };
     // Without `run.json`, only the other replicas' metrics show that a replica's file is missing.
     if !labels.is_store && ExternalRun::is_in(run) {
         problems.extend(ExternalRun::read(run).map_err(Failure::input)?.missing_records);
@@ -266,7 +268,7 @@ pub(super) fn draw_run(
 fn labels(mut names: BTreeMap<u8, String>, replicas: u8) -> Labels {
     let is_store = !names.is_empty();
     let name = |rank| names.remove(&rank).unwrap_or_else(|| Member(rank).to_string());
-    Labels { names: (0..replicas).map(name).collect(), is_store, origin: None }
+    Labels { names: (0..replicas).map(name).collect(), is_store, ..Labels::default() }
 }
 
 fn write(

@@ -7,9 +7,9 @@ use indicatif::ProgressBar;
 use laconic_budget::text;
 use laconic_budget::tuning_file;
 use laconic_sim::tune::{
-    Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver, TuneError,
-    Verdict, Weights, conclude, document, files_of_a_search, finalists, gather, leave_finalists,
-    profile_text, write_front,
+    AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,
+    TuneError, Verdict, Weights, budget_table, conclude, document, files_of_a_search, finalists,
+    gather, leave_finalists, pick, profile_text, write_front,
 };
 use laconic_util::interrupt;
 use laconic_util::journal::Shard;
@@ -40,7 +40,9 @@ failed_checks, unanswered, second_answers. Latency is the time from a client's
 first attempt to its ok, including redirects. A weight applies to the value
 relative to the base profile; for the last three objectives it applies to each
 occurrence in a run. A candidate that fails more checks than the base profile is
-never picked.
+never picked. Nor is one that breaks a stated limit. The finalists also run
+idle, with a crash and with 2 % loss. No latency and no failover may get more
+than a quarter worse, unless you give --objective or --accept-price.
 
 After Ctrl-C, the same command resumes from the state in --out and gives the
 same result as an uninterrupted search. --out contains journal.jsonl (one line
@@ -52,8 +54,8 @@ the folder --out/shard-I-of-N. A Slurm array job is sharded automatically
 job (JOB_COMPLETION_INDEX), if --shard /N gives the number of shards.
 
 Exit status: 0 success; 1 if no candidate beats the base profile on both the
-search seeds and the validation seeds (no profile is written); 2 bad input or
-usage; 4 the environment failed; 130 interrupted.")]
+search seeds and the validation seeds at an accepted price (no profile is
+written); 2 bad input or usage; 4 the environment failed; 130 interrupted.")]
 pub struct TuneArguments {
     #[command(subcommand)]
     command: Option<TuneCommand>,
@@ -92,8 +94,11 @@ pub struct TuneArguments {
 }
 
 /// Options shared by `tune` and `tune merge`.
-#[derive(Args)]
+#[derive(Args, Clone)]
 struct Ending {
+    /// Pick the best trial even if a latency or the failover gets more than a quarter worse
+    #[arg(long)]
+    accept_price: bool,
     /// The folder for the state and the results
     #[arg(long, value_name = "DIR", default_value = "tuned")]
     out: PathBuf,
@@ -156,7 +161,8 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
         shard,
     };
     search.check().map_err(failure)?;
-    let ending = &arguments.ending;
+    let accept_price = arguments.ending.accept_price || arguments.objective.is_some();
+    let ending = &Ending { accept_price, ..arguments.ending.clone() };
     let force = arguments.force;
     ending.in_pool(|| match shard {
         Shard { of: 1, .. } => ending.conclude(&search, None, force),
@@ -218,11 +224,18 @@ impl Ending {
         let found = of_shards.map_or_else(|| finalists(search, &mut runner), Ok);
         let found = found.and_then(|found| conclude(search, &mut runner, found, self.validate));
         observer.end();
-        let found = found.map_err(failure)?;
+        let mut found = found.map_err(failure)?;
+
+        // A merge may run where the base profile's file is missing. Its limits are then unknown.
+        let limits = tuning_file::load(&search.profile).map(|base| base.budget).unwrap_or_default();
+        let accepts_price = self.accept_price || search.weights != Weights::default();
+        let accepted = if accepts_price { AcceptedPrice::Any } else { AcceptedPrice::Low };
+        let prices = pick(search, &runner, &mut found, limits, accepted).map_err(failure)?;
+
         let mut written = write_front(&self.out, search, &found).map_err(failure)?;
-        print_styled(&text(&document(search, &found)))?;
+        print_styled(&text(&[document(search, &found), prices].concat()))?;
         if let (Some(path), Some(picked)) = (&self.output, found.picked()) {
-            write(path, &profile_text(search, &found, picked))?;
+            write(path, &(profile_text(search, &found, picked) + &budget_table(&limits)))?;
             written.push(path.clone());
         }
         let written: Vec<String> = written.iter().map(|path| path.display().to_string()).collect();

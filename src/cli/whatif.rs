@@ -96,7 +96,7 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let reports = [without.report, with.report];
     let mut difference = diff(&reports[0], &reports[1]);
     difference.forked_at_us = Some(arguments.at.0);
-    if arguments.form.format == DiffFormat::Text && arguments.form.output.is_none() {
+    if arguments.form.format() == DiffFormat::Text && arguments.form.output.is_none() {
         print_styled(&text(&heading(arguments)))?;
     }
     arguments.form.emit(&reports, &difference)?;

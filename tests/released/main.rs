@@ -55,7 +55,7 @@ const RELEASED: [&str; 3] = ["9d7c5d7", "8602ab7", "c8273dd"];
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
-const CORRECTED: [(&str, &str); 9] = [
+const CORRECTED: [(&str, &str); 10] = [
     ("/0/schema", "it rises"),
     ("/0/run/leaderless_us", "the time before the first election counts"),
     ("/0/limits/5/spent", "the same"),
@@ -64,6 +64,7 @@ const CORRECTED: [(&str, &str); 9] = [
     ("/0/limits/2/spent", "the same"),
     ("/0/limits/8/spent", "the same"),
     ("/0/trade_off/points", "delays are those of the proof, not of the first answer"),
+    ("/0/findings/1/expected_saving", "rarer probes save messages to dead replicas"),
     ("/0/findings/3/numbers/1", "a heartbeat is needed where the run's appends leave one due"),
 ];
 
@@ -143,8 +144,16 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
     let runs = RELEASED.map(|commit| of(commit, "run").display().to_string());
     for (commit, run) in RELEASED.into_iter().zip(&runs) {
         let report = told(&["budget", run, "--format", "json"]);
-        let report = serde_json::from_str(&report).unwrap();
-        assert_agrees(&read_json(commit, "report.json"), &report, "");
+        let mut report: Value = serde_json::from_str(&report).unwrap();
+        let then = read_json(commit, "report.json");
+        // The largest saving comes first, so a corrected saving moves its finding.
+        let old = then[0]["findings"].as_array().unwrap();
+        let place = |finding: &Value| old.iter().position(|it| it["name"] == finding["name"]);
+        report[0]["findings"]
+            .as_array_mut()
+            .unwrap()
+            .sort_by_key(|it| place(it).unwrap_or(old.len()));
+        assert_agrees(&then, &report, "");
         for format in ["text", "markdown", "html"] {
             assert!(told(&["budget", run, "--format", format]).len() > 1_000, "{format}");
         }

@@ -1,10 +1,11 @@
 //! The arguments of `laconic budget`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
+use super::experiments::SEEDS;
 use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::period::PeriodFlags;
 
@@ -16,7 +17,7 @@ use crate::cli::period::PeriodFlags;
 Examples for a run:
   laconic sim simple-2 --seed 1 --out run
   laconic budget run                        a short report, in the terminal
-  laconic budget run --format html -o run.html
+  laconic budget run -o run.html            a page, with a curve per setting
   laconic budget run --format svg --chart seconds -o seconds.svg
   laconic budget run --save-profile my.toml the advice, for sim --profile
   laconic budget diff run other             what was saved, and at what price
@@ -50,16 +51,20 @@ pub struct BudgetArguments {
     /// Folders, as written with `--out` or LACONIC_OUT, by a member, or by `laconic cluster`
     #[arg(required_unless_present = "endpoints", value_name = "RUN")]
     pub runs: Vec<PathBuf>,
-    /// Rerun in virtual time with each suggested change, and compare expected and actual savings
+    /// Measure each suggested change on more seeds, and compare it with its estimate
     #[arg(long)]
     pub verify: bool,
     /// Write the advice to this file, as a profile for `sim` and LACONIC_PROFILE, or for `serve`;
-    /// a run of `laconic sim` is verified first
+    /// for a simulated run, search all settings first
     #[arg(long, value_name = "FILE.toml", conflicts_with = "model")]
     pub save_profile: Option<PathBuf>,
+    /// For a simulated run, advise the second choice: fewer messages, but a worse latency or
+    /// failover
+    #[arg(long, conflicts_with_all = ["model", "since", "until"], requires = "runs")]
+    pub accept_price: bool,
     /// Number of seeds to verify on, starting with the run's seed
     #[arg(
-        long, value_name = "N", default_value_t = 10, requires = "reruns",
+        long, value_name = "N", default_value_t = SEEDS, requires = "reruns",
         value_parser = clap::value_parser!(u64).range(1..=10_000)
     )]
     pub seeds: u64,
@@ -69,9 +74,9 @@ pub struct BudgetArguments {
     /// Print the whole report, and not only a summary of at most 50 lines
     #[arg(long)]
     pub full: bool,
-    /// Output format; all but text have the whole report
-    #[arg(long, value_enum, default_value_t = Format::Text)]
-    pub format: Format,
+    /// Output format; all but text have the whole report [default: text, or html for -o FILE.html]
+    #[arg(long, value_enum)]
+    format: Option<Format>,
     /// The chart to draw with --format svg; the names are listed below
     #[arg(long, value_name = "NAME")]
     pub chart: Option<String>,
@@ -121,15 +126,35 @@ pub struct DiffArguments {
 /// Output options for the difference between two runs.
 #[derive(Args)]
 pub struct DifferenceForm {
-    /// Output format; html shows both runs side by side
-    #[arg(long, value_enum, default_value_t = DiffFormat::Text)]
-    pub format: DiffFormat,
+    /// Output format; html shows both runs side by side [default: text, or html for -o FILE.html]
+    #[arg(long, value_enum)]
+    format: Option<DiffFormat>,
     /// Write to this file instead of standard output
     #[arg(long, short, value_name = "FILE")]
     pub output: Option<PathBuf>,
     /// Open the output file in its default application
     #[arg(long, requires = "output")]
     pub open: bool,
+}
+
+impl BudgetArguments {
+    /// The format that was asked for, by the flag or by the file's name.
+    pub fn format(&self) -> Format {
+        let is_page = self.output.as_deref().is_some_and(is_page);
+        self.format.unwrap_or(if is_page { Format::Html } else { Format::Text })
+    }
+}
+
+impl DifferenceForm {
+    /// The format that was asked for, by the flag or by the file's name.
+    pub fn format(&self) -> DiffFormat {
+        let is_page = self.output.as_deref().is_some_and(is_page);
+        self.format.unwrap_or(if is_page { DiffFormat::Html } else { DiffFormat::Text })
+    }
+}
+
+fn is_page(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "html" || ending == "htm")
 }
 
 /// The form in which a difference is shown.

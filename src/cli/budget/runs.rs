@@ -6,35 +6,39 @@ use laconic_budget::brief::brief;
 use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
 use laconic_budget::message_times::{self, MessageTime, TimeSamples};
-use laconic_budget::report::{LimitRow, Model, Verification};
+use laconic_budget::outages::{self, AppliedFault};
+use laconic_budget::report::{LimitRow, Model};
 use laconic_budget::{Analysis, Block, BudgetReport, Chart, RunInfo, chart, document};
 use laconic_foreign::Program;
 use laconic_raft::Micros;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Fact, SIMULATOR, Sink};
+use laconic_sim::course::Over;
 use laconic_sim::scenario::Scenario;
-use laconic_sim::tune::{Experiment, advised_profile, model, verify};
+use laconic_sim::tune::{
+    AcceptedPrice, Advice, Choice, Detail, Effort, Experiment, advised_profile, model,
+    rebuilt_scenario,
+};
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::arguments::BudgetArguments;
+use super::arguments::{BudgetArguments, Format};
+use super::experiments::{Plan, Results};
 use super::show::Budget;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
+use crate::cli::overrides::Overrides;
 use crate::cli::saved_run::SavedRun;
 use crate::cli::trace::open_spans;
 
-/// The budget of a run. The report is a released type, so what the spans add stands beside it.
-#[derive(Serialize)]
+/// The budget of a run. The report is a released type, so all that is newer stands beside it.
 pub struct RunBudget {
-    #[serde(flatten)]
     pub report: BudgetReport,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     message_times: Vec<MessageTime>,
-    #[serde(skip)]
+    results: Results,
     folder: PathBuf,
-    #[serde(skip)]
+    run: SavedRun,
     info: RunInfo,
 }
 
@@ -44,45 +48,154 @@ impl RunBudget {
         let mut problems = Vec::new();
         let (run, info) = read_facts(folder, &mut problems)?;
         let report = report_of(folder, &run, info.clone(), problems)?;
-        Ok(RunBudget { report, message_times: Vec::new(), folder: folder.to_owned(), info })
+        Ok(RunBudget {
+            report,
+            message_times: Vec::new(),
+            results: Results::default(),
+            folder: folder.to_owned(),
+            run,
+            info,
+        })
     }
 
     /// The budget of the run in `folder`, with the reruns that `arguments` ask for.
     pub fn of(folder: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
         let mut budget = RunBudget::plain(folder)?;
-        // Changes that are good one by one can fail together, so a profile gets the measured ones.
-        let can_repeat = budget.report.program.is_none() && !is_external(&budget.report.run);
-        let saves_changes = arguments.save_profile.is_some() && budget.advises_settings();
-        if arguments.verify || (saves_changes && can_repeat) {
-            let verification = verify_by_rerun(folder, &budget.report, arguments.seeds)?;
-            budget.report.verification = Some(verification);
-        }
+        budget.measure(arguments)?;
         if arguments.model {
             budget.report.model = Some(model_of(folder, &budget.report)?);
         }
         budget.message_times = message_times_of(folder, &budget.report)?;
         Ok(budget)
     }
+
+    /// Measures the advice. A plain report of a run that cannot be repeated keeps its estimates.
+    fn measure(&mut self, arguments: &BudgetArguments) -> Result<(), Failure> {
+        let (effort, experiment) = if arguments.save_profile.is_some() {
+            (Effort::Search, self.experiment("--save-profile", arguments.seeds)?)
+        } else if arguments.verify {
+            (Effort::Verify, self.experiment("--verify", arguments.seeds)?)
+        } else if arguments.format() != Format::Svg
+            && let Ok(experiment) = self.experiment("the report", arguments.seeds)
+        {
+            (Effort::Report, experiment)
+        } else {
+            return Ok(());
+        };
+        if effort != Effort::Report {
+            self.warn_if_run_differs(&experiment)?;
+        }
+
+        let accepted = if arguments.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low };
+        let plan = Plan { effort, accepted, has_curves: arguments.format() == Format::Html };
+        self.results = plan.run(&mut self.report, experiment, self.info.profile_limits());
+
+        let Some(advice) = &mut self.results.advice else { return Ok(()) };
+        if is_external(&self.report.run) {
+            advice.notes.push("The reruns use a scenario that is rebuilt from the records.".into());
+        }
+        if self.run.json()["outcome"]["over"] == json!(Over::MaxPackets) {
+            advice.notes.push("The run stopped at max_packets, but the reruns go on.".into());
+        }
+        Ok(())
+    }
+
+    /// The run as an experiment with `seeds` seeds. An error names the `user` that needs it.
+    fn experiment(&self, user: &str, seeds: u64) -> Result<Experiment, Failure> {
+        let refused = |words| Err(Failure::input_at(&self.folder, format!("{user} {words}")));
+        if self.report.program.is_some() {
+            return refused("cannot repeat a run of another program");
+        }
+        if has_gaps(&self.report.run) {
+            return refused("needs the records and the last metrics of all replicas");
+        }
+
+        let scenario = match &self.run {
+            SavedRun::External(run) => {
+                rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?
+            }
+            described => scenario_of(&self.folder, described, &self.info)?,
+        };
+        experiment_with(&self.folder, scenario, &self.info, seeds)
+    }
+
+    fn warn_if_run_differs(&self, experiment: &Experiment) -> Result<(), Failure> {
+        let run = &self.report.run;
+        if run.engine != "virtual" {
+            return Ok(());
+        }
+        let again = experiment.measure(&experiment.tuning, run.seed);
+        if again.map_err(Failure::environment)?.messages != run.messages {
+            let words = "this version of the program does not repeat the run exactly; verifying \
+                         its settings with the current replicas";
+            complain(format!("{}: {words}", self.folder.display()));
+        }
+        Ok(())
+    }
+
+    fn recommended(&self) -> Option<&Choice> {
+        self.results.advice.as_ref()?.recommended.as_ref()
+    }
+
+    /// Whether these are our own replicas, and enough is known of them.
+    fn is_ours(&self) -> bool {
+        self.report.program.is_none() && !has_gaps(&self.report.run)
+    }
+
+    /// A sentence that says that the savings are estimates, if they are.
+    fn caveat(&self) -> Option<Block> {
+        let has_savings = self.report.findings.iter().any(|finding| finding.expected_saving > 0.0);
+        let words = "The savings are estimates, because this run cannot be repeated.";
+        (has_savings && self.results.advice.is_none()).then(|| Block::Paragraph(words.to_owned()))
+    }
+
+    /// The parts at the end of the whole report.
+    fn appendix(&self) -> Vec<Block> {
+        let mut blocks = Vec::new();
+        if let Some(caveat) = self.caveat() {
+            blocks.extend([Block::Heading("Estimates".to_owned()), caveat]);
+        }
+        if self.is_ours()
+            && let Ok(requests) = self.run.requests()
+        {
+            blocks.extend(outages::document(&self.report, &requests));
+        }
+        blocks.extend(message_times::document(&self.message_times));
+        blocks
+    }
 }
 
 impl Budget for RunBudget {
     fn json(&self) -> serde_json::Result<String> {
-        if !is_external(&self.report.run) {
-            return serde_json::to_string(self);
+        #[derive(Serialize)]
+        struct Whole<'a> {
+            #[serde(flatten)]
+            report: &'a BudgetReport,
+            #[serde(skip_serializing_if = "<[MessageTime]>::is_empty")]
+            message_times: &'a [MessageTime],
+            #[serde(skip_serializing_if = "Option::is_none")]
+            advice: Option<&'a Advice>,
         }
-        let mut json = serde_json::to_value(self)?;
+
+        let advice = self.results.advice.as_ref();
+        let whole = Whole { report: &self.report, message_times: &self.message_times, advice };
+        if !is_external(&self.report.run) {
+            return serde_json::to_string(&whole);
+        }
+        let mut json = serde_json::to_value(whole)?;
         mark_unknown(&self.report.run, &mut json);
         Ok(json.to_string())
     }
 
     fn brief(&self, ending: &[Block]) -> Vec<Block> {
-        brief(&self.report, ending)
+        let mut blocks = self.results.document(Detail::Brief);
+        blocks.extend(self.caveat());
+        blocks.extend_from_slice(ending);
+        brief(&self.report, &blocks)
     }
 
     fn document(&self) -> Vec<Block> {
-        let mut blocks = document(&self.report);
-        blocks.extend(message_times::document(&self.message_times));
-        blocks
+        [document(&self.report), self.appendix(), self.results.document(Detail::Full)].concat()
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {
@@ -91,8 +204,8 @@ impl Budget for RunBudget {
 
     fn page(all: &[Self]) -> Result<String, Failure> {
         let reports = Vec::from_iter(all.iter().map(|one| one.report.clone()));
-        let times = all.iter().map(|one| message_times::document(&one.message_times));
-        html_with(&reports, &Vec::from_iter(times)).map_err(Failure::environment)
+        let additions = all.iter().map(|one| one.results.additions(&one.report, one.appendix()));
+        html_with(&reports, &Vec::from_iter(additions)).map_err(Failure::environment)
     }
 
     fn flaws(&self) -> (bool, bool) {
@@ -104,14 +217,15 @@ impl Budget for RunBudget {
     }
 
     fn advises_settings(&self) -> bool {
-        match &self.report.verification {
-            Some(verification) => verification.recommended.is_some(),
-            None => self.report.findings.iter().any(|finding| !finding.changes.is_empty()),
-        }
+        self.recommended().is_some()
+    }
+
+    fn use_of_saving(&self) -> Option<&'static str> {
+        self.is_ours().then_some("search all settings, and save the best")
     }
 
     fn profile(&self) -> Result<String, Failure> {
-        profile_of(&self.folder, &self.info, &self.report)
+        Ok(advised_profile(&self.info, self.recommended()))
     }
 
     fn use_of_profile(&self, name: &str) -> String {
@@ -120,9 +234,12 @@ impl Budget for RunBudget {
         let [before, after] = [folder, &format!("{folder}-2")].map(shell_word);
         let again = if is_external(&self.report.run) {
             let variables = format!("LACONIC_PROFILE={name} LACONIC_OUT={after}");
-            format!("No rerun has checked it. Run again with `{variables}`")
+            format!("Run again with `{variables}`")
         } else {
-            let command = self.info.command_without_profile();
+            // The profile already has the settings of `--set`.
+            let overrides =
+                Overrides { settings: Vec::new(), ..Overrides::of_run(self.run.json()) };
+            let command = overrides.add_to(&self.info.command_without_profile());
             format!("Try it with `{command} --profile {name} --out {after}`")
         };
         format!("{again}, and compare with `laconic budget diff {before} {after}`.")
@@ -140,58 +257,37 @@ fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     model(report, &facts.tuning, &requests).map_err(Failure::environment)
 }
 
-/// Repeats the run in `folder` in virtual time, with the changes that `report` found.
-fn verify_by_rerun(
-    folder: &Path,
-    report: &BudgetReport,
-    seeds: u64,
-) -> Result<Verification, Failure> {
-    if report.program.is_some() {
-        let words = "--verify cannot repeat a run of another program";
-        return Err(Failure::input_at(folder, words));
-    }
-    // The analysis has already reported if the run was killed.
-    let (experiment, _) = experiment_of(folder, seeds)?;
-    let again = experiment.measure(&experiment.tuning, report.run.seed);
-    let again = again.map_err(Failure::environment)?;
-    if report.run.engine == "virtual" && again.messages != report.run.messages {
-        let words = "this version of the program does not repeat the run exactly; verifying its \
-                     settings with the current replicas";
-        complain(format!("{}: {words}", folder.display()));
-    }
-    verify(&experiment, report).map_err(Failure::environment)
-}
-
-/// The advice of `report` as a profile. `report` is that of the run in `folder`.
-fn profile_of(folder: &Path, info: &RunInfo, report: &BudgetReport) -> Result<String, Failure> {
-    if report.program.is_some() {
-        let words = "--save-profile is for Laconic's replicas, and this is another program's run";
-        return Err(Failure::input_at(folder, words));
-    }
-    if has_gaps(&report.run) {
-        let words = "--save-profile needs the records and the last metrics of all replicas";
-        return Err(Failure::input_at(folder, words));
-    }
-    advised_profile(info, report).map_err(Failure::environment)
-}
-
 /// The run in `folder` as an experiment with `seeds` seeds, starting with the run's seed.
 pub fn experiment_of(folder: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
-    let path = folder.join("run.json").display().to_string();
     let (run, facts) = read_facts(folder, &mut Vec::new())?;
     if matches!(run, SavedRun::External(_)) {
         let words = "another simulator has done this run, so it cannot be repeated: its scenario \
                      is unknown";
         return Err(Failure::input_at(folder, words));
     }
+    let scenario = scenario_of(folder, &run, &facts)?;
+    Ok((experiment_with(folder, scenario, &facts, seeds)?, facts))
+}
+
+fn scenario_of(folder: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
+    let path = folder.join("run.json").display().to_string();
     let text = run.json()["scenario"].to_string();
-    let experiment = Experiment {
-        scenario: Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)?,
+    Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
+}
+
+fn experiment_with(
+    folder: &Path,
+    scenario: Scenario,
+    facts: &RunInfo,
+    seeds: u64,
+) -> Result<Experiment, Failure> {
+    facts.tuning.check().map_err(|violation| Failure::input_at(folder, violation))?;
+    Ok(Experiment {
+        scenario,
         tuning: facts.tuning.clone(),
         precise: facts.timing == "precise",
         seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
-    };
-    Ok((experiment, facts))
+    })
 }
 
 /// The analysis of the run in `folder`.
@@ -213,7 +309,7 @@ fn report_of(
         problems.push(error.to_string());
         Vec::new()
     });
-    let mut analysis = Analysis::new(facts);
+    let mut analysis = Analysis::new(facts).with_faults(&AppliedFault::all_of(run.json()));
     if let Ok(program) = Program::deserialize(&run.json()["program"]) {
         analysis = analysis.of_program(program);
     }
@@ -222,7 +318,9 @@ fn report_of(
     problems.extend_from_slice(run.problems());
     problems.extend_from_slice(records.problems());
     problems.iter().for_each(complain);
-    Ok(analysis.finish(&requests, problems))
+    let mut report = analysis.finish(&requests, problems);
+    report.run.command = Overrides::of_run(run.json()).add_to(&report.run.command);
+    Ok(report)
 }
 
 /// The time of each type of message in `report`, if the run in `folder` has span files.

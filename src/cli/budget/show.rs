@@ -24,6 +24,10 @@ pub trait Budget: Sized {
     fn limits(&self) -> &[LimitRow];
     /// Whether it advises other settings.
     fn advises_settings(&self) -> bool;
+    /// What `--save-profile` would do, as the end of a sentence; `None` if it would be of no use.
+    fn use_of_saving(&self) -> Option<&'static str> {
+        self.advises_settings().then_some("write this advice as a profile")
+    }
     /// Its advice as a profile.
     fn profile(&self) -> Result<String, Failure>;
     /// How to use that profile, which is in the file `name`.
@@ -35,7 +39,7 @@ pub fn chart_of<'a>(
     arguments: &'a BudgetArguments,
     names: &[&str],
 ) -> Result<Option<&'a str>, Failure> {
-    let is_picture = arguments.format == Format::Svg;
+    let is_picture = arguments.format() == Format::Svg;
     let known = || names.join(", ");
     match (&arguments.chart, is_picture) {
         (None, false) => Ok(None),
@@ -64,11 +68,11 @@ pub fn show<B: Budget>(
         saved = Some(save_profile(path, report)?);
     }
     // Other formats are for programs, so their output has only the report.
-    let is_for_terminal = arguments.format == Format::Text && arguments.output.is_none();
+    let is_for_terminal = arguments.format() == Format::Text && arguments.output.is_none();
     let last_line = saved.take_if(|_| is_for_terminal);
     let each =
         |render: &dyn Fn(&B) -> String| Vec::from_iter(reports.iter().map(render)).join("\n");
-    let rendered = match arguments.format {
+    let rendered = match arguments.format() {
         Format::Text => each(&|report| text(&in_text(arguments, report, last_line.clone()))),
         Format::Markdown => each(&|report| markdown(&report.document())),
         Format::Json => {
@@ -83,7 +87,7 @@ pub fn show<B: Budget>(
             drawn.ok_or_else(|| Failure::input(nothing))?.picture()
         }
     };
-    let is_styled = arguments.format == Format::Text;
+    let is_styled = arguments.format() == Format::Text;
     emit(&rendered, is_styled, arguments.output.as_deref(), arguments.open)?;
     saved.iter().for_each(complain);
     Ok(status(reports))
@@ -115,8 +119,10 @@ fn save_profile(path: &Path, report: &impl Budget) -> Result<String, Failure> {
 /// The report as text: short or whole. `saved` says where its advice was written.
 fn in_text(arguments: &BudgetArguments, report: &impl Budget, saved: Option<String>) -> Vec<Block> {
     let mut steps = Vec::from_iter(saved);
-    if arguments.save_profile.is_none() && report.advises_settings() {
-        steps.push("Add `--save-profile mine.toml` to write this advice as a profile.".to_owned());
+    if arguments.save_profile.is_none()
+        && let Some(purpose) = report.use_of_saving()
+    {
+        steps.push(format!("Add `--save-profile mine.toml` to {purpose}."));
     }
     if !arguments.full {
         let words = "For all tables add `--full`, and for charts `--format html -o report.html`.";
@@ -146,7 +152,7 @@ impl DifferenceForm {
         difference: &impl Serialize,
         page: impl FnOnce() -> Result<String, Failure>,
     ) -> Result<(), Failure> {
-        let rendered = match self.format {
+        let rendered = match self.format() {
             DiffFormat::Text => text(blocks),
             DiffFormat::Markdown => markdown(blocks),
             DiffFormat::Json => {
@@ -154,7 +160,7 @@ impl DifferenceForm {
             }
             DiffFormat::Html => page()?,
         };
-        emit(&rendered, self.format == DiffFormat::Text, self.output.as_deref(), self.open)
+        emit(&rendered, self.format() == DiffFormat::Text, self.output.as_deref(), self.open)
     }
 }
 

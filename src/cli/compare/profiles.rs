@@ -4,9 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use laconic_budget::tuning_file;
-use laconic_budget::{page, text};
+use laconic_budget::{Block, Limits, page, text};
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::tune::{ComparedProfile, Comparison, Experiment, compare};
+use laconic_sim::tune::{
+    ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
+};
+use serde::Serialize;
 
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{check_files, file_name, print, print_styled, write};
@@ -22,10 +25,12 @@ Examples:
   laconic compare profiles course quiet -o profiles.html
 
 Shows the median and the 10th and 90th percentiles over the seeds. Each profile
-is compared with the first one, seed by seed.
+is compared with the first one, seed by seed. A second table adds the idle
+messages, the latency with 2 % loss, and the failover after a crash.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
-median, p90, change_percent, less_on, more_on).")]
+median, p90, change_percent, less_on, more_on), variants (scenario, profile,
+seeds, figures).")]
 pub struct ProfilesArguments {
     /// Built-in profiles or TOML files; the first is the baseline
     #[arg(required = true, num_args = 2.., value_name = "PROFILE")]
@@ -56,6 +61,59 @@ pub struct ProfilesArguments {
     output: Option<PathBuf>,
 }
 
+/// The judge's table takes at most this many of the seeds, because it needs runs of its own.
+const MAX_JUDGED_SEEDS: usize = 5;
+
+/// The judge's figures for one profile in one scenario.
+#[derive(Serialize)]
+struct Judged {
+    scenario: String,
+    profile: String,
+    seeds: usize,
+    figures: Scorecard,
+}
+
+/// A comparison with the judge's figures, by scenario and then by profile.
+#[derive(Serialize)]
+struct Compared {
+    #[serde(flatten)]
+    comparison: Comparison,
+    variants: Vec<Judged>,
+}
+
+impl Compared {
+    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Result<Compared, Failure> {
+        let comparison = compare(&experiments, profiles).map_err(Failure::environment)?;
+        let mut variants = Vec::new();
+        for mut experiment in experiments {
+            experiment.seeds.truncate(MAX_JUDGED_SEEDS);
+            let scenario = experiment.scenario.name.clone();
+            let judge = Judge::new(experiment, Limits::default());
+            variants.extend(profiles.iter().map(|profile| Judged {
+                scenario: scenario.clone(),
+                profile: profile.name.clone(),
+                seeds: judge.seeds().len(),
+                figures: judge.scorecard(&profile.tuning),
+            }));
+        }
+        Ok(Compared { comparison, variants })
+    }
+
+    fn document(&self) -> Vec<Block> {
+        let mut blocks = self.comparison.document();
+        for of_scenario in self.variants.chunks(self.comparison.profiles.len()) {
+            let first = &of_scenario[0];
+            for Judged { scenario, profile, seeds, figures } in &of_scenario[1..] {
+                let title =
+                    format!("From {} to {profile}: {scenario}, {seeds} seeds", first.profile);
+                blocks.push(Block::Heading(title));
+                blocks.push(scorecard_table(&[("before", &first.figures), ("after", figures)]));
+            }
+        }
+        blocks
+    }
+}
+
 /// Compares.
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
@@ -74,8 +132,7 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
         precise: arguments.precise,
         seeds: seeds.clone(),
     });
-    let experiments: Vec<Experiment> = experiments.collect();
-    let comparison = compare(&experiments, &profiles).map_err(Failure::environment)?;
+    let comparison = Compared::of(experiments.collect(), &profiles)?;
     if arguments.json {
         print(&(serde_json::to_string(&comparison).map_err(Failure::environment)? + "\n"))?;
     } else {
@@ -101,12 +158,13 @@ pub(in crate::cli) fn load_scenarios(names: &[String]) -> Result<Vec<Scenario>, 
 }
 
 /// The comparison as a picture or as a page, by the file's name.
-fn drawn(comparison: &Comparison, path: &Path) -> Result<String, Failure> {
+fn drawn(compared: &Compared, path: &Path) -> Result<String, Failure> {
+    let comparison = &compared.comparison;
     let chart = comparison.chart();
     if path.extension().is_some_and(|ending| ending == "svg") {
         let nothing = || Failure::input("there is nothing to draw");
         return Ok(chart.ok_or_else(nothing)?.picture());
     }
     let title = format!("Profiles: {}", comparison.profiles.join(", "));
-    Ok(page(&title, chart.as_slice(), &comparison.document()))
+    Ok(page(&title, chart.as_slice(), &compared.document()))
 }

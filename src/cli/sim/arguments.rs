@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use laconic_sim::scenario::Scenario;
+use serde_json::Value;
+
+use crate::cli::overrides::parse_override;
 
 /// Simulate a run of a scenario, check it, and count its messages
 #[derive(Args, Clone)]
@@ -12,6 +15,7 @@ Examples:
   laconic sim simple-2                  virtual time, the course's timing
   laconic sim simple-2 --json           the outcome as one JSON object
   laconic sim mine.json --seed 7        your own scenario, with a fixed seed
+  laconic sim simple-2 --set drops=0.1  the same scenario with 10 % loss
   laconic sim simple-2 --report x.html  its message budget as a page
   laconic sim crash-4 --trace x.json    its messages as arrows, for Perfetto
   laconic sim all --repeat 20 --seed 1  340 runs, in parallel
@@ -58,7 +62,7 @@ pub struct SimArguments {
     /// Run several programs (files or folders) and compare them in one table; --out adds a page for
     /// each
     #[arg(
-        long, value_name = "DIR|FILE", requires = "real", num_args = 1..,
+        long, value_name = "DIR|FILE", num_args = 1..,
         conflicts_with_all = ["replica", "report", "trace", "metrics", "json", "repeat"]
     )]
     pub replicas: Vec<PathBuf>,
@@ -80,6 +84,10 @@ pub struct SimArguments {
     /// Tuning profile: one that `laconic profiles` lists, or a TOML file
     #[arg(long, default_value = "course")]
     pub profile: String,
+    /// Change a setting, or a key of the scenario such as replicas, drops or network.one_way_ms;
+    /// can be given several times
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
+    pub set: Vec<(String, Value)>,
     /// Save the run in this folder (one subfolder per run, if several); refuses to overwrite a run
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_budget::html::html_with;
+use laconic_budget::outages::{self, APPLIED_FAULTS, AppliedFault};
 use laconic_budget::report::LimitRow;
 use laconic_budget::tuning_file::{self, Profile};
-use laconic_budget::{Analysis, BudgetReport, RunInfo};
+use laconic_budget::{Analysis, Block, BudgetReport, RunInfo};
 use laconic_instruments::metrics::{OpenMetrics, ended_now};
 use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
@@ -14,17 +16,24 @@ use laconic_sim::delays::Delays;
 use laconic_sim::folder::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
-use laconic_sim::scenario::Scenario;
-use laconic_sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
+use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::tune::{Detail, Experiment, budget_table};
+use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_noting_faults};
 use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
 
 use super::arguments::{Job, SimArguments};
-use crate::cli::budget::analyse;
+use crate::cli::budget::{Plan, SEEDS, analyse};
 use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
 use crate::cli::output::{complain, file_name, write};
+use crate::cli::overrides::{OVERRIDES, Overrides};
+
+/// What an engine hands over, and the records if they are in memory.
+type Ended = (RunMeasurements, Vec<Record>);
 
 /// How runs are done.
 pub struct Engine {
@@ -39,6 +48,11 @@ pub struct Engine {
     open_metrics: Option<PathBuf>,
     /// How another program writes its messages; `None`: as its datagrams show it.
     lexicon: Option<LexiconFile>,
+    overrides: Overrides,
+    /// The scenarios as the user has named them.
+    scenarios: Vec<String>,
+    /// Real replicas read the settings of `--set` from this temporary file.
+    _profile_file: Option<NamedTempFile>,
 }
 
 /// A run that has ended.
@@ -86,7 +100,13 @@ impl Done {
 impl Engine {
     /// The engine that `arguments` ask for.
     pub fn new(arguments: &SimArguments, analyses: bool) -> Result<Engine, Failure> {
-        let profile = tuning_file::load(&arguments.profile).map_err(Failure::input)?;
+        let overrides = Overrides::new(&arguments.set);
+        let mut profile = tuning_file::load(&arguments.profile).map_err(Failure::input)?;
+        profile.tuning = overrides.tuning(&profile.tuning)?;
+        let needs_file = arguments.real && !overrides.settings.is_empty();
+        let profile_file = needs_file.then(|| temporary_profile(&profile)).transpose()?;
+        let path = profile_file.as_ref().map(|file| file.path().display().to_string());
+
         match &arguments.replica {
             // Checked once here. Otherwise each run would fail for the same reason.
             Some(program) => check_program(program)?,
@@ -109,7 +129,7 @@ impl Engine {
         let real = arguments.real.then(|| RealOptions {
             program: arguments.replica.clone(),
             foreign: setup.foreign,
-            profile: Some(arguments.profile.clone()),
+            profile: Some(path.unwrap_or_else(|| arguments.profile.clone())),
             precise: arguments.precise,
             silence: arguments.silence,
             progress: true,
@@ -120,7 +140,18 @@ impl Engine {
         let delays = Delays::embedded();
         let open_metrics = arguments.open_metrics.clone();
         let lexicon = arguments.lexicon.as_deref().map(LexiconFile::load).transpose()?;
-        Ok(Engine { profile, setup, delays, real, analyses, open_metrics, lexicon })
+        Ok(Engine {
+            profile,
+            setup,
+            delays,
+            real,
+            analyses,
+            open_metrics,
+            lexicon,
+            overrides,
+            scenarios: arguments.scenarios.clone(),
+            _profile_file: profile_file,
+        })
     }
 
     /// Whether runs can be done in parallel. Virtual ones can.
@@ -146,15 +177,16 @@ impl Engine {
             let run = folder::run_json_before(&job.scenario, tuned, &self.setup, job.seed);
             folder::begin(out, &run).map_err(Failure::environment)?;
         }
-        let (evidence, records) = match &self.real {
-            Some(options) => run_real(job, options)?,
+        let ((evidence, records), faults) = match &self.real {
+            Some(options) => (run_real(job, options)?, Vec::new()),
             None => self.run_virtual(job, analyses)?,
         };
         let outcome = judge(&job.scenario, self.setup.clone(), evidence);
         if job.out.is_none() && !analyses {
             return Ok(Done { outcome, budget: None });
         }
-        let run = folder::run_json(&job.scenario, tuned, &outcome);
+        let mut run = folder::run_json(&job.scenario, tuned, &outcome);
+        self.complete(&mut run, &job.scenario, &faults);
         let requests = folder::client_requests(&outcome.conclusion.history);
         if let Some(out) = &job.out {
             folder::finish(out, &run, &requests).map_err(Failure::environment)?;
@@ -167,17 +199,64 @@ impl Engine {
             return Ok(Done { outcome, budget: None });
         }
         let facts = RunInfo::from_json(&run).map_err(Failure::environment)?;
-        let mut analysis = Analysis::new(facts);
+        let mut analysis = Analysis::new(facts).with_faults(&faults);
         let problems = feed(&mut analysis, records, job.out.as_deref())?;
-        let report = analysis.finish(&requests, problems);
+        let mut report = analysis.finish(&requests, problems);
+        report.run.command = self.overrides.add_to(&report.run.command);
         Ok(Done { outcome, budget: Some(report) })
+    }
+
+    /// Adds the overrides and the applied `faults` to the content of `run.json`.
+    fn complete(&self, run: &mut Value, scenario: &Scenario, faults: &[AppliedFault]) {
+        if !faults.is_empty() {
+            run[APPLIED_FAULTS] = json!(faults);
+        }
+        if !self.overrides.is_empty() {
+            run[OVERRIDES] = json!(self.overrides);
+            run["own_scenario"] = json!(!self.is_built_in(scenario));
+        }
+    }
+
+    /// Whether `scenario` was a built-in one before `--set` changed it.
+    fn is_built_in(&self, scenario: &Scenario) -> bool {
+        let name = scenario.name.as_str();
+        let is_named = |given: &String| given == name || (given == "all" && COURSE.contains(&name));
+        scenario.is_built_in()
+            || (Scenario::embedded(name).is_some() && self.scenarios.iter().any(is_named))
+    }
+
+    /// Measures the advice and the curves for the `report` of `job`. Returns the report's page, and
+    /// the advice for the terminal.
+    pub fn page(
+        &self,
+        job: &Job,
+        outcome: &RunOutcome,
+        report: &mut BudgetReport,
+    ) -> Result<(String, Vec<Block>), Failure> {
+        let mut additions = Vec::new();
+        let mut advice = Vec::new();
+        // After Ctrl-C, the user should not have to wait for reruns.
+        if !self.setup.foreign && outcome.conclusion.over.is_some() {
+            let experiment = Experiment {
+                scenario: job.scenario.clone(),
+                tuning: self.profile.tuning.clone(),
+                precise: self.setup.timing == "precise",
+                seeds: (0..SEEDS).map(|place| job.seed.wrapping_add(place)).collect(),
+            };
+            let results = Plan::PAGE.run(report, experiment, self.profile.budget);
+            let requests = folder::client_requests(&outcome.conclusion.history);
+            additions.push(results.additions(report, outages::document(report, &requests)));
+            advice = results.document(Detail::Brief);
+        }
+        let page = html_with(std::slice::from_ref(report), &additions);
+        Ok((page.map_err(Failure::environment)?, advice))
     }
 
     /// The command line that repeats a run of another program.
     fn command(&self, job: &Job) -> String {
         let scenario = &job.scenario;
         let program = shell_word(&format!("./{}", self.setup.profile));
-        let file = if scenario.is_built_in() { "" } else { ".json" };
+        let file = if self.is_built_in(scenario) { "" } else { ".json" };
         let name = shell_word(&format!("{}{file}", scenario.name));
         format!("laconic sim {name} --seed {} --real --replica {program}", job.seed)
     }
@@ -186,7 +265,7 @@ impl Engine {
         &self,
         job: &Job,
         analyses: bool,
-    ) -> Result<(RunMeasurements, Vec<Record>), Failure> {
+    ) -> Result<(Ended, Vec<AppliedFault>), Failure> {
         let options = VirtualOptions {
             seed: job.seed,
             tuning: self.profile.tuning.clone(),
@@ -199,11 +278,13 @@ impl Engine {
                 None => Keep::Nothing,
             },
         };
-        let run = match &self.open_metrics {
+        let (run, faults) = match &self.open_metrics {
             Some(path) => self.run_measured(job, &options, path)?,
-            None => virtual_time::run(&job.scenario, &options).map_err(Failure::environment)?,
+            None => {
+                run_noting_faults(&job.scenario, &options, &mut ()).map_err(Failure::environment)?
+            }
         };
-        Ok(RunMeasurements::of_virtual(run))
+        Ok((RunMeasurements::of_virtual(run), faults))
     }
 
     fn run_measured(
@@ -211,13 +292,24 @@ impl Engine {
         job: &Job,
         options: &VirtualOptions,
         path: &Path,
-    ) -> Result<VirtualRun, Failure> {
+    ) -> Result<(VirtualRun, Vec<AppliedFault>), Failure> {
         let began = ended_now(job.scenario.duration());
         let mut metrics = OpenMetrics::new(&job.scenario.name, self.profile.budget).begun_at(began);
-        let run = virtual_time::run_observed(&job.scenario, options, &mut metrics);
+        let run = run_noting_faults(&job.scenario, options, &mut metrics);
         write(path, &metrics.render())?;
         run.map_err(Failure::environment)
     }
+}
+
+/// Writes all of `profile` into a temporary file.
+fn temporary_profile(profile: &Profile) -> Result<NamedTempFile, Failure> {
+    let settings = json!(profile.tuning);
+    let settings = settings.as_object().into_iter().flatten();
+    let text = String::from_iter(settings.map(|(name, value)| format!("{name} = {value}\n")));
+
+    let file = NamedTempFile::new().map_err(Failure::environment)?;
+    write(file.path(), &(text + &budget_table(&profile.budget)))?;
+    Ok(file)
 }
 
 /// Hands the records to the analysis in time order, from memory or, if the run wrote files, from
@@ -248,7 +340,7 @@ pub(in crate::cli) fn whole_real_run(
     }
 }
 
-fn run_real(job: &Job, options: &RealOptions) -> Result<(RunMeasurements, Vec<Record>), Failure> {
+fn run_real(job: &Job, options: &RealOptions) -> Result<Ended, Failure> {
     let options = RealOptions { seed: job.seed, out: job.out.clone(), ..options.clone() };
     let run = real::run(&job.scenario, &options).map_err(real_failure)?;
     let RealRun { conclusion, fold, balances, by_type, records, .. } = run;

@@ -5,11 +5,11 @@ use laconic_util::words::failed_check;
 use super::blocks::{Block, heading, or_dash, table};
 use super::findings::price;
 use super::foreign;
+use super::measured::{self, changes, is_measured};
 use super::report::{
-    BudgetReport, Change, Finding, FindingVerdict, Recommendation, Spread, Verification,
-    VerifiedRow,
+    BudgetReport, Finding, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
-use super::words::{counted, number, percent, time, value};
+use super::words::{counted, number, percent, time};
 
 /// Why the savings of several findings cannot be added.
 pub(super) const OVERLAP: &str =
@@ -20,14 +20,6 @@ pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
     (FindingVerdict::Nothing, "Checked, with nothing to save"),
     (FindingVerdict::TooLittle, "Too little data to say"),
 ];
-
-/// Changes of knobs as text: `fan_out thrifty → chain`.
-pub(super) fn changes(changes: &[Change]) -> String {
-    let one = |change: &Change| {
-        format!("{} {} → {}", change.knob, value(&change.from), value(&change.to))
-    };
-    changes.iter().map(one).collect::<Vec<_>>().join(", ")
-}
 
 /// The findings with this verdict.
 pub(super) fn findings_with(
@@ -40,7 +32,7 @@ pub(super) fn findings_with(
 /// Whether several changes are suggested, and no rerun has measured them together.
 pub(super) fn savings_overlap(report: &BudgetReport) -> bool {
     let with_change = report.findings.iter().filter(|finding| !finding.changes.is_empty());
-    with_change.count() > 1 && report.verification.is_none()
+    with_change.filter(|finding| !is_measured(finding)).count() > 1 && report.verification.is_none()
 }
 
 /// What a finding has seen, and what to do about it.
@@ -58,14 +50,19 @@ pub(super) fn sentences(report: &BudgetReport, finding: &Finding) -> Vec<String>
 
 /// A finding's change, its expected saving, and its price.
 pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> String {
-    let saving = finding.expected_saving;
-    format!(
-        "Change {} to save about {} messages ({}). {}",
-        changes(&finding.changes),
-        number(saving, 0),
-        percent(saving / report.run.messages.max(1) as f64),
-        price(finding)
-    )
+    let changes = changes(&finding.changes);
+    let saving = number(finding.expected_saving, 0);
+    let share = percent(finding.expected_saving / report.run.messages.max(1) as f64);
+
+    if !is_measured(finding) {
+        let price = price(finding);
+        return format!("Change {changes} to save about {saving} messages ({share}). {price}");
+    }
+    let price = measured::price(finding);
+    if measured::repairs(finding) {
+        return format!("Change {changes} to make the run pass.{price}");
+    }
+    format!("Change {changes} to save a measured {saving} messages ({share}).{price}")
 }
 
 /// The part of the report with all findings.
@@ -129,7 +126,7 @@ pub(super) fn verification(report: &BudgetReport) -> Vec<Block> {
 }
 
 /// Which knobs to turn, in words. Only changes with which the runs pass are named.
-pub(super) fn recommendation(verification: &Verification) -> String {
+fn recommendation(verification: &Verification) -> String {
     let Some(Recommendation { row, .. }) = &verification.recommended else {
         return "Recommended: nothing. No change saves messages and passes as many runs."
             .to_owned();
@@ -138,7 +135,7 @@ pub(super) fn recommendation(verification: &Verification) -> String {
 }
 
 /// What the change in `row` has saved in the reruns, and what it has cost.
-pub fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String {
+fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String {
     let (before, saved) = (verification.messages.mean, row.seen.mean);
     format!(
         "That saves {} of {} messages ({:.1} %), with a median latency of {} instead of {}; {} of \
@@ -154,7 +151,7 @@ pub fn measured_effect(verification: &Verification, row: &VerifiedRow) -> String
 }
 
 /// The checks that the reruns with a change have failed.
-pub(super) fn failures(row: &VerifiedRow) -> String {
+fn failures(row: &VerifiedRow) -> String {
     let checks = row.failed_checks.iter().map(|check| {
         format!("{} in {}", failed_check(check.name), counted(check.runs, "run", "runs"))
     });

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use super::decisions::Decisions;
 use super::disks::Disks;
 use super::evidence::Evidence;
+use super::excerpt::Excerpt;
 use super::external;
 use super::figures;
 use super::findings;
@@ -18,6 +19,7 @@ use super::latency::Requests;
 use super::leaderships::Leaderships;
 use super::ledger::{Delivery, Ledger};
 use super::limits::Spent;
+use super::outages::{self, AppliedFault};
 use super::phases::Phases;
 use super::premise;
 use super::report::{
@@ -27,7 +29,7 @@ use super::run_data::{OwnFloor, RunData};
 use super::run_info::RunInfo;
 use super::space_time::space_time;
 
-/// The maximum number of messages that are kept one by one, for the space-time diagram.
+/// How many of a run's first messages are kept one by one, for the space-time diagram.
 const MAX_MESSAGES_KEPT: usize = 40_000;
 /// The maximum number of elections and faults that are kept for the report.
 const MAX_EVENTS: usize = 1_000;
@@ -51,7 +53,9 @@ pub struct Analysis {
     reads: u64,
     idle: IdleTimes,
     newest: Micros,
-    answers: Vec<(u64, u8, bool)>,
+    answers: Excerpt<(u64, u8, bool)>,
+    /// The faults without a record that have not begun yet, the next one last.
+    coming: Vec<EventRow>,
     disks: Disks,
     program: Option<Program>,
 }
@@ -74,7 +78,8 @@ impl Analysis {
             reads: 0,
             idle: IdleTimes::new(replicas, premise::detection(&info.tuning)),
             newest: Micros(0),
-            answers: Vec::new(),
+            answers: Excerpt::new(MAX_MESSAGES_KEPT),
+            coming: Vec::new(),
             disks: Disks::default(),
             program: None,
             info,
@@ -84,6 +89,12 @@ impl Analysis {
     /// Marks the run as that of another program.
     pub fn of_program(self, program: Program) -> Analysis {
         Analysis { program: Some(program), ..self }
+    }
+
+    /// Adds the run's `faults` that leave no record, in order of time.
+    #[doc(hidden)]
+    pub fn with_faults(self, faults: &[AppliedFault]) -> Analysis {
+        Analysis { coming: faults.iter().rev().map(AppliedFault::event).collect(), ..self }
     }
 
     /// Replaces the provisional run description after the last record. Returns `None` if the final
@@ -124,11 +135,17 @@ impl Analysis {
         if self.events.len() < MAX_EVENTS {
             let member = member.map(|member| member.0);
             self.events.push(EventRow { at_us: at.0, kind, member, text });
+            self.ledger.on_event();
+            self.answers.on_event();
         }
     }
 
     fn on_event(&mut self, record: &Record) {
         let (at, source) = (record.at, record.source);
+        while let Some(fault) = self.coming.pop_if(|fault| fault.at_us <= at.0) {
+            self.add_event(Micros(fault.at_us), fault.kind, fault.member.map(Member), fault.text);
+        }
+
         match record.fact {
             Fact::State(Event::BecameLeader { term, .. }) => {
                 let text = format!("{source} leads term {term}");
@@ -211,7 +228,8 @@ impl Analysis {
             disks: self.disks,
             info: self.info,
         };
-        let (events, answers, decisions) = (self.events, self.answers, self.decisions.finish());
+        let (answers, _) = self.answers.finish();
+        let (events, decisions) = (self.events, self.decisions.finish());
         let parts = Parts {
             durations,
             leaderless,
@@ -223,7 +241,8 @@ impl Analysis {
             // These have no records.
             others: self.program.as_ref().map(Program::others),
         };
-        let report = gathered.report(end, parts);
+        let mut report = gathered.report(end, parts);
+        outages::note_pauses(&mut report, requests);
         match self.program {
             Some(program) => foreign::report(report, program),
             None if is_external => external::report(report),
@@ -275,10 +294,7 @@ impl Sink for Analysis {
         }
         self.requests.record(record, &self.leaderships);
         if let Fact::Answered { outcome, index, .. } = record.fact {
-            if self.answers.len() < MAX_MESSAGES_KEPT {
-                let is_ok = outcome == AnswerKind::Ok;
-                self.answers.push((record.at.0, record.source.0, is_ok));
-            }
+            self.answers.push((record.at.0, record.source.0, outcome == AnswerKind::Ok));
             self.on_answered(outcome, index);
         }
     }
@@ -307,16 +323,7 @@ impl RunData {
         // The findings about another program are made when it is imported.
         let is_ours = parts.others.is_none();
         let mut findings = if is_ours { findings::findings(&self) } else { Vec::new() };
-        let overall = self.latency.first().map(|row| row.total);
-        let figure = |name| figures.iter().find(|figure| figure.name == name)?.value;
-        let spent = Spent {
-            messages_per_commit: figure("messages_per_commit"),
-            messages_per_read: figure("messages_per_read"),
-            idle_messages_per_second: figure("idle_messages_per_second"),
-            p50_latency_us: overall.map(|total| total.p50_us as f64),
-            p99_latency_us: overall.map(|total| total.p99_us as f64),
-            leaderless_us: Some(leaderless.0 as f64),
-        };
+        let spent = Spent::of(&figures, &self.latency, leaderless.0);
         let limits: Vec<_> =
             self.info.limits.iter().flat_map(|(by, limits)| limits.rows(*by, &spent)).collect();
         findings.push(findings::exceeded(&limits));

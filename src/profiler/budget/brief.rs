@@ -3,9 +3,7 @@
 
 use std::cmp::Reverse;
 
-use super::advice::{
-    OVERLAP, expected_effect, failures, findings_with, recommendation, savings_overlap, sentences,
-};
+use super::advice::{OVERLAP, expected_effect, findings_with, savings_overlap, sentences};
 use super::blocks::{Block, Table, heading, or_dash};
 use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
 use super::external::{self, has_gaps};
@@ -13,7 +11,7 @@ use super::foreign;
 use super::report::{BudgetReport, Finding, FindingVerdict};
 use super::terms::meanings;
 use super::text::text;
-use super::words::{count, counted, number, time};
+use super::words::{count, counted, time};
 
 /// The most lines of a short report.
 pub const MAX_LINES: usize = 50;
@@ -161,7 +159,6 @@ fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
         if savings_overlap(report) {
             blocks.push(Block::Paragraph(OVERLAP.to_owned()));
         }
-        blocks.extend(report.verification.iter().map(recommendation).map(Block::Paragraph));
     }
     // These matter less, so they get only the room that the advice has left.
     let notes = noted.iter().take(room.items.saturating_sub(advised.len()));
@@ -180,6 +177,9 @@ fn no_change(report: &BudgetReport) -> String {
     if has_gaps(&report.run) {
         return "Advice needs the records and the last metrics of all replicas.".to_owned();
     }
+    if report.run.verdict.as_ref().is_some_and(|verdict| !verdict.passed && !verdict.interrupted) {
+        return "No finding explains the failure.".to_owned();
+    }
     let checks = |verdict| findings_with(report, verdict).count() as u64;
     let passed = counted(checks(FindingVerdict::Nothing), "check", "checks");
     match checks(FindingVerdict::TooLittle) {
@@ -190,24 +190,11 @@ fn no_change(report: &BudgetReport) -> String {
     }
 }
 
-/// A finding in a few lines. What reruns have measured replaces what was expected.
+/// A finding in a few lines.
 fn item(report: &BudgetReport, finding: &Finding) -> String {
     let title = finding.title;
     if finding.changes.is_empty() {
         return format!("{title}. {}", sentences(report, finding).join(" "));
     }
-    let mut rows = report.verification.iter().flat_map(|verification| &verification.rows);
-    let Some(row) = rows.find(|row| row.name == finding.name) else {
-        return format!("{title}. {}", expected_effect(report, finding));
-    };
-    let mut words = format!(
-        "{title}. In reruns, changing {} alone saves {} messages, at a median latency of {}.",
-        finding.changes[0].knob,
-        number(row.seen.mean, 0),
-        time(row.p50_latency_us.mean),
-    );
-    if !row.failed_checks.is_empty() {
-        words += &format!(" It fails: {}.", failures(row));
-    }
-    words
+    format!("{title}. {}", expected_effect(report, finding))
 }

@@ -7,6 +7,7 @@ use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentenc
 use super::blocks::{Block, Table, heading, or_dash, table, two};
 use super::external::{self, is_external};
 use super::foreign;
+use super::measured;
 use super::report::{
     Accounting, BudgetReport, ChangedKnob, Figure, Finding, FindingVerdict, Reference, RunSummary,
     RunVerdict,
@@ -131,6 +132,7 @@ pub(super) fn judged(run: &RunSummary) -> Vec<String> {
         let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
         let how = match (verdict.interrupted, verdict.passed) {
             (true, _) => "Interrupted".to_owned(),
+            (false, true) if verdict.tiers.is_empty() => "Passed, without grades".to_owned(),
             (false, true) => {
                 let tiers = tiers.collect::<Vec<_>>().join(", ");
                 format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}")
@@ -221,6 +223,8 @@ pub(super) fn next_step(report: &BudgetReport) -> String {
         foreign::advice(program)
     } else if external::has_gaps(&report.run) {
         "advice needs all records".to_owned()
+    } else if report.findings.iter().any(measured::repairs) {
+        "the first finding says how to make it pass".to_owned()
     } else if most > 0.0 {
         let share = percent(most / report.run.messages as f64);
         format!("the first finding says how to save {share}, and at what price")

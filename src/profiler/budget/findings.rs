@@ -1,5 +1,5 @@
 //! Findings: possible savings and the knobs that achieve them. Each check reports its numbers, a
-//! suggested change and the expected saving. `laconic budget --verify` compares that with reruns.
+//! suggested change and an estimate of the saving. `laconic budget` then measures it with reruns.
 
 mod batching;
 mod check;
@@ -173,6 +173,16 @@ pub fn price(finding: &Finding) -> String {
     }
     let check = CHECKS.iter().find(|check| check.name == finding.name);
     check.map_or("", |check| check.price).to_owned()
+}
+
+/// The title of `finding` for the case that it has found nothing.
+pub fn subject(finding: &Finding) -> &'static str {
+    match finding.name {
+        // These have no check, because only reruns can find them.
+        "short_timeout" => "The election timeout",
+        "small_appends" => "The bytes of an append",
+        name => CHECKS.iter().find(|it| it.name == name).map_or(finding.title, |it| it.subject),
+    }
 }
 
 /// All findings except the budget's: the largest saving first, then what happened, then the rest in

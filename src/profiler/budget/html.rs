@@ -5,11 +5,11 @@ use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
 use super::blocks::{Block, heading, table};
-use super::charts::{self, chart};
+use super::charts::{self, Chart, chart};
 use super::diff::Difference;
 use super::document::{
-    cost, floor_means, is_simulated_here, judged, knobs, next_step, opening, parts, spent, title,
-    verdict,
+    cost, floor_means, is_simulated_here, judged, knobs, next_step, opening, partial, parts, spent,
+    title, verdict,
 };
 use super::page::{elements, escaped};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
@@ -42,13 +42,26 @@ pub fn html(reports: &[BudgetReport]) -> Result<String, serde_json::Error> {
     page(reports, None, &[])
 }
 
-/// Like [`html`], with one more section at the end of each report.
+/// What a page shows besides a report. An empty part is left out.
+#[derive(Debug, Default)]
+pub struct Additions {
+    /// The heading and the text of the first screen.
+    pub first: Vec<Block>,
+    /// The charts of the first screen.
+    pub charts: Vec<Chart>,
+    /// The section that follows the first screen.
+    pub advice: Vec<Block>,
+    /// The last section.
+    pub last: Vec<Block>,
+}
+
+/// Like [`html`], with additions to each report.
 ///
 /// # Errors
 /// If a report cannot be written as JSON.
 pub fn html_with(
     reports: &[BudgetReport],
-    more: &[Vec<Block>],
+    more: &[Additions],
 ) -> Result<String, serde_json::Error> {
     page(reports, None, more)
 }
@@ -67,13 +80,14 @@ pub fn html_of_difference(
 fn page(
     reports: &[BudgetReport],
     difference: Option<&Difference>,
-    more: &[Vec<Block>],
+    more: &[Additions],
 ) -> Result<String, serde_json::Error> {
     let names = names(reports, difference.is_some());
     let changes = difference.map(changes);
     let runs = (reports.len() > 1).then(|| section("runs", &elements(&overview(reports, &names))));
     let above = [changes, runs].into_iter().flatten().collect::<String>();
-    let more = |place: usize| more.get(place).map_or(&[][..], Vec::as_slice);
+    let nothing = Additions::default();
+    let more = |place: usize| more.get(place).unwrap_or(&nothing);
     let shown: String = (0..reports.len())
         .map(|place| shown(&reports[place], &names[place], more(place)))
         .collect();
@@ -174,7 +188,7 @@ pub fn changes(difference: &Difference) -> String {
 }
 
 /// What the page's script shows when a run is chosen: its name, its verdict, and its parts.
-fn shown(report: &BudgetReport, name: &str, more: &[Block]) -> String {
+fn shown(report: &BudgetReport, name: &str, more: &Additions) -> String {
     let name = text("h1 id=\"name\"", name);
     let passed = report.run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
     let badge = match passed {
@@ -185,12 +199,29 @@ fn shown(report: &BudgetReport, name: &str, more: &[Block]) -> String {
     };
     let verdict = text(badge, &verdict(&report.run));
     let cost = escaped(&cost(report));
-    let mut sections = sections(report, &[]);
-    if !more.is_empty() {
-        sections += &section("more", &elements(more));
-    }
+
+    let optional =
+        |id, content: String| if content.is_empty() { content } else { section(id, &content) };
+    let sections = [
+        optional("partial", elements(&partial(report))),
+        optional("curves", first_screen(more)),
+        optional("advice", elements(&more.advice)),
+        sections(report, &["partial"]),
+        optional("more", elements(&more.last)),
+    ]
+    .concat();
+
     let head = format!("<div>{name}<span id=\"verdict\">{verdict} {cost}</span></div>");
     format!("<template class=\"run\">\n{head}\n{sections}</template>\n")
+}
+
+fn first_screen(more: &Additions) -> String {
+    if more.first.is_empty() {
+        return String::new();
+    }
+    let titled = |it: &Chart| format!("<div>{}{}</div>\n", text("h3", &it.title), it.html());
+    let charts = String::from_iter(more.charts.iter().map(titled));
+    format!("{}<div class=\"two\">\n{charts}</div>\n", elements(&more.first))
 }
 
 /// An element, given with its attributes, around a text.

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::report::Change;
+use super::tuning_file::number_hint;
 
 /// The longest heartbeat interval that the other knobs allow, in microseconds: two heartbeats for
 /// each promise and three for each election timeout, so that one or two may be lost.
@@ -64,7 +65,10 @@ pub fn turn<'a>(
         }
         all[knob] = value.clone();
         let parsed = Tuning::deserialize(&all);
-        parsed.map_err(|error| format!("{knob}: {error}"))?;
+        parsed.map_err(|error| match value.as_str().and_then(|text| number_hint(knob, text)) {
+            Some(hint) => format!("{knob} {hint}"),
+            None => format!("{knob}: {error}"),
+        })?;
     }
     let tuning: Tuning = serde_json::from_value(all).map_err(|error| error.to_string())?;
     tuning.check().map_err(|violation| violation.to_string())?;

@@ -12,6 +12,7 @@ use laconic_records::{Ends, Fact, Fate, MessageEnd, MessageId, Record, Trigger, 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
+use super::excerpt::Excerpt;
 use super::message::{Hop, Sending};
 use super::phases::Phase;
 
@@ -100,9 +101,7 @@ pub struct Ledger {
     seconds: Seconds,
     /// Contradictions between records, one line each.
     faults: Vec<String>,
-    ended: Vec<Ended>,
-    max_ended: usize,
-    left_out: u64,
+    ended: Excerpt<Ended>,
 }
 
 /// The maximum number of contradictions that are listed one by one.
@@ -118,10 +117,13 @@ impl Ledger {
             cells: FxHashMap::default(),
             seconds: Seconds::new(),
             faults: Vec::new(),
-            ended: Vec::new(),
-            max_ended,
-            left_out: 0,
+            ended: Excerpt::new(max_ended),
         }
+    }
+
+    /// Keeps the messages around this moment one by one too.
+    pub fn on_event(&mut self) {
+        self.ended.on_event();
     }
 
     /// Processes a record. Returns the received message that it concerns, if any.
@@ -253,13 +255,9 @@ impl Ledger {
             let tally = self.cells.entry(cell).or_default();
             tally.count += 1;
             tally.bytes += u64::from(sending.bytes);
-            if self.ended.len() < self.max_ended {
-                let last_seen_at = leg.ends.last_seen_at().unwrap_or(sending.at);
-                let before = slot.before.as_deref().map(Hop::id);
-                self.ended.push(Ended { cell, last_seen_at, sending, before });
-            } else {
-                self.left_out += 1;
-            }
+            let last_seen_at = leg.ends.last_seen_at().unwrap_or(sending.at);
+            let before = slot.before.as_deref().map(Hop::id);
+            self.ended.push(Ended { cell, last_seen_at, sending, before });
         }
     }
 
@@ -277,14 +275,9 @@ impl Ledger {
         if omitted > 0 {
             self.faults.push(format!("and {omitted} more"));
         }
-        self.ended.sort_by_key(|ended| (ended.sending.at, ended.cell, ended.sending.number));
-        Closed {
-            cells,
-            seconds: self.seconds,
-            faults: self.faults,
-            ended: self.ended,
-            left_out: self.left_out,
-        }
+        let (mut ended, left_out) = self.ended.finish();
+        ended.sort_by_key(|ended| (ended.sending.at, ended.cell, ended.sending.number));
+        Closed { cells, seconds: self.seconds, faults: self.faults, ended, left_out }
     }
 }
 
@@ -297,7 +290,7 @@ pub struct Closed {
     pub seconds: Seconds,
     /// Contradictions between records, one line each.
     pub faults: Vec<String>,
-    /// The first messages one by one, by time of sending.
+    /// The first messages and those around events, by time of sending.
     pub ended: Vec<Ended>,
     /// How many messages there are beyond those.
     pub left_out: u64,

@@ -25,6 +25,8 @@
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
 //!   be saved, and by which knob; `limits`: the limits that a scenario or a profile states;
 //!   `space_time`: messages one by one; [`message_times`]: their times, from spans;
+//! - [`measured`]: what reruns have shown of a finding; [`outages`]: pauses, and the cause of each
+//!   election; `excerpt`: which messages of a long run are drawn;
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
 //! - `blocks`, `document`, `advice`, `tables`, `terms`, `words`: a report as headings, sentences
 //!   and tables; [`brief`]: its short form; `text`, `markdown`, `html`, `charts`: that document in
@@ -46,6 +48,7 @@ mod diff;
 mod disks;
 mod document;
 mod evidence;
+mod excerpt;
 pub mod external;
 mod figures;
 mod findings;
@@ -59,8 +62,10 @@ mod leaderships;
 mod ledger;
 pub mod limits;
 mod markdown;
+pub mod measured;
 mod message;
 pub mod message_times;
+pub mod outages;
 mod page;
 mod phases;
 mod premise;
@@ -74,7 +79,6 @@ mod text;
 pub mod tuning_file;
 pub mod words;
 
-pub use advice::measured_effect;
 pub use analysis::Analysis;
 pub use blocks::{Block, Table};
 pub use charts::{

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::report::LimitRow;
+use super::report::{Figure, LatencyRow, LimitRow};
 
 /// Limits. What is not named has no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -52,6 +52,22 @@ pub struct Spent {
     pub p99_latency_us: Option<f64>,
     /// As in [`Limits`].
     pub leaderless_us: Option<f64>,
+}
+
+impl Spent {
+    /// What a run with these `figures`, this `latency` and this time without a leader has spent.
+    pub fn of(figures: &[Figure], latency: &[LatencyRow], leaderless_us: u64) -> Spent {
+        let overall = latency.first().map(|row| row.total);
+        let figure = |name| figures.iter().find(|figure| figure.name == name)?.value;
+        Spent {
+            messages_per_commit: figure("messages_per_commit"),
+            messages_per_read: figure("messages_per_read"),
+            idle_messages_per_second: figure("idle_messages_per_second"),
+            p50_latency_us: overall.map(|total| total.p50_us as f64),
+            p99_latency_us: overall.map(|total| total.p99_us as f64),
+            leaderless_us: Some(leaderless_us as f64),
+        }
+    }
 }
 
 impl Limits {

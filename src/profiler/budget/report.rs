@@ -314,7 +314,8 @@ pub struct LinkRow {
 pub struct EventRow {
     /// When it happened.
     pub at_us: u64,
-    /// `leader`, `stepped_down`, `killed`, `ended`, `partitioned`, `healed` or `retuned`.
+    /// `leader`, `stepped_down`, `killed`, `ended`, `partitioned`, `healed` or `retuned`. A
+    /// scenario's `network.faults` add `paused` and `fault`.
     pub kind: &'static str,
     /// The replica, if it is about one.
     pub member: Option<u8>,
@@ -456,7 +457,8 @@ pub struct Finding {
     /// Advice for a finding that saves something other than messages.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
-    /// Messages that the change is expected to save in this run; 0 if nothing can be saved.
+    /// Messages that this change alone is expected to save in this run; 0 if nothing can be saved.
+    /// It is measured if `numbers` has `reruns`, and otherwise an estimate.
     pub expected_saving: f64,
     /// Whether the run would then send fewer messages than the course's simulator demands, and so
     /// fail.

@@ -94,7 +94,7 @@ struct ScenarioPart {
     requests: u64,
     mix: f64,
     drops: f64,
-    tests: TestsPart,
+    tests: Option<TestsPart>,
     #[serde(default)]
     budget: Limits,
 }
@@ -162,7 +162,7 @@ impl RunInfo {
     /// no causes.
     pub fn from_json(run: &Value) -> Result<RunInfo, String> {
         let file = RunFile::deserialize(run).map_err(|error| error.to_string())?;
-        let RunFile { laconic_version, scenario, own_scenario, tuning, budget, outcome } = file;
+        let RunFile { laconic_version, scenario, own_scenario, tuning, budget, mut outcome } = file;
         let tuning = tuning.ok_or(
             "a run of a foreign program, whose messages name no causes: laconic records prints its \
              deliveries",
@@ -170,6 +170,12 @@ impl RunInfo {
         if !(3..=21).contains(&scenario.replicas) {
             return Err(format!("scenario.replicas must be 3 to 21, is {}", scenario.replicas));
         }
+        // A scenario without tests has no grades, and no minimum of messages.
+        if scenario.tests.is_none() {
+            outcome.benchmarks.clear();
+        }
+        let batched = scenario.tests.map_or(1.0, |tests| tests.maximum_appends_batched_fraction);
+
         Ok(RunInfo {
             verdict: outcome.verdict(),
             // The file may come from anywhere, and reports show these on terminals.
@@ -185,7 +191,7 @@ impl RunInfo {
             requests: scenario.requests,
             mix: scenario.mix,
             drops: scenario.drops,
-            maximum_appends_batched_fraction: scenario.tests.maximum_appends_batched_fraction,
+            maximum_appends_batched_fraction: batched,
             tuning,
             counted: outcome.messages.counted,
             limits: vec![(StatedBy::Scenario, scenario.budget), (StatedBy::Profile, budget)],

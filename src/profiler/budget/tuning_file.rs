@@ -17,8 +17,9 @@ use serde_json::json;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 
-use crate::Limits;
+use crate::limits::Limits;
 use hint::hint;
+pub(crate) use hint::number_hint;
 use keys::{BASE, BUDGET_TABLE};
 
 pub use explain::{ExplainedKnob, ExplainedProfile};
@@ -43,7 +44,7 @@ pub enum TuningFileError {
     #[error(
         "profile {0:?} is neither a file nor one of {names}{hint}",
         names = EMBEDDED.map(|(name, _)| name).join(", "),
-        hint = did_you_mean(.0, EMBEDDED.iter().map(|(name, _)| *name))
+        hint = hint_for_name(.0)
     )]
     Unknown(String),
     /// The file cannot be read.
@@ -76,6 +77,14 @@ pub enum TuningFileError {
         /// The rule that the value breaks.
         rule: String,
     },
+}
+
+/// What the user may have meant by `name`, which is not a profile, as the end of a sentence.
+fn hint_for_name(name: &str) -> String {
+    if ["default", "flash", "regions"].contains(&name) {
+        return format!("; {name} is a profile for served clusters");
+    }
+    did_you_mean(name, EMBEDDED.iter().map(|(name, _)| *name))
 }
 
 /// A profile: the knobs of a run, and what the run may spend.

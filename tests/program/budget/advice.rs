@@ -7,8 +7,8 @@ use serde_json::Value;
 use crate::workdir::Workdir;
 
 fn messages(workdir: &Workdir, run: &str) -> u64 {
-    let done = workdir.run(&format!("budget {run} --format json"));
-    serde_json::from_str::<Value>(&done.out).unwrap()[0]["run"]["messages"].as_u64().unwrap()
+    let text = fs::read_to_string(workdir.path().join(run).join("run.json")).unwrap();
+    serde_json::from_str::<Value>(&text).unwrap()["outcome"]["messages"]["total"].as_u64().unwrap()
 }
 
 /// The text with single spaces in place of its line breaks.
@@ -17,7 +17,7 @@ fn unwrapped(text: &str) -> String {
 }
 
 #[test]
-fn the_saved_advice_halves_the_messages_and_the_diff_shows_its_price() {
+fn the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     let workdir = Workdir::new();
     workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
     let saved = workdir.run("budget textbook --save-profile mine.toml --seeds 2");
@@ -25,7 +25,7 @@ fn the_saved_advice_halves_the_messages_and_the_diff_shows_its_price() {
     assert!(saved.out.contains("Written: mine.toml") && saved.out.contains("Recommended: "));
     assert!(saved.out.lines().count() <= 50, "{}", saved.out);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out mine").status, 0);
-    assert!(messages(&workdir, "mine") * 2 < messages(&workdir, "textbook"));
+    assert!(messages(&workdir, "mine") * 4 < messages(&workdir, "textbook"));
     let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
     assert!(diff.contains("For clients, the median latency goes from 2.12 ms to "), "{diff}");
 
@@ -34,7 +34,7 @@ fn the_saved_advice_halves_the_messages_and_the_diff_shows_its_price() {
     workdir.run("budget mine --save-profile mine.toml --seeds 2");
     assert_eq!(fs::read(workdir.path().join("mine.toml.previous")).unwrap(), first);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out next").status, 0);
-    assert!(messages(&workdir, "next") < messages(&workdir, "mine"));
+    assert!(messages(&workdir, "next") <= messages(&workdir, "mine"));
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn without_advice_the_saved_profile_has_the_runs_settings_and_limits() {
     workdir
         .write("own.toml", "base = \"course\"\ninquiries = 3\n[budget]\nmessages_per_read = 1\n");
     workdir.run("sim simple-2 --seed 1 --profile own.toml --out run");
-    let saved = workdir.run("budget run --format json --save-profile same.toml");
+    let saved = workdir.run("budget run --format json --save-profile same.toml --seeds 2");
     assert!(saved.err.contains("same.toml, with unchanged settings"), "{saved:?}");
     serde_json::from_str::<Value>(&saved.out).expect("only the report is on stdout");
     let load = |name| laconic::tuning_file::load(workdir.path().join(name).to_str().unwrap());
@@ -65,14 +65,19 @@ fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() 
 
 #[test]
 fn every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
+    check_reports([("simple-2", "course"), ("crash-4", "adaptive")]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_report_with_much_advice_also_fits_50_lines() {
+    check_reports([("advanced-4", "textbook"), ("advanced-1", "tight.toml")]);
+}
+
+fn check_reports(runs: [(&str, &str); 2]) {
     let workdir = Workdir::new();
     workdir.write("tight.toml", "base = \"eager\"\n[budget]\nmessages_per_commit = 1\n");
-    for (scenario, profile) in [
-        ("simple-2", "course"),
-        ("advanced-4", "textbook"),
-        ("advanced-1", "tight.toml"),
-        ("crash-4", "adaptive"),
-    ] {
+    for (scenario, profile) in runs {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
         let short = workdir.run("budget run").out;

@@ -68,7 +68,9 @@ fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
         assert!(done.out.contains("Only the simulator knows"), "{flags}");
         assert!(!done.out.contains("seed 0"), "{flags}");
     }
-    workdir.run("budget course --verify").assert_refused(2, &["course: ", "cannot be repeated"]);
+    assert!(workdir.run("budget course --verify --seeds 1").out.contains("rebuilt"));
+    let forked = workdir.run("whatif course --at 1 --set linger_us=1");
+    forked.assert_refused(2, &["course: ", "cannot be repeated"]);
 }
 
 #[test]
@@ -154,14 +156,15 @@ fn the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
     for name in ["run.json", "history.jsonl", "simulator.bin"] {
         fs::remove_file(workdir.path().join("run").join(name)).unwrap();
     }
-    let alone = report(&workdir.run("budget run --format json --save-profile better.toml"));
+    let alone =
+        report(&workdir.run("budget run --format json --save-profile better.toml --seeds 2"));
     for key in ["/table", "/run/messages", "/run/puts", "/run/knobs", "/limits/0/allowed"] {
         assert!(whole.pointer(key).is_some(), "{key}");
         assert_eq!(alone.pointer(key), whole.pointer(key), "{key}");
     }
     assert_eq!(alone["run"]["profile"], "own");
     let better = workdir.run("profiles show better.toml").out;
-    for line in ["fan_out = \"thrifty\"", "hold_time_us = 400_001", "p99_latency_us = 9000000"] {
+    for line in ["heartbeat_always = false", "hold_time_us = 400_001", "p99_latency_us = 9000000"] {
         assert!(better.contains(line), "{line} in {better}");
     }
 }

@@ -3,4 +3,5 @@
 mod advice;
 mod damage;
 mod external;
+mod measured;
 mod real;

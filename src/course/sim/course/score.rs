@@ -145,6 +145,11 @@ pub struct Conclusion {
 }
 
 impl Conclusion {
+    /// Whether its scenario has thresholds for the tiers.
+    pub(crate) fn is_graded(&self) -> bool {
+        self.benchmarks.iter().any(|benchmark| benchmark.thresholds != Thresholds::NONE.0)
+    }
+
     /// Whether the run passed every check.
     pub fn passed(&self) -> bool {
         self.checks.iter().all(|check| check.passed)

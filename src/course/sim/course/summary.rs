@@ -42,7 +42,7 @@ impl Display for Summary<'_> {
             };
             writeln!(f, "  {verdict}  {words}: {}", check.detail)?;
         }
-        if run.passed() {
+        if run.passed() && run.is_graded() {
             writeln!(f, "Tiers:")?;
             for benchmark in &run.benchmarks {
                 write_tier(f, benchmark)?;
@@ -55,6 +55,9 @@ impl Display for Summary<'_> {
 impl Display for OneLine<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let run = self.0;
+        if run.passed() && !run.is_graded() {
+            return write!(f, "PASS");
+        }
         if run.passed() {
             let [messages, failures, duplicates, latency] = run.benchmarks.each_ref();
             return write!(

@@ -86,6 +86,25 @@ pub struct Tests {
     pub maximum_appends_batched_fraction: f64,
 }
 
+impl Thresholds {
+    /// The thresholds of a scenario without grades.
+    pub(crate) const NONE: Thresholds = Thresholds([f64::INFINITY; 3]);
+}
+
+impl Tests {
+    /// The checks of a scenario without `tests`. It has no grades, and no minimum of messages.
+    const UNGRADED: Tests = Tests {
+        total_messages: Thresholds::NONE,
+        failures: Thresholds::NONE,
+        duplicates: Thresholds::NONE,
+        median_latency: Thresholds::NONE,
+        maximum_get_fail_fraction: 0.5,
+        maximum_put_fail_fraction: 0.5,
+        maximum_get_generation_fail_fraction: 1.0,
+        maximum_appends_batched_fraction: 1.0,
+    };
+}
+
 /// What the virtual network does besides losing messages (our own keys, under `network`).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Network {

@@ -64,7 +64,7 @@ impl Scenario {
             seed: seed(&top)?,
             max_packets: max_packets(&top, requests)?,
             events: events(&top)?,
-            tests: tests(&top.object("tests")?)?,
+            tests: tests(&top)?,
             shared_keys: top.flag_or("shared_keys", false)?,
             burst: integer_or_0(&top, "burst", MAX_PACKETS)?,
             value_bytes: integer_or_0(&top, "value_bytes", LONGEST_VALUE)?,
@@ -121,7 +121,11 @@ fn events(top: &Fields) -> Result<Vec<Event>, ScenarioError> {
     Ok(events)
 }
 
-fn tests(fields: &Fields) -> Result<Tests, ScenarioError> {
+fn tests(top: &Fields) -> Result<Tests, ScenarioError> {
+    if top.value("tests").is_none() {
+        return Ok(Tests::UNGRADED);
+    }
+    let fields = top.object("tests")?;
     let benchmarks = fields.object("benchmarks")?;
     let fraction = |key, default| fields.number_or(key, 0.0..=1.0, default);
     Ok(Tests {
@@ -156,6 +160,9 @@ fn thresholds(benchmarks: &Fields, key: &str) -> Result<Thresholds, ScenarioErro
 /// The benchmarks whose thresholds do not strictly rise. The course's simulator compares with one
 /// after the other and does not check their order, so such a file runs here too.
 fn flat_thresholds(file: &str, tests: &Tests) -> Vec<Warning> {
+    if *tests == Tests::UNGRADED {
+        return Vec::new();
+    }
     let benchmarks = [
         ("total_msgs", tests.total_messages),
         ("failures", tests.failures),

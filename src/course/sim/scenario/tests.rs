@@ -181,7 +181,6 @@ fn a_file_that_breaks_a_rule_is_refused_with_file_key_and_rule() {
             "events[0].type: must be one of kill_leader, kill_non_leader, part_easy, part_hard, \
              part_end, cut_leader, not \"flood\"",
         ),
-        (changed("\"tests\"", "\"test\""), "tests: is missing"),
         (changed("\"benchmarks\"", "\"benchmark\""), "tests.benchmarks: is missing"),
         (changed("\"total_msgs\"", "\"total\""), "tests.benchmarks.total_msgs: is missing"),
         (changed("\"failures\"", "\"fail\""), "tests.benchmarks.failures: is missing"),

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Event, Scenario, fault_json};
+use super::{Event, Scenario, Tests, fault_json};
 
 impl Scenario {
     /// The scenario as a scenario file with every key.
@@ -45,6 +45,11 @@ impl Scenario {
             "clock_drift_ppm": self.clock_drift_ppm,
             "budget": self.budget,
         });
+        if *tests == Tests::UNGRADED
+            && let Some(keys) = scenario.as_object_mut()
+        {
+            keys.remove("tests");
+        }
         if let Some(seed) = self.seed {
             scenario["seed"] = json!(seed);
         }

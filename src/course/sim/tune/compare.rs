@@ -124,7 +124,14 @@ impl Comparison {
     fn nonzero_rows(&self, scenario: &str) -> Vec<&[ComparedRow]> {
         let groups = self.rows.chunks(self.profiles.len().max(1));
         let of_scenario = groups.filter(|rows| rows[0].scenario == scenario);
-        of_scenario.filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0)).collect()
+        let mut nonzero =
+            Vec::from_iter(of_scenario.filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0)));
+
+        // A scenario without a latency has no requests, and so it has no commits either.
+        if nonzero.iter().all(|rows| rows[0].objective != Objective::P50LatencyUs) {
+            nonzero.retain(|rows| rows[0].objective != Objective::MessagesPerCommit);
+        }
+        nonzero
     }
 
     /// As headings, sentences and tables.

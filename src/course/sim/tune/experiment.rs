@@ -127,7 +127,7 @@ impl Experiment {
         }
     }
 
-    fn judge(&self, evidence: RunMeasurements) -> RunOutcome {
+    pub(super) fn judge(&self, evidence: RunMeasurements) -> RunOutcome {
         let setup = Setup {
             engine: "virtual",
             timing: if self.precise { "precise" } else { "course" },
@@ -143,8 +143,9 @@ fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
     let run = &outcome.conclusion;
     let mut waits = run.waits.clone();
     waits.sort_unstable();
-    // Without any answer, use the length of the run.
-    let latency = |share: usize| waits.get(waits.len() * share / 100).unwrap_or(&run.ended_at).0;
+    // Requests without any answer have waited for the whole run.
+    let unanswered = if run.history.is_empty() { Micros(0) } else { run.ended_at };
+    let latency = |share: usize| waits.get(waits.len() * share / 100).unwrap_or(&unanswered).0;
     RunFigures {
         messages: outcome.messages.total,
         puts: outcome.messages.committed_puts,
@@ -158,7 +159,7 @@ fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
 }
 
 /// The checks that a run failed, of those that a replica can pass.
-fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
+pub(super) fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
     let forgiven = outcome.failed_by_chance_alone;
     let failed = outcome.conclusion.checks.iter().filter(|check| !check.passed && !forgiven);
     failed.map(|check| check.name).collect()

@@ -87,7 +87,7 @@ pub struct RunFigures {
     /// Puts that took effect and were answered.
     pub puts: u64,
     /// Median of how long clients waited for their `ok`, in microseconds; the run's length if none
-    /// came.
+    /// came, and 0 if nothing was asked.
     pub p50_latency_us: u64,
     /// 99th percentile of the same.
     pub p99_latency_us: u64,

@@ -284,6 +284,9 @@ pub fn document(search: &Search, found: &Found) -> Vec<Block> {
     let (trial, profile) = (name(search, &best.finalist), &search.profile);
     blocks.push(Block::Heading(match found.verdict {
         Verdict::Picked => format!("Picked by the weights: {trial}"),
+        Verdict::NothingBetter if best.score < 1.0 => {
+            format!("Nothing picked: the price of {trial} is too high")
+        }
         Verdict::NothingBetter => format!("Nothing picked: by the weights {profile} is the best"),
         Verdict::LostElsewhere => {
             format!("Nothing picked: on other seeds {trial} is not better than {profile}")

@@ -242,7 +242,11 @@ fn distinct(mut finalists: Vec<Finalist>) -> Vec<Finalist> {
 
 impl Floors {
     /// The floors of a run with `tuning` in each scenario.
-    fn of(experiments: &[Experiment], tuning: &Tuning, seed: u64) -> Result<Floors, TuneError> {
+    pub(super) fn of(
+        experiments: &[Experiment],
+        tuning: &Tuning,
+        seed: u64,
+    ) -> Result<Floors, TuneError> {
         let run = |experiment: &Experiment| Ok(floors(&experiment.run(tuning, seed)?.report));
         let of_scenarios: Vec<[f64; 3]> =
             experiments.par_iter().map(run).collect::<Result<_, ExperimentError>>()?;

@@ -9,7 +9,7 @@
 //! (`heartbeat_always`, `eager_commit`).
 
 use laconic_raft::Tuning;
-use laconic_raft::tuning::{FanOut, HeartbeatAnswers, HeartbeatTo, ResendFrom};
+use laconic_raft::tuning::{FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
 use serde_json::json;
 
 /// How the values of a knob are spread over its range.
@@ -200,7 +200,11 @@ pub static KNOBS: [Dimension; 20] = [
                 let asks = tuning.inquiries > 0;
                 let least =
                     if asks { 2 * tuning.lease_margin_us } else { tuning.heartbeat_interval_us };
-                tuning.promise_us = wanted.max(least).min(tuning.lease_margin_us * 100);
+                tuning.promise_us = wanted.max(least);
+            }
+            // Only a lease needs a margin, which is at least 1 % of the promise.
+            if tuning.reads == Reads::Lease {
+                tuning.promise_us = tuning.promise_us.min(tuning.lease_margin_us * 100);
             }
         },
     },
@@ -352,7 +356,7 @@ mod tests {
     /// The corners and many other places keep the rules, from each profile.
     #[test]
     fn most_places_keep_the_rules() {
-        for name in ["course", "quiet", "textbook"] {
+        for name in ["course", "quiet", "textbook", "eager"] {
             let corners = [[0.0; KNOBS.len()], [1.0; KNOBS.len()]];
             let mut random = laconic_campaign::random_stream::RandomStream::new(1, "places", 0);
             let drawn: Vec<Place> = (0..1_000)

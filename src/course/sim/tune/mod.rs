@@ -4,8 +4,9 @@
 //! # How to read it
 //!
 //! - `experiment`: reruns a scenario; `figures`: the objectives and their weights;
-//! - `verify`: checks each finding's prediction with reruns (design §6); `advice`: the advice of a
-//!   report as a profile;
+//! - `judge`: measures settings and their price, for every command that advises or compares;
+//! - `advice`: the advice and the curves of a report; `pick`: the judge's say on a search;
+//! - `verify`: compares each finding's estimate with reruns, for the library;
 //! - `compare`: profiles side by side;
 //! - `fork`: a kept run once more, with other knobs from a moment on;
 //! - `knobs`: the search space; `design`: chooses points in it; `select`: ranks trials; `search`:
@@ -23,15 +24,20 @@ mod files;
 mod fork;
 mod found;
 mod journal;
+mod judge;
 mod knobs;
 mod model;
+mod pick;
 mod profile;
 mod profile_lines;
 mod search;
 mod select;
 mod verify;
 
-pub use advice::advised_profile;
+pub use advice::{
+    AcceptedPrice, Advice, Choice, Curve, Detail, Effort, advise, advised_profile, curves,
+    rebuilt_scenario,
+};
 pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
 pub use error::TuneError;
 pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
@@ -42,8 +48,11 @@ pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalis
 #[doc(hidden)]
 pub use journal::SearchJournal as Journal;
 pub use journal::{JOURNAL, SearchJournal};
+pub use judge::{Harm, Judge, Measure, Price, Scorecard, scorecard_table};
 pub use knobs::knob;
 pub use model::model;
+pub use pick::pick;
 pub use profile::profile_text;
+pub use profile_lines::budget_table;
 pub use search::{Progress, Runner, SEEDS, Search, SearchObserver, Trial};
 pub use verify::verify;

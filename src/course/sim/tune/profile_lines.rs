@@ -1,7 +1,8 @@
 //! The lines of a profile that the program writes.
 
+use laconic_budget::Limits;
 use laconic_util::words::count;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The columns of a profile.
 const WIDTH: usize = 100;
@@ -26,4 +27,16 @@ pub fn wrap(text: &str) -> Vec<String> {
 pub fn comments(lines: &[String]) -> String {
     let comment = |line: &String| format!("# {line}").trim_end().to_owned() + "\n";
     lines.iter().map(comment).collect::<String>() + "\n"
+}
+
+/// The table at the end of a profile that states `limits`; empty if there are none.
+pub fn budget_table(limits: &Limits) -> String {
+    if limits.is_empty() {
+        return String::new();
+    }
+    let mut text = "\n[budget]\n".to_owned();
+    for (name, value) in json!(limits).as_object().into_iter().flatten() {
+        text += &format!("{name} = {value}\n");
+    }
+    text
 }

@@ -9,7 +9,7 @@ use laconic_budget::report::{
 use super::experiment::{Experiment, ExperimentError, Rerun};
 
 /// The name of the row that has the changes of several findings.
-const TOGETHER: &str = "together";
+pub(super) const TOGETHER: &str = "together";
 
 impl Rerun {
     fn messages(&self) -> f64 {
@@ -68,7 +68,7 @@ pub fn verify(
 }
 
 /// The changes of the findings `names`. If two turn the same knob, the first one counts.
-pub(super) fn changes_of(report: &BudgetReport, names: &[&'static str]) -> Vec<Change> {
+fn changes_of(report: &BudgetReport, names: &[&'static str]) -> Vec<Change> {
     let mut changes: Vec<Change> = Vec::new();
     for finding in report.findings.iter().filter(|finding| names.contains(&finding.name)) {
         for change in &finding.changes {
@@ -147,10 +147,12 @@ fn passed(reruns: &[Rerun]) -> u64 {
     reruns.iter().filter(|rerun| rerun.passed()).count() as u64
 }
 
-/// The checks that `reruns` failed, in the order in which the checks are made.
-fn failed_checks(reruns: &[Rerun]) -> Vec<FailedCheck> {
+/// How often each check is among the failed `names`, in the order of their first failure.
+pub(super) fn count_failures<'a>(
+    names: impl Iterator<Item = &'a &'static str>,
+) -> Vec<FailedCheck> {
     let mut failed: Vec<FailedCheck> = Vec::new();
-    for name in reruns.iter().flat_map(|rerun| &rerun.failed) {
+    for name in names {
         match failed.iter_mut().find(|check| check.name == *name) {
             Some(check) => check.runs += 1,
             None => failed.push(FailedCheck { name, runs: 1 }),
@@ -188,6 +190,6 @@ fn row(
         seen_of_expected: (expected.mean > 0.0).then(|| seen.mean / expected.mean),
         p50_latency_us: over(&after, Rerun::p50_latency_us),
         passed: passed(&after),
-        failed_checks: failed_checks(&after),
+        failed_checks: count_failures(after.iter().flat_map(|rerun| &rerun.failed)),
     })
 }

@@ -1,6 +1,7 @@
 //! Applies a scenario's `network.faults` during a run: which are active, and how they affect a
 //! delivery.
 
+use laconic_budget::outages::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::Fate;
@@ -51,6 +52,8 @@ pub(super) struct Disturbance {
     /// Those that have not begun, the next one last.
     coming: Vec<Fault>,
     active: Vec<ActiveFault>,
+    /// Those that have begun and leave no record.
+    pub applied: Vec<AppliedFault>,
     /// When the next one begins or ends.
     pub next_at: Micros,
     all: MemberSet,
@@ -68,6 +71,7 @@ impl Disturbance {
         Disturbance {
             coming,
             active: Vec::new(),
+            applied: Vec::new(),
             next_at,
             all,
             random: RandomStream::new(seed, "faults", 0),
@@ -131,6 +135,14 @@ impl Disturbance {
                 FaultKind::SmallSocket { bytes, .. } => apply(Change::Socket(bytes)),
                 _ => apply(Change::Pause(until)),
             }
+        }
+        if !matches!(kind, FaultKind::Restart { .. } | FaultKind::Leave { .. }) {
+            self.applied.push(AppliedFault {
+                kind: kind.name().to_owned(),
+                replica: affected.map(|member| member.0),
+                at_us: now.0,
+                lasts_us: fault.lasts.0,
+            });
         }
         let chance = Probability::of(kind.fraction().unwrap_or(0.0));
         self.active.push(ActiveFault { kind, whom: affected, cut, chance, until });

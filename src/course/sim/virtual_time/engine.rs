@@ -4,6 +4,7 @@
 mod deliveries;
 mod outages;
 
+use laconic_budget::outages::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
 use laconic_raft::grounds::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
@@ -149,12 +150,18 @@ impl<'a> Engine<'a> {
     }
 
     /// Runs the scenario to its end.
-    pub fn run(mut self) -> Result<VirtualRun, RecordFileError> {
+    pub fn run(self) -> Result<VirtualRun, RecordFileError> {
+        self.run_noting_faults().map(|(run, _)| run)
+    }
+
+    /// Like [`Engine::run`], but also returns the faults that have left no record.
+    pub fn run_noting_faults(mut self) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
         self.launch();
         while !self.over && self.splitter.observer.goes_on() {
             self.advance();
         }
-        self.finish()
+        let faults = std::mem::take(&mut self.disturbance.applied);
+        Ok((self.finish()?, faults))
     }
 
     /// Launches all replicas, which say hello before the clock starts.

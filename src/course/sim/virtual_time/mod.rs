@@ -22,6 +22,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+use laconic_budget::outages::AppliedFault;
 use laconic_records::ClientRequest;
 use laconic_records::archive::RecordFileError;
 
@@ -105,4 +106,13 @@ pub fn run_retuned_observed(
     observer: &mut dyn Observer,
 ) -> Result<VirtualRun, RecordFileError> {
     Engine::new(scenario, options, retuning, observer)?.run()
+}
+
+/// Like [`run_observed`], but also returns the faults that have left no record.
+pub fn run_noting_faults(
+    scenario: &Scenario,
+    options: &VirtualOptions,
+    observer: &mut dyn Observer,
+) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
+    Engine::new(scenario, options, None, observer)?.run_noting_faults()
 }

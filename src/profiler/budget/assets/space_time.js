@@ -133,11 +133,12 @@ function reach(report, event, end) {
   return Math.max(MIN_US, Math.min(2e6, half, event.at_us, end - event.at_us));
 }
 
-/** The first crash or partition; without one, the first lost message. Undefined if there is none. */
+/** The first crash, pause or partition, or else the first lost message, or else undefined. */
 function firstFault({ events, fates, space_time }) {
   const lost = (fate) =>
     space_time.messages.find((message) => fates[message[7]].fate === fate)?.[0];
-  const event = events.find(({ kind }) => ["killed", "ended", "partitioned"].includes(kind));
+  const faults = ["killed", "ended", "partitioned", "paused"];
+  const event = events.find(({ kind }) => faults.includes(kind));
   const cut = lost("cut_off");
   if (event && !(cut < event.at_us)) return event;
   const at_us = cut ?? lost("dropped");

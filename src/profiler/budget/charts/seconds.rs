@@ -31,6 +31,8 @@ pub fn seconds(report: &BudgetReport) -> Option<Chart> {
         ("silent", Symbol::Cross, "stroke-bad no-fill", "fell silent"),
         ("killed", Symbol::Cross, "stroke-bad no-fill", "killed"),
         ("ended", Symbol::Cross, "stroke-ink no-fill", "exited"),
+        ("paused", Symbol::Square, "fill-resend", "paused"),
+        ("fault", Symbol::Diamond, "fill-resend", "other fault"),
         ("began", Symbol::Diamond, "fill-accent faint", "restarted"),
         ("partitioned", Symbol::Square, "fill-cut", "partitioned"),
     ];
@@ -160,6 +162,8 @@ fn add_event(panel: &mut Panel, event: &EventRow, x: f64, height: f64, y: impl F
         "leader" => (Symbol::Triangle, "fill-surface stroke-ink"),
         "stepped_down" => (Symbol::Diamond, "fill-surface stroke-bad"),
         "silent" | "killed" => (Symbol::Cross, "stroke-bad no-fill"),
+        "paused" => (Symbol::Square, "fill-resend"),
+        "fault" => (Symbol::Diamond, "fill-resend"),
         "began" => (Symbol::Diamond, "fill-accent faint"),
         _ => (Symbol::Cross, "stroke-ink no-fill"),
     };

@@ -29,7 +29,9 @@ pub fn added_heartbeats(run: &RunData, needed: u64) -> f64 {
 /// heartbeat.
 pub fn needless_heartbeats(run: &RunData) -> Found {
     let (sent, needed) = (run.evidence.heartbeats, run.evidence.needed_heartbeats.as_run);
-    let needless = sent.saturating_sub(needed);
+    // Without requests, no append could have replaced a heartbeat.
+    let is_idle = run.puts + run.reads == 0;
+    let needless = if is_idle { 0 } else { sent.saturating_sub(needed) };
     let saving = needless as f64 * heartbeat_with_answers(run);
     let summary = format!(
         "{} of {} went to receivers that got entries within the interval; entries are \

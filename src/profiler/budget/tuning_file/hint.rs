@@ -14,7 +14,7 @@ pub(super) fn hint(key: &str, value: &str) -> Option<String> {
 }
 
 /// A number with a unit, with commas or with a point, as the whole number in the key's unit.
-fn number_hint(key: &str, value: &str) -> Option<String> {
+pub(crate) fn number_hint(key: &str, value: &str) -> Option<String> {
     let (units, takes) = match key.rsplit('_').next()? {
         "us" => (&TIMES[..], "microseconds"),
         "bytes" => (&SIZES[..], "bytes"),

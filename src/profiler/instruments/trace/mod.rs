@@ -23,7 +23,7 @@
 //! - `clients`: requests and answers;
 //! - `replica`: a replica's tracks and counters, and what waits within it;
 //! - `disk`: syncs, and what leaves only after them;
-//! - `partition`: the periods of partitions;
+//! - `partition`: the periods of partitions; `faults`: those of pauses and other faults;
 //! - `spans`: what replicas have timed within themselves, on tracks of their own.
 //!
 //! Perfetto has rules, and drops what breaks them, silently or with an error count: slices on one
@@ -43,6 +43,7 @@ mod batches;
 mod chrome;
 mod clients;
 mod disk;
+mod faults;
 mod handling;
 mod leadership;
 mod messages;
@@ -58,6 +59,7 @@ mod traffic;
 
 use std::io::{self, Write};
 
+use laconic_budget::outages::AppliedFault;
 use laconic_raft::{Member, Micros};
 use laconic_records::{ClientRequest, Fact, Record, SIMULATOR};
 
@@ -104,6 +106,8 @@ pub struct Labels {
     pub is_store: bool,
     /// The Unix time at which the records' time is 0. Without one, the trace starts at 0.
     pub origin: Option<Micros>,
+    /// The faults that have left no record, such as pauses.
+    pub faults: Vec<AppliedFault>,
 }
 
 /// Like [`draw`], with `labels`.
@@ -120,6 +124,7 @@ pub fn draw_named(
 ) -> io::Result<Arrows> {
     let mut drawing = Drawing::new(&labels, requests, window, out);
     records.into_iter().for_each(|record| drawing.take_in(&record));
+    faults::draw(&labels.faults, drawing.end, &mut drawing.chrome);
     for file in spans {
         let name = name_of(&labels.names, Member(file.rank()));
         file.draw(&name, &mut drawing.chrome);

@@ -1,0 +1,180 @@
+//! Draws scenarios and base profiles, follows the advice once, and judges it on fresh seeds.
+//! `cargo bench --bench advice -- [CASES [SEED]]` exits with 1 if the advice misses an aim.
+
+use std::process::ExitCode;
+
+use laconic_budget::tuning_file::{self, EMBEDDED};
+use laconic_budget::{BudgetReport, Limits, apply};
+use laconic_campaign::random_stream::RandomStream;
+use laconic_raft::Tuning;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::tune::{
+    AcceptedPrice, Advice, Choice, Effort, Experiment, Harm, Judge, Measure, advise,
+};
+use serde_json::json;
+
+/// Two of three cases begin with a wasteful profile.
+const WASTEFUL: [&str; 2] = ["textbook", "eager"];
+const OTHERS: [&str; 4] = ["course", "fast", "wan", "lossy"];
+
+/// How often the advice has met an aim.
+#[derive(Default)]
+struct Count {
+    met: u32,
+    all: u32,
+}
+
+impl Count {
+    /// Counts one check, and prints its `miss` if it has one.
+    fn add(&mut self, miss: Option<String>) {
+        self.all += 1;
+        match miss {
+            Some(miss) => println!("    {miss}"),
+            None => self.met += 1,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Results {
+    harmless: Count,
+    price_shown: Count,
+    saving_right: Count,
+    near_best: Count,
+}
+
+fn main() -> ExitCode {
+    let mut numbers = std::env::args().filter_map(|word| word.parse::<u64>().ok());
+    let cases = numbers.next().unwrap_or(100);
+    let seed = numbers.next().unwrap_or(1);
+
+    let mut results = Results::default();
+    for number in 0..cases {
+        results.try_case(&mut RandomStream::new(seed, "advice", number));
+    }
+
+    let mut status = ExitCode::SUCCESS;
+    for (aim, Count { met, all }, percent) in [
+        ("choices that break no check and no limit", results.harmless, 100),
+        ("choices that hide no price", results.price_shown, 100),
+        ("savings that are right within 5 % of the messages", results.saving_right, 95),
+        ("wasteful profiles that end within 10 % of the best built-in", results.near_best, 90),
+    ] {
+        println!("{aim}: {met} of {all} (aim: {percent} %)");
+        if met * 100 < all * percent {
+            status = ExitCode::FAILURE;
+        }
+    }
+    status
+}
+
+fn pick<T: Copy>(random: &mut RandomStream, items: &[T]) -> T {
+    *random.pick(items).expect("there are items")
+}
+
+fn profile(name: &str) -> Tuning {
+    tuning_file::load(name).expect("a built-in profile").tuning
+}
+
+fn draw_scenario(random: &mut RandomStream) -> Scenario {
+    let events = match random.below(6) {
+        0 => json!([{ "type": "kill_leader", "time": 6 }]),
+        1 => json!([{ "type": "kill_non_leader", "time": 6 }]),
+        2 => json!([{ "type": "part_easy", "time": 4 }, { "type": "part_end", "time": 8 }]),
+        _ => json!([]),
+    };
+    let file = json!({
+        "lifetime": pick(random, &[10, 20, 30]),
+        "replicas": pick(random, &[3, 5, 5, 7]),
+        "requests": pick(random, &[200, 300, 500]),
+        "mix": pick(random, &[0.2, 0.5, 0.8]),
+        "drops": pick(random, &[0.0, 0.0, 0.02, 0.1]),
+        "burst": pick(random, &[1, 1, 8]),
+        "network": { "one_way_ms": pick(random, &[0, 0, 2, 40]) },
+        "events": events,
+        "max_packets": 900_000,
+    });
+    println!("{file}");
+
+    let mut scenario = Scenario::parse("drawn", "drawn", &file.to_string()).expect("it is valid");
+    // Half of the scenarios have the course's minimum of messages.
+    scenario.tests.maximum_appends_batched_fraction = pick(random, &[0.5, 1.0]);
+    scenario
+}
+
+impl Results {
+    fn try_case(&mut self, random: &mut RandomStream) {
+        let scenario = draw_scenario(random);
+        let is_wasteful = random.below(3) > 0;
+        let name = if is_wasteful { pick(random, &WASTEFUL) } else { pick(random, &OTHERS) };
+        let seeds = (1..=10).collect();
+        let experiment = Experiment { scenario, tuning: profile(name), precise: false, seeds };
+        let mut report = experiment.run(&experiment.tuning, 1).expect("it needs no files").report;
+
+        let mut limits = Limits::default();
+        if random.below(3) == 0 {
+            limits.p99_latency_us = report.latency.first().map(|it| 3.0 * it.total.p99_us as f64);
+        }
+        let judge = Judge::new(experiment.clone(), limits);
+        let advice = advise(&mut report, &judge, Effort::Search, AcceptedPrice::Low);
+        let advice = advice.expect("a search always has a result");
+
+        let fresh =
+            Judge::new(Experiment { seeds: (5_001..=5_010).collect(), ..experiment }, limits);
+        self.check_findings(&fresh, &report);
+        for choice in advice.recommended.iter().chain(&advice.second_choice) {
+            println!("  {name}: {}", choice.effect());
+            self.check_choice(&fresh, choice);
+        }
+        if is_wasteful {
+            self.check_distance(&fresh, &advice);
+        }
+    }
+
+    fn check_findings(&mut self, fresh: &Judge, report: &BudgetReport) {
+        for finding in report.findings.iter().filter(|finding| finding.expected_saving > 0.0) {
+            let tuning = apply(fresh.base(), &finding.changes).expect("advice is valid");
+            self.check_saving(fresh, &tuning, finding.expected_saving / report.run.messages as f64);
+        }
+    }
+
+    fn check_saving(&mut self, fresh: &Judge, tuning: &Tuning, printed: f64) {
+        let seen = fresh.saving(tuning);
+        let is_wrong = (seen - printed).abs() > 0.05;
+        self.saving_right.add(is_wrong.then(|| format!("saves {seen:.2}, not {printed:.2}")));
+    }
+
+    fn check_choice(&mut self, fresh: &Judge, choice: &Choice) {
+        self.check_saving(fresh, &choice.tuning, choice.saving);
+        self.harmless.add(harm(fresh, &choice.tuning).map(|harm| harm.to_string()));
+
+        let is_named = |figure: Measure| choice.prices.iter().any(|price| price.figure == figure);
+        let hidden = fresh.prices(fresh.base(), &choice.tuning).find(|price| {
+            let is_high = Some(price.after - price.before) > price.figure.tolerance(price.before);
+            is_high && !is_named(price.figure)
+        });
+        self.price_shown.add(hidden.map(|price| format!("hides {price}")));
+    }
+
+    fn check_distance(&mut self, fresh: &Judge, advice: &Advice) {
+        let cheapest = advice.second_choice.as_ref().or(advice.recommended.as_ref());
+        let messages = fresh.messages(cheapest.map_or(fresh.base(), |choice| &choice.tuning));
+
+        let is_better = |name: &&str| {
+            let tuning = profile(name);
+            messages > 1.1 * fresh.messages(&tuning) && harm(fresh, &tuning).is_none()
+        };
+        let better = EMBEDDED.iter().map(|(name, _)| *name).find(is_better);
+        self.near_best.add(better.map(|name| format!("{name} is more than 10 % better")));
+    }
+}
+
+/// Fresh seeds may use the margins of the limits and of the course's minimum, if they pass.
+fn harm(fresh: &Judge, tuning: &Tuning) -> Option<Harm> {
+    let passes = fresh.failures(tuning) <= fresh.failures(fresh.base());
+    fresh.harm(fresh.base(), tuning).filter(|harm| match harm {
+        Harm::TooQuiet => !passes,
+        Harm::NearLimit(_) => false,
+        _ => true,
+    })
+}

@@ -1,0 +1,40 @@
+//! The postmortem of a virtual run in which no replica crashed, but which had other faults.
+
+use std::path::Path;
+
+use laconic_budget::blocks::heading;
+use laconic_budget::outages::{self, AppliedFault};
+use laconic_budget::words::moment;
+use laconic_budget::{Block, read_run, text};
+use laconic_raft::Member;
+use laconic_records::archive::read_history;
+use serde_json::json;
+
+use crate::cli::budget::analyse;
+use crate::cli::failure::{ExitStatus, Failure};
+use crate::cli::output::{print, print_styled};
+
+/// Explains the faults of the run in `folder`. Returns `None` if it is not such a run.
+pub(super) fn explain(folder: &Path, as_json: bool) -> Result<Option<ExitStatus>, Failure> {
+    let faults = read_run(folder).map(|run| AppliedFault::all_of(&run)).unwrap_or_default();
+    let Some(last) = faults.last().map(AppliedFault::event) else {
+        return Ok(None);
+    };
+    let report = analyse(folder)?;
+    if report.events.iter().any(|event| matches!(event.kind, "killed" | "ended")) {
+        return Ok(None);
+    }
+
+    if as_json {
+        let replica = last.member.map(|rank| Member(rank).to_string());
+        let failure = json!({ "replica": replica, "at_us": last.at_us, "kind": last.kind });
+        print(&format!("{}\n", json!({ "failure": failure, "events": report.events })))?;
+    } else {
+        let words = format!("No replica crashed. At {}, {}.", moment(last.at_us), last.text);
+        let mut blocks = vec![heading("The last fault"), Block::Paragraph(words)];
+        // The analysis has already reported a history that cannot be read.
+        blocks.extend(outages::document(&report, &read_history(folder).unwrap_or_default()));
+        print_styled(&text(&blocks))?;
+    }
+    Ok(Some(if report.run.problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput }))
+}

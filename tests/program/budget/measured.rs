@@ -1,0 +1,284 @@
+//! Advice that is followed does what it has promised. The inputs are in `cases/`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::workdir::Workdir;
+
+/// A scenario, in a folder that has all inputs.
+struct Case {
+    workdir: Workdir,
+    scenario: &'static str,
+}
+
+impl Case {
+    fn new(scenario: &'static str) -> Case {
+        let workdir = Workdir::new();
+        let inputs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/budget/cases");
+        for file in fs::read_dir(inputs).unwrap().map(Result::unwrap) {
+            fs::copy(file.path(), workdir.path().join(file.file_name())).unwrap();
+        }
+        Case { workdir, scenario }
+    }
+
+    /// The output of a command, without its line breaks.
+    fn text(&self, words: &str) -> String {
+        Vec::from_iter(self.workdir.run(words).out.split_whitespace()).join(" ")
+    }
+
+    fn json(&self, words: &str) -> Value {
+        let done = self.workdir.run(words);
+        serde_json::from_str(&done.out).unwrap_or_else(|_| panic!("{done:?}"))
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.workdir.path().join(name)).unwrap()
+    }
+
+    /// Saves a run as `run`, and returns its exit status.
+    fn simulate(&self, profile: &str) -> i32 {
+        let words = format!("sim {} --seed 1 --profile {profile} --out run --force", self.scenario);
+        self.workdir.run(&words).status
+    }
+
+    /// Saves the advice for `profile` as `mine.toml`, and returns the report.
+    fn follow(&self, profile: &str) -> String {
+        self.simulate(profile);
+        self.text("budget run --save-profile mine.toml")
+    }
+
+    /// The mean messages of five fresh seeds, and how many of them pass.
+    fn measure(&self, profile: &str) -> (f64, usize) {
+        let words =
+            format!("sim {} --seed 501 --repeat 5 --json --profile {profile}", self.scenario);
+        let out = self.workdir.run(&words).out;
+        let runs = Vec::from_iter(out.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
+        assert_eq!(runs.len(), 5, "{words}");
+
+        let messages: f64 = runs.iter().map(|run| run["messages"]["total"].as_f64().unwrap()).sum();
+        let passes = |run: &&Value| run["passed"] == true || run["failed_by_chance_alone"] == true;
+        (messages / 5.0, runs.iter().filter(passes).count())
+    }
+
+    fn saving(&self, before: &str, after: &str) -> f64 {
+        1.0 - self.measure(after).0 / self.measure(before).0
+    }
+
+    /// The medians of `objective` in `scenario`, with `base` and with `mine.toml`.
+    fn medians(&self, scenario: &str, base: &str, objective: &str) -> [f64; 2] {
+        let flags = format!("--scenario {scenario} --repeat 10 --seed 5001 --json");
+        let compared = self.json(&format!("compare profiles {base} mine.toml {flags}"));
+        let rows = compared["rows"].as_array().unwrap().iter();
+        let rows = rows.filter(|row| row["objective"] == objective);
+        Vec::from_iter(rows.map(|row| row["median"].as_f64().unwrap())).try_into().unwrap()
+    }
+
+    fn assert_findings_hold(&self, profile: &str) {
+        self.simulate(profile);
+        let report = self.json("budget run --format json");
+        let (before, passed) = self.measure(profile);
+        let mut checked = 0;
+        for finding in report[0]["findings"].as_array().unwrap() {
+            let flag = |it: &Value| format!(" --set {}={}", it["knob"].as_str().unwrap(), it["to"]);
+            let flags = String::from_iter(finding["changes"].as_array().unwrap().iter().map(flag));
+            if flags.is_empty() {
+                continue;
+            }
+            let (after, passes) = self.measure(&format!("{profile}{flags}"));
+            let error = before - after - finding["expected_saving"].as_f64().unwrap();
+            assert!(error.abs() <= before / 20.0 && passes >= passed, "{error}: {finding}");
+            checked += 1;
+        }
+        assert!(checked > 0);
+    }
+}
+
+#[test]
+fn an_idle_cluster_saves_what_its_findings_say() {
+    Case::new("idle.json --set lifetime=10").assert_findings_hold("textbook");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_each_finding_saves_what_it_says() {
+    Case::new("idle.json").assert_findings_hold("eager");
+    Case::new("far.json").assert_findings_hold("textbook");
+    Case::new("simple-2").assert_findings_hold("textbook");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_advice_from_a_busy_machine_keeps_the_courses_minimum() {
+    let case = Case::new("crash-2");
+    let mut tar = Command::new("tar");
+    tar.args(["-xzf", "busy-course-run.tar.gz"]).current_dir(case.workdir.path());
+    assert!(tar.status().unwrap().success());
+
+    assert!(case.text("budget recorded --save-profile mine.toml").contains("rebuilt"));
+    assert_eq!(case.measure("mine.toml").1, 5);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_advice_keeps_a_stated_limit_and_names_its_price() {
+    let case = Case::new("loss.json");
+    for profile in ["textbook", "limit.toml"] {
+        let report = case.follow(profile);
+        assert!(report.contains("p99") && report.contains("clock"), "{report}");
+        assert!(case.saving(profile, "mine.toml") > 0.2);
+        let [before, after] = case.medians("loss.json", profile, "p99_latency_us");
+        assert!(after < before + 1_000.0, "{before} and {after}");
+    }
+    assert!(case.read("mine.toml").contains("[budget]"));
+    assert_eq!(case.simulate("mine.toml"), 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_timeout_below_the_round_trip_is_repaired_first() {
+    let case = Case::new("far.json");
+    let report = case.follow("paper.toml");
+    assert!(report.contains("What to change - The election timeout is too short"), "{report}");
+    assert_eq!(case.measure("mine.toml").1, 5);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_run_that_max_packets_has_stopped_gets_advice() {
+    let case = Case::new("long.json");
+    case.simulate("textbook");
+    let advice = case.json("budget run --format json")[0]["advice"].take();
+    assert!(advice["notes"].to_string().contains("max_packets"), "{advice}");
+    assert!(advice["recommended"]["saving"].as_f64().unwrap() > 0.3, "{advice}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_one_round_of_advice_leaves_no_obvious_saving() {
+    for (scenario, profile, setting) in [
+        ("values.json", "small-appends.toml", "batch_most_bytes=60000"),
+        ("crash-4", "textbook", "probe_interval_us=4000000"),
+    ] {
+        let case = Case::new(scenario);
+        case.follow(profile);
+        assert!(case.saving("mine.toml", &format!("mine.toml --set {setting}")) < 0.1, "{setting}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_search_saves_messages_and_keeps_the_failover() {
+    for profile in ["eager", "textbook"] {
+        let case = Case::new("simple-2");
+        let said = case.text(&format!("tune simple-2 --profile {profile} --runs 200 -o mine.toml"));
+        assert!(said.contains("failover"), "{said}");
+        assert!(case.saving(profile, "mine.toml") > 0.2, "{said}");
+        let [before, after] = case.medians("crash-4", profile, "leaderless_us");
+        assert!(after < 1.5 * before, "{profile}: {before} and {after}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_search_takes_no_tiny_gain_at_a_large_price() {
+    let case = Case::new("simple-2");
+    let done = case.workdir.run("tune simple-2 -o mine.toml");
+    if done.status == 1 {
+        return assert!(done.out.contains("Nothing picked"), "{done:?}");
+    }
+    let [before, after] = case.medians("unreliable-1", "course", "p99_latency_us");
+    assert!(after < 3.0 * before, "{before} and {after}");
+}
+
+#[test]
+fn a_higher_price_needs_its_flag() {
+    let case = Case::new("loss.json --set lifetime=5 --set requests=100 --set replicas=3");
+    case.simulate("textbook");
+    let advice = case.json("budget run --format json")[0]["advice"].take();
+    assert_eq!(advice["recommended"]["prices"].as_array().unwrap().len(), 0);
+    assert_ne!(advice["second_choice"]["prices"].as_array().unwrap().len(), 0);
+
+    let accepted = case.json("budget run --format json --accept-price");
+    assert_eq!(accepted[0]["advice"]["recommended"], advice["second_choice"]);
+}
+
+#[test]
+fn the_report_the_trace_and_the_postmortem_show_pauses() {
+    let case = Case::new("stalls.json --set requests=100");
+    case.simulate("fast --set election_timeout_max_us=1400000");
+    let report = case.text("budget run --full");
+    assert!(report.contains("Pauses of the leader caused 7 elections"), "{report}");
+    for text in [report, case.text("postmortem run")] {
+        assert_eq!(text.matches("Cause, at ").count(), 7, "{text}");
+        assert!(text.contains("without service for"), "{text}");
+    }
+    case.workdir.run("trace run");
+    assert_eq!(case.read("trace.json").matches("was paused for 1.6 s").count(), 7);
+}
+
+#[test]
+fn an_idle_run_has_no_latency_and_no_messages_per_commit() {
+    let words = "compare profiles course fast --scenario idle.json --repeat 1";
+    let said = Case::new("idle.json").text(words);
+    assert!(!said.contains("time to ok") && !said.contains("per commit"), "{said}");
+    assert!(said.contains("idle messages a second 2.") && said.contains("failover"), "{said}");
+}
+
+#[test]
+fn the_page_begins_with_the_curves_that_are_not_flat() {
+    let case = Case::new("idle.json --set lifetime=10");
+    case.simulate("course");
+    case.workdir.run("budget run -o page.html");
+    let page = case.read("page.html");
+    let first = page.split("<section id=").nth(1).unwrap();
+    for part in ["\"causes\"", "\"election_timeout_min_us\"", "batch wait does not matter here"] {
+        assert!(first.contains(part), "{part}");
+    }
+    assert!(!page.contains("data-chart=\"linger_us\""));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_diagram_of_a_long_run_has_its_late_crash() {
+    let case = Case::new(
+        r#"idle.json --set lifetime=1000 --set events=[{"type":"kill_leader","time":950}]"#,
+    );
+    case.simulate("textbook");
+    let diagram = case.json("budget run --format json")[0]["space_time"].take();
+    assert!(diagram["left_out"].as_u64() > Some(0));
+    let messages = diagram["messages"].as_array().unwrap();
+    for second in [954, 956] {
+        assert!(messages.iter().any(|it| it[0].as_u64().unwrap() / 1_000_000 == second));
+    }
+}
+
+#[test]
+fn a_run_with_overrides_and_without_grades_can_be_repeated() {
+    let case = Case::new("simple-1 --set replicas=3 --set network.one_way_ms=0.2");
+    case.simulate("course --set inquiries=3");
+    let run = case.json("budget run --format json")[0]["run"].take();
+    assert_eq!((&run["replicas"], &run["knobs"][0]["run"]), (&3.into(), &3.into()));
+    let command = run["command"].as_str().unwrap().replace("laconic ", "").replace('\'', "");
+    assert_eq!(case.json(&format!("{command} --json"))["messages"]["total"], run["messages"]);
+
+    let ungraded = case.workdir.run("sim idle.json --strict");
+    assert!(ungraded.status == 0 && !ungraded.out.contains("Tiers"), "{ungraded:?}");
+}
+
+#[test]
+fn a_likely_mistake_gets_its_correction() {
+    for (words, hint) in [
+        ("budget simple-2", "laconic sim simple-2 --out run"),
+        ("sim simple-2 --replicas 3", "--set replicas=3"),
+        ("sim simple-2 --profile flash", "for served clusters"),
+        ("sim simple-2 --set linger_us=2ms", "takes microseconds: 2000"),
+        ("sim simple-2 --set drop=0.1", "did you mean drops?"),
+        ("sim simple-2 --set drops.x=1", "no setting or scenario key is called drops.x"),
+        ("sim simple-2 --set replicas=2", "from 3 to 21"),
+    ] {
+        Workdir::new().run(words).assert_refused(2, &[hint]);
+    }
+}
