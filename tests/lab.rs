@@ -197,8 +197,11 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     laconic(&["sim", "crash-3", "--seed", "5", "--out", &run]).output().unwrap();
     let lab = Lab::start(&[&run]);
     let shown = lab.post("/run", "");
-    let told = laconic(&["budget", &run, "--format", "json"]).output().unwrap();
-    let told: Value = serde_json::from_slice(&told.stdout).unwrap();
+    // Like the lab, a difference has the report without the results of reruns.
+    let page = laconic(&["budget", "diff", &run, &run, "--format", "html"]).output().unwrap();
+    let page = String::from_utf8(page.stdout).unwrap();
+    let (_, reports) = page.split_once("id=\"reports\">").unwrap();
+    let told: Value = serde_json::from_str(reports.split_once("</script>").unwrap().0).unwrap();
     assert_eq!(shown["report"], told[0]);
     assert_eq!(shown["stage"]["states"].as_array().unwrap().len(), 5);
     assert_eq!(lab.get("/export/report", "").0, 404);
