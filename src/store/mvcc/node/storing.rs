@@ -168,7 +168,7 @@ impl Node {
 
     fn disk_fault(&self) -> Option<DiskFault> {
         if self.writer.has_lost_folder() {
-            return Some(DiskFault::LostFolder);
+            return Some(DiskFault::FilesGone);
         }
         let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
         Some(DiskFault::Stalled { after: write.after, began_at: write.since })

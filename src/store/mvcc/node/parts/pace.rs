@@ -18,7 +18,7 @@ pub enum DiskFault {
         after: Index,
         began_at: Micros,
     },
-    LostFolder,
+    FilesGone,
 }
 
 /// How far a member and its cluster are.
@@ -42,7 +42,7 @@ pub enum Pace {
     /// `applied`.
     Waiting { since: Micros, applied: Index },
     /// Its folder was lost, but the entries up to `excused` may have been committed before that.
-    WithoutFolder { since: Micros, excused: Index },
+    WithoutFiles { since: Micros, excused: Index },
     /// It cannot serve until it has applied the entry `needed`.
     LeftBehind { needed: Index },
 }
@@ -91,14 +91,14 @@ impl Pace {
         let committed = at.committed;
         match self {
             Pace::Unhindered | Pace::Waiting { .. } => {
-                Pace::WithoutFolder { since: now, excused: at.received }
+                Pace::WithoutFiles { since: now, excused: at.received }
             }
             // The news of a commit from before the loss may still be on its way.
-            Pace::WithoutFolder { since, .. } if now < since + stall_time => {
-                Pace::WithoutFolder { since, excused: at.received }
+            Pace::WithoutFiles { since, .. } if now < since + stall_time => {
+                Pace::WithoutFiles { since, excused: at.received }
             }
-            Pace::WithoutFolder { excused, .. } if committed <= excused => self,
-            Pace::WithoutFolder { .. } | Pace::LeftBehind { .. } => {
+            Pace::WithoutFiles { excused, .. } if committed <= excused => self,
+            Pace::WithoutFiles { .. } | Pace::LeftBehind { .. } => {
                 Pace::LeftBehind { needed: committed }
             }
         }
