@@ -56,14 +56,18 @@ def run(*command: object, status: int | None = 0, **options: Any) -> str:
     return output
 
 
+class NoSeries(AssertionError):
+    """A page of metrics lacks a series. Many series appear only with their first event."""
+
+
 def until(condition: Callable[[], T | None]) -> T:
-    """Polls until the result is true. A failed request counts as false."""
+    """Polls until the result is true. A failed request or a missing series counts as false."""
     deadline, failure = time.monotonic() + PATIENCE, None
     while time.monotonic() < deadline:
         try:
             if result := condition():
                 return result
-        except (grpc.RpcError, OSError) as error:
+        except (grpc.RpcError, OSError, NoSeries) as error:
             failure = error
         time.sleep(0.1)
     raise AssertionError(f"the condition stayed false; last error: {failure}")
@@ -84,7 +88,8 @@ def metric(address: str, name: str, *labels: str) -> float:
         for series, _, value in rows
         if series.partition("{")[0] == name and all(f'"{label}"' in series for label in labels)
     ]
-    assert values, f"there is no series {name} {labels}"
+    if not values:
+        raise NoSeries(f"there is no series {name} {labels}")
     return sum(values)
 
 
