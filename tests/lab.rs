@@ -203,6 +203,14 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     let (_, reports) = page.split_once("id=\"reports\">").unwrap();
     let told: Value = serde_json::from_str(reports.split_once("</script>").unwrap().0).unwrap();
     assert_eq!(shown["report"], told[0]);
+
+    // The reruns of `laconic budget` change only the findings.
+    let measured = laconic(&["budget", &run, "--format", "json"]).output().unwrap();
+    let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
+    for (key, value) in shown["report"].as_object().unwrap() {
+        assert!(key == "findings" || *value == measured[0][key], "{key}");
+    }
+
     assert_eq!(shown["stage"]["states"].as_array().unwrap().len(), 5);
     assert_eq!(lab.get("/export/report", "").0, 404);
     assert_eq!(lab.get("/report", "").0, 200);

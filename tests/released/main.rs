@@ -55,7 +55,7 @@ const RELEASED: [&str; 3] = ["9d7c5d7", "8602ab7", "c8273dd"];
 
 /// Numbers of then that were wrong or counted something else. Each is a place in a JSON document,
 /// or where such places begin.
-const CORRECTED: [(&str, &str); 10] = [
+const CORRECTED: [(&str, &str); 9] = [
     ("/0/schema", "it rises"),
     ("/0/run/leaderless_us", "the time before the first election counts"),
     ("/0/limits/5/spent", "the same"),
@@ -64,7 +64,6 @@ const CORRECTED: [(&str, &str); 10] = [
     ("/0/limits/2/spent", "the same"),
     ("/0/limits/8/spent", "the same"),
     ("/0/trade_off/points", "delays are those of the proof, not of the first answer"),
-    ("/0/findings/1/expected_saving", "rarer probes save messages to dead replicas"),
     ("/0/findings/3/numbers/1", "a heartbeat is needed where the run's appends leave one due"),
 ];
 
@@ -114,6 +113,23 @@ fn told(arguments: &[&str]) -> String {
     String::from_utf8(stdout).unwrap()
 }
 
+/// These releases knew no setting that saves messages to dead replicas, but rarer probes do. Gives
+/// that one finding its old saving, and with it its old place.
+fn undo_advice_on_probes(then: &Value, now: &mut Value) {
+    let place = |all: &Value| {
+        all.as_array().unwrap().iter().position(|it| it["name"] == "dead_letters").unwrap()
+    };
+    let (old_place, new_place) = (place(then), place(now));
+    if now[new_place]["changes"][0]["knob"] != "probe_interval_us" {
+        return;
+    }
+
+    let findings = now.as_array_mut().unwrap();
+    let mut finding = findings.remove(new_place);
+    finding["expected_saving"] = 0.into();
+    findings.insert(old_place, finding);
+}
+
 /// Checks that `now` has every key of `then`, and the same numbers but for those that were
 /// corrected. Words may change, and lists may have become longer.
 fn assert_agrees(then: &Value, now: &Value, place: &str) {
@@ -146,13 +162,7 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let report = told(&["budget", run, "--format", "json"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
         let then = read_json(commit, "report.json");
-        // The largest saving comes first, so a corrected saving moves its finding.
-        let old = then[0]["findings"].as_array().unwrap();
-        let place = |finding: &Value| old.iter().position(|it| it["name"] == finding["name"]);
-        report[0]["findings"]
-            .as_array_mut()
-            .unwrap()
-            .sort_by_key(|it| place(it).unwrap_or(old.len()));
+        undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
         assert_agrees(&then, &report, "");
         for format in ["text", "markdown", "html"] {
             assert!(told(&["budget", run, "--format", format]).len() > 1_000, "{format}");

@@ -4,7 +4,10 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use serde_json::json;
 use tempfile::TempDir;
+
+use super::dashboards::{Board, boards};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 
@@ -57,4 +60,37 @@ fn prometheus_takes_a_virtual_run_as_blocks() {
         let blocks = std::fs::read_dir(data).unwrap().flatten();
         assert!(blocks.filter(|block| block.path().join("index").exists()).count() > 0);
     }
+}
+
+/// A rate over a minute outlives the members by that minute, and shows nonsense meanwhile.
+#[test]
+#[ignore = "needs promtool (Debian package prometheus)"]
+fn the_budgets_graphs_over_a_minute_end_with_the_last_member() {
+    let series = |name: &str, cluster: &str, values: &str| {
+        let series = format!(r#"{name}{{job="laconic",cluster="{cluster}"}}"#);
+        json!({ "series": series, "values": values })
+    };
+    let mut graphs = Vec::from_iter(boards().iter().flat_map(Board::queries));
+    graphs.retain(|graph| graph.title.ends_with("one-minute window"));
+    assert_eq!(graphs.len(), 5);
+
+    let one_line = json!({ "labels": "{}", "value": 1 });
+    let tests = graphs.iter().map(|graph| {
+        let (rate, _) = graph.expression.split_once('{').unwrap();
+        let count = format!("count({})", Board::substituted(&graph.expression, "dying", ""));
+        json!({
+            "interval": "1s",
+            "input_series": [
+                series(rate, "dying", "1x70"),
+                series("laconic_replicas", "dying", "3x10 stale"),
+                series("laconic_replicas", "other", "3x70"),
+            ],
+            "promql_expr_test": [
+                { "expr": count, "eval_time": "10s", "exp_samples": [one_line] },
+                { "expr": count, "eval_time": "12s", "exp_samples": [] },
+            ],
+        })
+    });
+    let file = json!({ "evaluation_interval": "1s", "tests": Vec::from_iter(tests) });
+    promtool(&["test", "rules", "/dev/stdin"], &file.to_string(), false);
 }
