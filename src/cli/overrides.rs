@@ -16,7 +16,8 @@ pub const OVERRIDES: &str = "set";
 
 /// Reads `KEY=VALUE`. The value is a number, true, false, JSON or a word.
 pub fn parse_override(text: &str) -> Result<(String, Value), String> {
-    let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE, as in drops=0.02")?;
+    let parts = text.split_once('=').filter(|(key, _)| !key.is_empty());
+    let (key, value) = parts.ok_or("must be KEY=VALUE, as in drops=0.02")?;
     Ok((key.to_owned(), written(value)))
 }
 
@@ -65,6 +66,15 @@ impl Overrides {
                 place = object.entry(part).or_insert(json!({}));
             }
             *place = value.clone();
+        }
+
+        // Without this, the error would be about a key that the user has never written.
+        let is_cap_set = self.scenario.iter().any(|(key, _)| key == "max_packets");
+        if !is_cap_set && file["requests"].as_u64() > Some(scenario.max_packets) {
+            return Err(Failure::input(format!(
+                "--set: requests: the run would stop after {} messages; also set max_packets",
+                scenario.max_packets
+            )));
         }
 
         let parsed = Scenario::parse_noting(&scenario.name, "--set", &file.to_string());

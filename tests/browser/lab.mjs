@@ -98,6 +98,7 @@ async function fork() {
 async function turnFinding() {
   await open("?scenario=simple-2&profile=textbook");
   await unfold("Ways to send fewer messages");
+  await page.locator("#suggestions li", { hasText: "an estimated" }).first().waitFor();
   await after(() => page.locator("#suggestions button").first().click());
   await page.locator("#promised").waitFor();
   return page.locator("#promised").textContent();

@@ -103,7 +103,7 @@ const results = (() => {
       return h(
         "li",
         {},
-        `${title}: about ${number(saving, 0)} messages. `,
+        `${title}: an estimated ${number(saving, 0)} messages. `,
         button("Try it", apply),
       );
     };

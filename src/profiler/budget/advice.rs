@@ -56,7 +56,9 @@ pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> Strin
 
     if !is_measured(finding) {
         let price = price(finding);
-        return format!("Change {changes} to save about {saving} messages ({share}). {price}");
+        return format!(
+            "Change {changes} to save an estimated {saving} messages ({share}). {price}"
+        );
     }
     let price = measured::price(finding);
     if measured::repairs(finding) {

@@ -295,7 +295,9 @@ pub(super) fn latency_name(run: &RunSummary) -> &'static str {
 /// The run's totals, each with its label.
 pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
     let run = &report.run;
-    let median_ms = report.latency.first().map(|row| number(row.total.p50_us as f64 / 1e3, 3));
+    let median_ms = report.latency.first().map(|row| row.total.p50_us as f64 / 1e3);
+    // A tile has room for five digits.
+    let median_ms = median_ms.map(|ms| number(ms, if ms < 100.0 { 3 } else { 0 }));
     let leaderless = external::leaderless_us(run);
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
     [

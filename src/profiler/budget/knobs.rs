@@ -63,6 +63,9 @@ pub fn turn<'a>(
         if all.get(knob).is_none() {
             return Err(format!("no setting is called {knob}"));
         }
+        if all[knob].is_u64() && value.is_number() && !value.is_u64() {
+            return Err(format!("{knob}: must be a whole number from 0 on, not {value}"));
+        }
         all[knob] = value.clone();
         let parsed = Tuning::deserialize(&all);
         parsed.map_err(|error| match value.as_str().and_then(|text| number_hint(knob, text)) {
