@@ -9,7 +9,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::tune::{
-    AcceptedPrice, Advice, Choice, Effort, Experiment, Harm, Judge, Measure, advise,
+    AcceptedPrice, Advice, Choice, Effort, Experiment, Harm, Judge, Price, advise, thorough_seeds,
 };
 use serde_json::json;
 
@@ -39,6 +39,10 @@ impl Count {
 struct Results {
     harmless: Count,
     price_shown: Count,
+    /// The choices whose price on the fresh seeds was named only as a risk.
+    only_as_risk: u32,
+    /// The choices that name a risk.
+    with_risk: u32,
     saving_right: Count,
     near_best: Count,
 }
@@ -65,6 +69,8 @@ fn main() -> ExitCode {
             status = ExitCode::FAILURE;
         }
     }
+    println!("choices that name a risk: {}", results.with_risk);
+    println!("choices with a price that was named only as a risk: {}", results.only_as_risk);
     status
 }
 
@@ -107,7 +113,7 @@ impl Results {
         let scenario = draw_scenario(random);
         let is_wasteful = random.below(3) > 0;
         let name = if is_wasteful { pick(random, &WASTEFUL) } else { pick(random, &OTHERS) };
-        let seeds = (1..=10).collect();
+        let seeds = (1..=thorough_seeds(&scenario)).collect();
         let experiment = Experiment { scenario, tuning: profile(name), precise: false, seeds };
         let mut report = experiment.run(&experiment.tuning, 1).expect("it needs no files").report;
 
@@ -148,12 +154,18 @@ impl Results {
         self.check_saving(fresh, &choice.tuning, choice.saving);
         self.harmless.add(harm(fresh, &choice.tuning).map(|harm| harm.to_string()));
 
-        let is_named = |figure: Measure| choice.prices.iter().any(|price| price.figure == figure);
-        let hidden = fresh.prices(fresh.base(), &choice.tuning).find(|price| {
-            let is_high = Some(price.after - price.before) > price.figure.tolerance(price.before);
-            is_high && !is_named(price.figure)
-        });
-        self.price_shown.add(hidden.map(|price| format!("hides {price}")));
+        let is_among =
+            |price: &Price, all: &[Price]| all.iter().any(|it| it.figure == price.figure);
+        let unnamed = Vec::from_iter(
+            fresh
+                .prices(fresh.base(), &choice.tuning)
+                .filter(|price| price.exceeds_tolerance() && !is_among(price, &choice.prices)),
+        );
+        self.price_shown.add(unnamed.first().map(|price| format!("hides {price}")));
+
+        let were_risks = unnamed.iter().all(|price| is_among(price, &choice.risks));
+        self.only_as_risk += u32::from(!unnamed.is_empty() && were_risks);
+        self.with_risk += u32::from(!choice.risks.is_empty());
     }
 
     fn check_distance(&mut self, fresh: &Judge, advice: &Advice) {

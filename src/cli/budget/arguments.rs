@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
-use super::experiments::SEEDS;
 use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::period::PeriodFlags;
 
@@ -62,12 +61,13 @@ pub struct BudgetArguments {
     /// failover
     #[arg(long, conflicts_with_all = ["model", "since", "until"], requires = "runs")]
     pub accept_price: bool,
-    /// Number of seeds to verify on, starting with the run's seed
+    /// Number of seeds to verify on, starting with the run's seed [default: 10, and up to 100 for
+    /// --save-profile]
     #[arg(
-        long, value_name = "N", default_value_t = SEEDS, requires = "reruns",
+        long, value_name = "N", requires = "reruns",
         value_parser = clap::value_parser!(u64).range(1..=10_000)
     )]
-    pub seeds: u64,
+    pub seeds: Option<u64>,
     /// Replay an imported run's requests on Laconic replicas that behave like etcd
     #[arg(long, conflicts_with = "verify")]
     pub model: bool,

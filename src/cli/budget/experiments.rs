@@ -4,13 +4,13 @@ use laconic_budget::blocks::heading;
 use laconic_budget::html::Additions;
 use laconic_budget::{Block, BudgetReport, Limits, chart};
 use laconic_sim::tune::{
-    AcceptedPrice, Advice, Curve, Detail, Effort, Experiment, Judge, advise, curves,
+    AcceptedPrice, Advice, Curve, Detail, Effort, Experiment, Judge, USUAL_SEEDS, advise, curves,
 };
 
 use crate::cli::output::progress_bar;
 
 /// The number of seeds, unless the user names another.
-pub const SEEDS: u64 = 10;
+pub const SEEDS: u64 = USUAL_SEEDS as u64;
 
 /// Which experiments a report needs.
 #[derive(Clone, Copy)]
@@ -36,7 +36,7 @@ impl Plan {
     /// the run's profile.
     pub fn run(self, report: &mut BudgetReport, experiment: Experiment, limits: Limits) -> Results {
         // The number of runs depends on their results, so the bar grows if it has to.
-        let usual_runs = if self.effort == Effort::Search { 1_000 } else { 300 };
+        let usual_runs = if self.effort == Effort::Search { 2_000 } else { 300 };
         let bar = progress_bar(usual_runs, "{bar:30} {pos} reruns");
         let shown = bar.clone();
         let judge = Judge::new(experiment, limits).reporting(move || {
@@ -46,7 +46,10 @@ impl Plan {
 
         let advice = advise(report, &judge, self.effort, self.accepted);
         let round_trip_us = 2 * report.trade_off.one_way_us;
-        let curves = if self.has_curves { curves(&judge, round_trip_us) } else { Vec::new() };
+        let recommended = advice.as_ref().and_then(|advice| advice.recommended.as_ref());
+        let recommended = recommended.map_or(judge.base(), |choice| &choice.tuning);
+        let curves =
+            if self.has_curves { curves(&judge, recommended, round_trip_us) } else { Vec::new() };
         bar.finish_and_clear();
         Results { advice, curves }
     }
@@ -67,9 +70,9 @@ impl Results {
 
         let (flat, drawn): (Vec<&Curve>, Vec<&Curve>) =
             self.curves.iter().partition(|curve| curve.is_flat());
-        let mut words = "Each curve reruns the scenario with other values of one setting, and \
-                         marks the best value for that setting alone. The heartbeat interval \
-                         moves with the election timeout."
+        let mut words = "Each curve reruns the scenario with other values of one setting, while \
+                         the other settings stay. Only the heartbeat interval and its timers \
+                         move with the election timeout."
             .to_owned();
         for curve in flat {
             words += &format!(" The {} does not matter here.", curve.axis.title);

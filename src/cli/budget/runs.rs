@@ -17,14 +17,14 @@ use laconic_sim::course::Over;
 use laconic_sim::scenario::Scenario;
 use laconic_sim::tune::{
     AcceptedPrice, Advice, Choice, Detail, Effort, Experiment, advised_profile, model,
-    rebuilt_scenario,
+    rebuilt_scenario, thorough_seeds,
 };
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::arguments::{BudgetArguments, Format};
-use super::experiments::{Plan, Results};
+use super::experiments::{Plan, Results, SEEDS};
 use super::show::Budget;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
@@ -72,11 +72,11 @@ impl RunBudget {
     /// Measures the advice. A plain report of a run that cannot be repeated keeps its estimates.
     fn measure(&mut self, arguments: &BudgetArguments) -> Result<(), Failure> {
         let (effort, experiment) = if arguments.save_profile.is_some() {
-            (Effort::Search, self.experiment("--save-profile", arguments.seeds)?)
+            (Effort::Search, self.experiment("--save-profile", arguments)?)
         } else if arguments.verify {
-            (Effort::Verify, self.experiment("--verify", arguments.seeds)?)
+            (Effort::Verify, self.experiment("--verify", arguments)?)
         } else if arguments.format() != Format::Svg
-            && let Ok(experiment) = self.experiment("the report", arguments.seeds)
+            && let Ok(experiment) = self.experiment("the report", arguments)
         {
             (Effort::Report, experiment)
         } else {
@@ -100,8 +100,8 @@ impl RunBudget {
         Ok(())
     }
 
-    /// The run as an experiment with `seeds` seeds. An error names the `user` that needs it.
-    fn experiment(&self, user: &str, seeds: u64) -> Result<Experiment, Failure> {
+    /// The run as an experiment. An error names the `user` that needs it.
+    fn experiment(&self, user: &str, arguments: &BudgetArguments) -> Result<Experiment, Failure> {
         let refused = |words| Err(Failure::input_at(&self.folder, format!("{user} {words}")));
         if self.report.program.is_some() {
             return refused("cannot repeat a run of another program");
@@ -116,7 +116,9 @@ impl RunBudget {
             }
             described => scenario_of(&self.folder, described, &self.info)?,
         };
-        experiment_with(&self.folder, scenario, &self.info, seeds)
+        let is_search = arguments.save_profile.is_some();
+        let enough = if is_search { thorough_seeds(&scenario) } else { SEEDS };
+        experiment_with(&self.folder, scenario, &self.info, arguments.seeds.unwrap_or(enough))
     }
 
     fn warn_if_run_differs(&self, experiment: &Experiment) -> Result<(), Failure> {

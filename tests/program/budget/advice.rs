@@ -26,6 +26,11 @@ fn the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     assert!(saved.out.lines().count() <= 50, "{}", saved.out);
     assert_eq!(workdir.run("sim simple-2 --seed 1 --profile mine.toml --out mine").status, 0);
     assert!(messages(&workdir, "mine") * 4 < messages(&workdir, "textbook"));
+
+    // The saving survives a machine that is slower than the simulated one.
+    workdir.run("sim simple-2 --seed 1 --profile mine.toml --set network.one_way_ms=3 --out slow");
+    assert!(messages(&workdir, "slow") * 3 < messages(&workdir, "textbook"));
+
     let diff = unwrapped(&workdir.run("budget diff textbook mine").out);
     assert!(diff.contains("For clients, the median latency goes from 2.12 ms to "), "{diff}");
 
@@ -65,19 +70,14 @@ fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() 
 
 #[test]
 fn every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
-    check_reports([("simple-2", "course"), ("crash-4", "adaptive")]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn slow_a_report_with_much_advice_also_fits_50_lines() {
-    check_reports([("advanced-4", "textbook"), ("advanced-1", "tight.toml")]);
-}
-
-fn check_reports(runs: [(&str, &str); 2]) {
     let workdir = Workdir::new();
     workdir.write("tight.toml", "base = \"eager\"\n[budget]\nmessages_per_commit = 1\n");
-    for (scenario, profile) in runs {
+    for (scenario, profile) in [
+        ("simple-2", "course"),
+        ("advanced-4", "textbook"),
+        ("advanced-1", "tight.toml"),
+        ("crash-4", "adaptive"),
+    ] {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
         let short = workdir.run("budget run").out;

@@ -168,6 +168,19 @@ fn slow_one_round_of_advice_leaves_no_obvious_saving() {
     }
 }
 
+/// About 1 % of these requests wait for a resend, so ten seeds give a wrong 99th percentile.
+#[test]
+#[ignore = "slow"]
+fn slow_advice_for_an_unsteady_p99_holds_on_fresh_seeds_and_still_saves_much() {
+    let case = Case::new("unsteady.json");
+    let report = case.follow("eager");
+    assert!(case.saving("eager", "mine.toml") > 0.6, "{report}");
+
+    let [before, after] = case.medians("unsteady.json", "eager", "p99_latency_us");
+    assert!(after < 1.25 * before, "{before} and {after}");
+    assert!(report.contains("measured on 66 seeds"), "{report}");
+}
+
 #[test]
 #[ignore = "slow"]
 fn slow_a_search_saves_messages_and_keeps_the_failover() {
@@ -203,6 +216,44 @@ fn a_higher_price_needs_its_flag() {
 
     let accepted = case.json("budget run --format json --accept-price");
     assert_eq!(accepted[0]["advice"]["recommended"], advice["second_choice"]);
+}
+
+#[test]
+fn advice_says_what_it_cannot_repair() {
+    let case = Case::new("no-majority.json");
+    assert_eq!(case.simulate("course"), 1);
+    case.workdir.run("budget run -o page.html");
+    let page = case.read("page.html");
+    assert!(page.contains("the run still fails: too few") && !page.contains("at a low price"));
+    assert!(page.contains("Election timeout: every value fails") && !page.contains("now, advised"));
+
+    let case = Case::new("idle.json --set lifetime=5 --set budget.leaderless_us=1");
+    assert_eq!(case.simulate("textbook"), 3);
+    let report = case.text("budget run");
+    assert!(report.contains("the run still exceeds the limit"), "{report}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_curve_marks_the_value_that_the_page_recommends() {
+    let case = Case::new("simple-2 --set drops=0.6");
+    case.workdir.run(&format!("sim {} --seed 3 --report page.html", case.scenario));
+    let page = case.read("page.html");
+    assert!(page.contains("election_timeout_min_us 1300000 → 2600000"));
+    assert!(page.contains("Election timeout: 1.3 s → 2.6 s"));
+}
+
+#[test]
+fn a_page_without_reruns_calls_its_savings_estimates() {
+    let case = Case::new("idle.json --set lifetime=10");
+    case.simulate("textbook");
+    for command in ["budget diff run run", "whatif run --at 1 --set linger_us=1"] {
+        let page = case.text(&format!("{command} --format html"));
+        assert!(page.contains("to save an estimated") && !page.contains("a measured"), "{command}");
+    }
+
+    let forked = case.workdir.run("whatif run --at 0 --set linger_us=2ms");
+    forked.assert_refused(2, &["takes microseconds: 2000"]);
 }
 
 #[test]
@@ -277,6 +328,9 @@ fn a_likely_mistake_gets_its_correction() {
         ("sim simple-2 --set linger_us=2ms", "takes microseconds: 2000"),
         ("sim simple-2 --set drop=0.1", "did you mean drops?"),
         ("sim simple-2 --set drops.x=1", "no setting or scenario key is called drops.x"),
+        ("sim simple-2 --set =3", "must be KEY=VALUE"),
+        ("sim simple-2 --set linger_us=-1", "must be a whole number from 0 on, not -1"),
+        ("sim simple-2 --set requests=50000", "also set max_packets"),
         ("sim simple-2 --set replicas=2", "from 3 to 21"),
     ] {
         Workdir::new().run(words).assert_refused(2, &[hint]);

@@ -48,7 +48,9 @@ pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalis
 #[doc(hidden)]
 pub use journal::SearchJournal as Journal;
 pub use journal::{JOURNAL, SearchJournal};
-pub use judge::{Harm, Judge, Measure, Price, Scorecard, scorecard_table};
+pub use judge::{
+    Harm, Judge, Measure, Price, Scorecard, USUAL_SEEDS, scorecard_table, thorough_seeds,
+};
 pub use knobs::knob;
 pub use model::model;
 pub use pick::pick;

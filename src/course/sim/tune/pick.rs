@@ -10,11 +10,8 @@ use super::error::TuneError;
 use super::experiment::Experiment;
 use super::figures::Objective;
 use super::found::{Finalist, Floors, Found, FrontMember, Verdict};
-use super::judge::{Judge, scorecard_table};
+use super::judge::{Judge, scorecard_table, thorough_seeds};
 use super::search::{Runner, Search};
-
-/// The judge uses at most this many of the seeds for validation.
-const MAX_SEEDS: usize = 10;
 
 /// Moves the best trial that the judge accepts to the top of the front, or else picks nothing.
 /// `limits` are those of the base profile. Returns the judge's tables.
@@ -31,9 +28,11 @@ pub fn pick(
     let Some(winner) = found.picked().map(|member| member.finalist.tuning.clone()) else {
         return Ok(Vec::new());
     };
-    let seeds = Vec::from_iter(found.validation_seeds.iter().copied().take(MAX_SEEDS));
-    let judge =
-        |it: &Experiment| Judge::new(Experiment { seeds: seeds.clone(), ..it.clone() }, limits);
+    let judge = |experiment: &Experiment| {
+        let mut seeds = found.validation_seeds.clone();
+        seeds.truncate(thorough_seeds(&experiment.scenario) as usize);
+        Judge::new(Experiment { seeds, ..experiment.clone() }, limits)
+    };
     let judges = Vec::from_iter(runner.experiments().iter().map(judge));
 
     let max_failed = found.base.validated.value(Objective::FailedChecks);

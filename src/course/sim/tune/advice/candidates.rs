@@ -83,6 +83,12 @@ fn resend_sooner(tuning: &mut Tuning) {
     tuning.resend_timeout_us = (tuning.resend_timeout_us / 2).clamp(1_000, 2_000);
 }
 
+/// Whether `tuning` resends sooner than `base`, and does not adapt to the round trip. No rerun
+/// shows a harm in that, but on a busy machine nearly every append would be sent several times.
+pub fn is_fragile(base: &Tuning, tuning: &Tuning) -> bool {
+    tuning.resend_from == ResendFrom::Fixed && tuning.resend_timeout_us < base.resend_timeout_us
+}
+
 /// Sends a batch directly to more followers.
 fn widen(tuning: &mut Tuning) {
     match tuning.fan_out {

@@ -30,6 +30,8 @@ pub struct Choice {
     pub after: Scorecard,
     /// The figures that get noticeably worse.
     pub prices: Vec<Price>,
+    /// The other figures that can be noticeably worse by chance, because they vary much.
+    pub risks: Vec<Price>,
     /// What they rely on, one sentence each.
     pub warnings: Vec<&'static str>,
 }
@@ -46,6 +48,7 @@ impl Choice {
             repairs: judge.repairs(tuning),
             after: judge.scorecard(tuning),
             prices: judge.prices(base, tuning).collect(),
+            risks: judge.risks(base, tuning),
             warnings: warnings(base, tuning),
         }
     }
@@ -62,6 +65,9 @@ impl Choice {
         if !self.prices.is_empty() {
             sentences.push(format!("Price: {}.", Price::list(&self.prices)));
         }
+        if !self.risks.is_empty() {
+            sentences.push(format!("Risk: {}.", Price::list(&self.risks)));
+        }
         sentences.extend(self.warnings.iter().map(|warning| (*warning).to_owned()));
         sentences.join(" ")
     }
@@ -69,7 +75,10 @@ impl Choice {
     fn summary(&self, detail: Detail) -> String {
         let changes = if detail == Detail::Full || self.changes.len() == 1 {
             measured::changes(&self.changes)
+        } else if self.reasons.is_empty() {
+            format!("{} settings (see `--full`)", self.changes.len())
         } else {
+            // The saved profile lists them.
             format!("{} settings", self.changes.len())
         };
         format!("change {changes}. {}", self.effect())
@@ -94,6 +103,8 @@ pub struct Advice {
     pub searched: bool,
     /// How the reruns differ from the user's run, one sentence each.
     pub notes: Vec<String>,
+    /// What stays wrong with the user's run in spite of the advice, as a sentence.
+    pub unsolved: Option<String>,
     /// The figures of the present settings.
     pub before: Scorecard,
     /// The advised settings; `None` if the present ones should stay.
@@ -106,12 +117,13 @@ impl Advice {
     /// The advice as a part of a report.
     pub fn document(&self, detail: Detail) -> Vec<Block> {
         let mut columns = vec![("before", &self.before)];
-        let mut items = Vec::new();
+        let mut items = Vec::from_iter(self.unsolved.clone());
         if let Some(choice) = &self.recommended {
             columns.push(("after", &choice.after));
             items.push(format!("Recommended: {}", choice.summary(detail)));
         } else {
-            items.push("Recommended: nothing. No tried change helps at a low price.".to_owned());
+            let price = if self.second_choice.is_some() { " at a low price" } else { "" };
+            items.push(format!("Recommended: nothing. No tried change helps{price}."));
         }
 
         if let Some(choice) = &self.second_choice {

@@ -110,16 +110,22 @@ pub struct Curve {
     pub points: Vec<Point>,
     /// The value in the user's run.
     pub present: u64,
-    /// The best value that the judge accepts.
+    /// The recommended value. If the advice leaves the setting alone, the best one on this curve.
     pub advised: u64,
 }
 
 impl Curve {
-    fn measure(axis: &'static Axis, judge: &Judge, round_trip_us: u64) -> Curve {
+    fn measure(
+        axis: &'static Axis,
+        judge: &Judge,
+        recommended: &Tuning,
+        round_trip_us: u64,
+    ) -> Curve {
         let base = judge.base();
         let present = (axis.get)(base);
+        let recommended = (axis.get)(recommended);
         let mut values = (axis.values)(base, round_trip_us);
-        values.push(present);
+        values.extend([present, recommended]);
         values.sort_unstable();
         values.dedup();
 
@@ -128,12 +134,8 @@ impl Curve {
         let once = judge.screening();
         once.prepare(&tunings);
 
-        // A value that barely works is a poor repair, so the lowest price is first.
-        let mut by_price = tunings.clone();
-        by_price.sort_by_cached_key(|it| once.value(it, axis.prices[0]).map(|price| price as u64));
-        let mut descent = Descent::new(judge);
-        descent.repair(&by_price);
-        descent.choose(tunings.clone());
+        let advised = with_value(recommended).filter(|_| recommended != present);
+        let advised = advised.unwrap_or_else(|| best_alone(axis, judge, &tunings));
 
         let point = |tuning: Tuning| Point {
             value: (axis.get)(&tuning),
@@ -143,7 +145,7 @@ impl Curve {
             tuning,
         };
         let points = tunings.into_iter().map(point).collect();
-        Curve { axis, points, present, advised: (axis.get)(descent.best()) }
+        Curve { axis, points, present, advised: (axis.get)(&advised) }
     }
 
     /// Whether the setting makes no difference.
@@ -161,7 +163,23 @@ impl Curve {
     }
 }
 
-/// The curve of each setting, for a network with this round trip.
-pub fn curves(judge: &Judge, round_trip_us: u64) -> Vec<Curve> {
-    AXES.iter().map(|axis| Curve::measure(axis, &judge.quick(), round_trip_us)).collect()
+/// The best of `tunings`, which differ only in the setting of `axis`.
+fn best_alone(axis: &Axis, judge: &Judge, tunings: &[Tuning]) -> Tuning {
+    // A value that barely works is a poor repair, so the lowest price is first.
+    let once = judge.screening();
+    let mut by_price = tunings.to_vec();
+    by_price.sort_by_cached_key(|it| once.value(it, axis.prices[0]).map(|price| price as u64));
+
+    let mut descent = Descent::new(judge);
+    descent.repair(&by_price);
+    descent.choose(tunings.to_vec());
+    descent.best().clone()
+}
+
+/// The curve of each setting, for a network with this round trip. The curves mark the values of the
+/// `recommended` settings, so that a page does not contradict itself.
+pub fn curves(judge: &Judge, recommended: &Tuning, round_trip_us: u64) -> Vec<Curve> {
+    AXES.iter()
+        .map(|axis| Curve::measure(axis, &judge.quick(), recommended, round_trip_us))
+        .collect()
 }

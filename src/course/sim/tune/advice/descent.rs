@@ -6,13 +6,15 @@ use laconic_budget::turn;
 use laconic_budget::words::percent;
 use laconic_raft::Tuning;
 
-use super::candidates::{SWEEPS, Step, changed, changes, remedies};
+use super::candidates::{SWEEPS, Step, changed, changes, is_fragile, remedies};
 use crate::tune::judge::{Harm, Judge, Measure, Price};
 
 /// A step must save this share of the messages. A smaller saving may be chance.
 const MIN_GAIN: f64 = 0.02;
 /// Only a saving of this share is worth a second choice, or a search for a remedy of its price.
 const LARGE_GAIN: f64 = 0.05;
+/// The search is repeated if its refused result would have saved this share more.
+const MAX_LOST_GAIN: f64 = 0.15;
 /// How often all settings are swept at most.
 const MAX_PASSES: usize = 3;
 /// How many remedies are added to one candidate at most.
@@ -24,12 +26,18 @@ enum Objection {
     Price(Price),
 }
 
+/// Changes, each with the reason why it is needed.
+type Reasons = Vec<(Change, String)>;
+
 /// A search in progress.
+#[derive(Clone)]
 pub struct Descent<'a> {
     judge: &'a Judge,
     /// Prices are relative to these settings: the base, unless a higher price was accepted.
     reference: Tuning,
     best: Tuning,
+    /// The candidates that have been the best.
+    taken: Vec<Tuning>,
     /// The candidates that only their price has ruled out.
     costly: Vec<Tuning>,
     /// Whether a candidate may be taken at all. The first argument is the base.
@@ -43,6 +51,7 @@ impl<'a> Descent<'a> {
             judge,
             reference: judge.base().clone(),
             best: judge.base().clone(),
+            taken: Vec::new(),
             costly: Vec::new(),
             is_allowed: |_, _| true,
         }
@@ -96,6 +105,26 @@ impl<'a> Descent<'a> {
     /// Like [`Descent::choose`], but also tries to bring a high price down. Then it sweeps each
     /// setting until nothing improves.
     pub fn search(&mut self, candidates: Vec<Tuning>) {
+        let usual = self.judge.usual();
+        if usual.seeds() == self.judge.seeds() {
+            return self.sweep(candidates);
+        }
+
+        // All seeds would be too much work for each step, so they judge only the result. If they
+        // refuse that result, the earlier steps get their turn.
+        let mut draft = Descent { judge: &usual, ..self.clone() };
+        draft.sweep(candidates.clone());
+        self.costly = draft.costly;
+        self.choose_with_remedies(vec![draft.best.clone()], MAX_REMEDIES);
+        self.choose(draft.taken);
+
+        // Few seeds can mislead the very first step. Then all seeds must judge each step after all.
+        if self.improves(&usual, &draft.best, MAX_LOST_GAIN) {
+            self.sweep(candidates);
+        }
+    }
+
+    fn sweep(&mut self, candidates: Vec<Tuning>) {
         self.choose_with_remedies(candidates, MAX_REMEDIES);
         for _ in 0..MAX_PASSES {
             let before = self.best.clone();
@@ -119,39 +148,40 @@ impl<'a> Descent<'a> {
             for left in (0..=max_remedies).rev() {
                 let Some(tuning) = next else { break };
                 let price = self.offer(&tuning).filter(|_| left > 0);
-                next = price.and_then(|figure| self.remedy(&tuning, figure));
+                next = price.and_then(|(figure, judge)| self.remedy(&judge, &tuning, figure));
             }
         }
     }
 
     /// Takes `tuning` if it is better and the judge accepts it. If a figure that is too high
-    /// prevents that, returns the figure.
-    fn offer(&mut self, tuning: &Tuning) -> Option<Measure> {
+    /// prevents that, returns the figure and the stage of the judge that has seen it.
+    fn offer(&mut self, tuning: &Tuning) -> Option<(Measure, Judge)> {
         if !self.improves(&self.judge.screening(), tuning, MIN_GAIN) {
             return None;
         }
-        for judge in [&self.judge.quick(), self.judge] {
+        for judge in &self.judge.stages() {
             if !self.improves(judge, tuning, MIN_GAIN) {
                 return None;
             }
             match self.objection(judge, tuning) {
                 Some(Objection::Price(price)) => {
                     self.costly.push(tuning.clone());
-                    return Some(price.figure);
+                    return Some((price.figure, judge.clone()));
                 }
                 Some(Objection::Harm(Harm::Limit(name) | Harm::NearLimit(name))) => {
-                    return limited_figure(name);
+                    return Some((limited_figure(name)?, judge.clone()));
                 }
                 Some(Objection::Harm(_)) => return None,
                 None => {}
             }
         }
         self.best = tuning.clone();
+        self.taken.push(tuning.clone());
         None
     }
 
     /// The neighbour of `tuning` that lowers `figure` and still saves much, if there is one.
-    fn remedy(&self, tuning: &Tuning, figure: Measure) -> Option<Tuning> {
+    fn remedy(&self, judge: &Judge, tuning: &Tuning, figure: Measure) -> Option<Tuning> {
         let is_worth_it = |tuning: &Tuning| {
             (self.is_allowed)(self.judge.base(), tuning)
                 && self.improves(&self.judge.screening(), tuning, LARGE_GAIN)
@@ -160,9 +190,9 @@ impl<'a> Descent<'a> {
             return None;
         }
 
-        let quick = self.judge.quick();
-        let wanted = quick.value(tuning, figure)? * (1.0 - LARGE_GAIN);
-        let helps = |other: &Tuning| quick.value(other, figure).is_some_and(|new| new < wanted);
+        let wanted = judge.unlucky_value(tuning, figure)? * (1.0 - LARGE_GAIN);
+        let helps =
+            |other: &Tuning| judge.unlucky_value(other, figure).is_some_and(|new| new < wanted);
         after_each(tuning, remedies(figure)).into_iter().filter(is_worth_it).find(helps)
     }
 
@@ -196,40 +226,65 @@ impl<'a> Descent<'a> {
         let is_good = |judge: &Judge, tuning: &Tuning| {
             self.improves(judge, tuning, LARGE_GAIN) && self.harm(judge, tuning).is_none()
         };
-        costly.into_iter().find(|it| is_good(&quick, it) && is_good(self.judge, it)).cloned()
+        let stages = self.judge.stages();
+        costly.into_iter().find(|it| stages.iter().all(|judge| is_good(judge, it))).cloned()
     }
 
     /// Drops each change that does not help. Returns the others, each with its reason.
-    pub fn prune(&mut self) -> Vec<(Change, String)> {
-        let (mut pruned, mut reasons) = self.pruned(&self.judge.quick());
-        // Few seeds are nearly always enough to see whether a change is needed.
-        if self.need(self.judge, &pruned).is_some() {
-            (pruned, reasons) = self.pruned(self.judge);
+    pub fn prune(&mut self) -> Reasons {
+        let stages = self.judge.stages();
+        let mut needed = Reasons::new();
+        loop {
+            // Few seeds are nearly always enough to see whether a change is needed.
+            let (drops, reasons) = self.drops(&needed);
+            let Some((_, simplest)) = drops.last() else { return reasons };
+            let Some(judge) = stages.iter().find(|it| self.need(it, simplest).is_some()) else {
+                self.best = simplest.clone();
+                return reasons;
+            };
+
+            // More seeds miss one of the dropped changes, and a bisection finds which.
+            let earlier = &drops[..drops.len() - 1];
+            let harmless = earlier.partition_point(|(_, it)| self.need(judge, it).is_none());
+            needed.extend(drops[harmless..].iter().find_map(|(change, simpler)| {
+                Some((change.clone(), format!("Without it, {}", self.need(judge, simpler)?)))
+            }));
         }
-        self.best = pruned;
-        reasons
     }
 
-    fn pruned(&self, judge: &Judge) -> (Tuning, Vec<(Change, String)>) {
+    /// Drops one change after another, unless it is `needed` or few seeds miss it. Returns each
+    /// dropped change with the settings that it leaves, and the reasons for the other changes.
+    fn drops(&self, needed: &Reasons) -> (Vec<(Change, Tuning)>, Reasons) {
+        let quick = self.judge.quick();
         let mut tuning = self.best.clone();
-        let mut reasons = Vec::new();
-        let mut open = changes(judge.base(), &tuning);
-        let without = |tuning: &Tuning, it: &Change| turn(tuning, [(it.knob, &it.from)]).ok();
+        let mut drops = Vec::new();
+        let mut reasons = needed.clone();
+
+        let mut open = changes(quick.base(), &tuning);
+        open.retain(|change| needed.iter().all(|(other, _)| other != change));
+        let without = |tuning: &Tuning, it: &Change| {
+            let simpler = turn(tuning, [(it.knob, &it.from)]).ok()?;
+            let becomes_fragile =
+                is_fragile(quick.base(), &simpler) && !is_fragile(quick.base(), tuning);
+            (!becomes_fragile).then_some(simpler)
+        };
 
         // A change that another change needs can only go after that one has gone.
         while let Some((place, simpler)) =
             open.iter().enumerate().find_map(|(place, it)| Some((place, without(&tuning, it)?)))
         {
             let change = open.remove(place);
-            match self.need(judge, &simpler) {
-                Some(need) => reasons.push((change, format!("Without it, {need}"))),
-                None => tuning = simpler,
+            if let Some(need) = self.need(&quick, &simpler) {
+                reasons.push((change, format!("Without it, {need}")));
+            } else {
+                tuning = simpler.clone();
+                drops.push((change, simpler));
             }
         }
 
         reasons.extend(open.into_iter().map(|change| (change, "Another change needs it".into())));
         reasons.sort_by_key(|(change, _)| change.knob);
-        (tuning, reasons)
+        (drops, reasons)
     }
 
     /// What is worse with the `simpler` settings than with the best ones, as part of a sentence.

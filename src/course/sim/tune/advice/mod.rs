@@ -16,8 +16,10 @@ mod rebuilt;
 mod saved;
 
 use laconic_budget::report::Finding;
+use laconic_budget::words::limit;
 use laconic_budget::{BudgetReport, apply, measured};
 use laconic_raft::Tuning;
+use laconic_util::words::failed_check;
 
 use super::judge::Judge;
 use candidates::{changed, profiles_for, scale_timers};
@@ -69,12 +71,26 @@ pub fn advise(
     let estimates = report.findings.clone();
     findings::measure(report, if effort == Effort::Verify { judge } else { &quick });
 
-    let advice = conclude(descend(&report.findings, judge, effort), judge, effort, accepted);
+    let mut advice = conclude(descend(&report.findings, judge, effort), judge, effort, accepted);
+    let advised = advice.recommended.as_ref().map(|choice| &choice.tuning);
+    if has_failed || report.limits.iter().any(|row| row.exceeded) {
+        advice.unsolved = unsolved(judge, advised.unwrap_or(judge.base()));
+    }
     if effort != Effort::Report {
-        let advised = advice.recommended.as_ref().map(|choice| &choice.tuning);
+        let judge = if effort == Effort::Verify { judge } else { &judge.usual() };
         report.verification = Some(findings::verification(&estimates, advised, judge));
     }
     Some(advice)
+}
+
+/// The first check or limit that the user's own seed still misses with the `advised` settings.
+fn unsolved(judge: &Judge, advised: &Tuning) -> Option<String> {
+    let run = &judge.screening().runs(advised)[0];
+    if let Some(check) = run.failed.first() {
+        return Some(format!("With this advice, the run still fails: {}.", failed_check(check)));
+    }
+    let limit = limit(run.exceeded.first()?);
+    Some(format!("With this advice, the run still exceeds the limit on {limit}."))
 }
 
 fn descend<'a>(found: &[Finding], judge: &'a Judge, effort: Effort) -> Descent<'a> {
@@ -135,6 +151,7 @@ fn conclude<'a>(
         seeds: judge.seeds(),
         searched: effort == Effort::Search,
         notes,
+        unsolved: None,
         before: judge.scorecard(judge.base()),
         recommended: is_advised.then(|| Choice { reasons, ..Choice::of(judge, descent.best()) }),
         second_choice,

@@ -45,13 +45,19 @@ impl Curve {
         }
 
         let [present, advised] = [self.present, self.advised].map(self.axis.format);
-        let advice = if self.present == self.advised {
+        let advice = if self.always_fails() {
+            "every value fails".to_owned()
+        } else if self.present == self.advised {
             format!("keep {present}")
         } else {
             format!("{present} → {advised}")
         };
         let title = format!("{}: {advice}", capital(self.axis.title));
         Chart::new(self.axis.setting, title, vec![upper, lower]).signs(signs)
+    }
+
+    fn always_fails(&self) -> bool {
+        self.points.iter().all(|point| point.failure.is_some())
     }
 
     /// The place of a point as a share of the width. The values grow by factors, so they are spread
@@ -62,7 +68,8 @@ impl Curve {
 
     /// The word and the colour that mark `point`, if it is a special one.
     fn marker(&self, point: &Point) -> Option<(&'static str, &'static str)> {
-        match (point.value == self.present, point.value == self.advised) {
+        let is_advised = point.value == self.advised && !self.always_fails();
+        match (point.value == self.present, is_advised) {
             (true, true) => Some(("now, advised", "good")),
             (true, false) => Some(("now", "ink")),
             (false, true) => Some(("advised", "good")),

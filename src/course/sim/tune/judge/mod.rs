@@ -2,12 +2,15 @@
 //!
 //! It runs settings on the user's scenario and on three `variants` of it. Each run leaves a
 //! `sample`, and `scorecard` has the figures and the rules. A run is done only when a figure needs
-//! it, and only once, so settings that fail the first question cost little.
+//! it, and only once, so settings that fail the first question cost little. With many seeds, it
+//! also judges the `spread` of each figure.
 
 mod sample;
 mod scorecard;
+mod spread;
 mod variants;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use laconic_budget::Limits;
@@ -17,13 +20,23 @@ use rustc_hash::FxHashMap;
 
 use super::experiment::Experiment;
 use super::search::fingerprint;
+use crate::scenario::Scenario;
 use sample::P99_LIMIT;
+use scorecard::Seeds;
+use spread::Spread;
 use variants::{Variant, shortening};
 
 pub(super) use sample::Sample;
 pub use scorecard::{Harm, Measure, Price, Scorecard, scorecard_table, warnings};
 
-/// One failover says little, so each judgement has this many crashes.
+/// The number of seeds of a usual judgement. Advice must hold on any other group of this size.
+pub const USUAL_SEEDS: usize = 10;
+/// A thorough judgement has this many requests, so that 200 of them lie above the 99th percentile.
+const THOROUGH_REQUESTS: u64 = 20_000;
+/// Heartbeats take work too, so its runs together have a lifetime of at most this many seconds.
+const MAX_THOROUGH_SECONDS: f64 = 2_000.0;
+const MAX_THOROUGH_SEEDS: u64 = 100;
+/// One failover says little, so each judgement has at least this many crashes.
 const CRASHES: usize = 20;
 /// A quick judgement takes as many seeds as give this many requests, up to [`MAX_QUICK_SEEDS`].
 const QUICK_REQUESTS: u64 = 1_500;
@@ -40,6 +53,16 @@ const MINIMUM_MARGIN: f64 = 0.04;
 /// The runs that are done, by the fingerprint of their settings, their variant and their seed.
 type Samples = FxHashMap<(u64, Variant, u64), Arc<Sample>>;
 
+/// The spreads that are known, by the fingerprint of their settings, their figure and their seeds.
+type Spreads = BTreeMap<(u64, Measure, usize), Arc<Spread>>;
+
+/// The number of seeds that show the rare slow requests of `scenario`.
+pub fn thorough_seeds(scenario: &Scenario) -> u64 {
+    let by_requests = THOROUGH_REQUESTS.checked_div(scenario.requests).unwrap_or(0);
+    let by_time = (MAX_THOROUGH_SECONDS / scenario.lifetime.as_seconds()) as u64;
+    by_requests.min(by_time).clamp(USUAL_SEEDS as u64, MAX_THOROUGH_SEEDS)
+}
+
 /// Judges settings on one scenario. Its clones share their runs.
 #[derive(Clone)]
 pub struct Judge {
@@ -47,6 +70,7 @@ pub struct Judge {
     limits: Limits,
     seeds: usize,
     samples: Arc<Mutex<Samples>>,
+    spreads: Arc<Mutex<Spreads>>,
     on_run: Arc<dyn Fn() + Send + Sync>,
 }
 
@@ -59,6 +83,7 @@ impl Judge {
             experiment: Arc::new(experiment),
             limits,
             samples: Arc::default(),
+            spreads: Arc::default(),
             on_run: Arc::new(|| ()),
         }
     }
@@ -77,6 +102,16 @@ impl Judge {
     pub fn quick(&self) -> Judge {
         let seeds = QUICK_REQUESTS.div_ceil(self.experiment.scenario.requests.max(1));
         Judge { seeds: self.seeds.min(seeds.min(MAX_QUICK_SEEDS) as usize), ..self.clone() }
+    }
+
+    /// The same judge with at most [`USUAL_SEEDS`].
+    pub(super) fn usual(&self) -> Judge {
+        Judge { seeds: self.seeds.min(USUAL_SEEDS), ..self.clone() }
+    }
+
+    /// The same judge with ever more seeds. Most settings fail early, and then need few runs.
+    pub(super) fn stages(&self) -> [Judge; 3] {
+        [self.quick(), self.usual(), self.clone()]
     }
 
     /// The user's present settings.
@@ -102,7 +137,7 @@ impl Judge {
     fn samples(&self, tuning: &Tuning, variant: Variant) -> Vec<Arc<Sample>> {
         let count = match variant {
             Variant::Own | Variant::Loss => self.seeds,
-            Variant::Crash => CRASHES,
+            Variant::Crash => self.seeds.max(CRASHES),
             Variant::Idle | Variant::Whole => 1,
         };
         let settings = fingerprint(tuning);
@@ -165,7 +200,7 @@ impl Judge {
             Measure::FailoverUs => {
                 let is_idle = self.experiment.scenario.requests == 0;
                 let serves = is_idle || runs(Variant::Own).iter().any(|run| !run.waits.is_empty());
-                serves.then(|| mean(&runs(Variant::Crash), |run| run.failover.0 as f64))
+                serves.then(|| failover(&runs(Variant::Crash)))
             }
             Measure::NeedlessElections => {
                 let needless = |variant| mean(&runs(variant), |run| run.needless_elections as f64);
@@ -182,9 +217,62 @@ impl Judge {
     /// The figures that are noticeably worse `after` a change. Each is measured on demand.
     pub fn prices(&self, before: &Tuning, after: &Tuning) -> impl Iterator<Item = Price> {
         let figures = Measure::ALL.iter().filter(|figure| figure.tolerance(0.0).is_some());
-        figures.filter_map(move |figure| {
-            Price::of(*figure, self.value(before, *figure)?, self.value(after, *figure)?)
+        figures.filter_map(move |figure| self.price(before, after, *figure))
+    }
+
+    fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
+        let on_all = Price::of(figure, self.value(before, figure)?, self.value(after, figure)?);
+        on_all.or_else(|| {
+            let [before, after] = [before, after].map(|tuning| self.unlucky_value(tuning, figure));
+            Some(Price { seeds: Seeds::Unlucky, ..Price::of(figure, before?, after?)? })
         })
+    }
+
+    /// The figures that are no price, but vary so much that some seeds make them look like one.
+    pub(super) fn risks(&self, before: &Tuning, after: &Tuning) -> Vec<Price> {
+        let risk = |figure: Measure| {
+            self.spread(before, figure)?.highest_price(&*self.spread(after, figure)?, figure)
+        };
+        let is_free = |figure: &Measure| self.price(before, after, *figure).is_none();
+        Measure::ALL.iter().copied().filter(is_free).filter_map(risk).collect()
+    }
+
+    /// The value of `figure` on unlucky seeds. With too few seeds to tell, it is the value on all.
+    pub(super) fn unlucky_value(&self, tuning: &Tuning, figure: Measure) -> Option<f64> {
+        match self.spread(tuning, figure) {
+            Some(spread) => spread.unlucky(),
+            None => self.value(tuning, figure),
+        }
+    }
+
+    /// The spread of a latency or of the failover, if there are more seeds than one group has.
+    fn spread(&self, tuning: &Tuning, figure: Measure) -> Option<Arc<Spread>> {
+        if self.seeds <= USUAL_SEEDS {
+            return None;
+        }
+        let key = (fingerprint(tuning), figure, self.seeds);
+        let known = || self.spreads.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(spread) = known().get(&key) {
+            return Some(spread.clone());
+        }
+
+        // A figure that has no value has no spread either.
+        self.value(tuning, figure)?;
+        let runs = |variant| self.samples(tuning, variant);
+        let of_latency = |variant, percent| {
+            Spread::of(&runs(variant), USUAL_SEEDS, |group| latency(group, percent))
+        };
+        let spread = match figure {
+            Measure::P50LatencyUs => of_latency(Variant::Own, 50),
+            Measure::P99LatencyUs => of_latency(Variant::Own, 99),
+            Measure::LossP50LatencyUs => of_latency(Variant::Loss, 50),
+            Measure::LossP99LatencyUs => of_latency(Variant::Loss, 99),
+            Measure::FailoverUs => {
+                Spread::of(&runs(Variant::Crash), CRASHES, |group| Some(failover(group)))
+            }
+            _ => return None,
+        };
+        Some(known().entry(key).or_insert(Arc::new(spread)).clone())
     }
 
     /// What rules out a change from the settings `before` to those `after`, if anything does.
@@ -235,6 +323,13 @@ fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
         return Some(Harm::FewerAnswers);
     }
 
+    // If each of the two settings exceeds a limit on seeds of its own, chance decides the count.
+    for (old, new) in before.iter().zip(after) {
+        if let Some(limit) = new.exceeded.iter().find(|limit| !old.exceeded.contains(limit)) {
+            return Some(Harm::NearLimit(limit));
+        }
+    }
+
     let slow = |runs| mean(runs, |run| run.slow_share);
     if slow(after) > slow(before).max(MAX_SLOW_SHARE) {
         return Some(Harm::NearLimit(P99_LIMIT));
@@ -246,9 +341,18 @@ fn mean(runs: &[Arc<Sample>], value: fn(&Sample) -> f64) -> f64 {
     runs.iter().map(|run| value(run)).sum::<f64>() / runs.len() as f64
 }
 
+/// The mean failover of `runs`, in microseconds.
+fn failover(runs: &[Arc<Sample>]) -> f64 {
+    mean(runs, |run| run.failover.0 as f64)
+}
+
 /// A percentile of the waits of all `runs` together, in microseconds.
 fn latency(runs: &[Arc<Sample>], percent: usize) -> Option<f64> {
-    let mut waits = Vec::from_iter(runs.iter().flat_map(|run| &run.waits).map(|wait| wait.0));
-    waits.sort_unstable();
-    waits.get(waits.len() * percent / 100).map(|wait| *wait as f64)
+    let mut waits = Vec::from_iter(runs.iter().map(|run| run.waits.as_slice())).concat();
+    if waits.is_empty() {
+        return None;
+    }
+    let place = waits.len() * percent / 100;
+    let (_, wait, _) = waits.select_nth_unstable(place);
+    Some(wait.0 as f64)
 }

@@ -82,6 +82,16 @@ impl Measure {
 /// The figures of one set of settings. A figure is `None` if no request was answered.
 pub type Scorecard = BTreeMap<Measure, Option<f64>>;
 
+/// The seeds on which a price is paid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Seeds {
+    /// All seeds together.
+    All,
+    /// Only some groups of seeds.
+    Unlucky,
+}
+
 /// A figure that a change makes noticeably worse.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Price {
@@ -91,13 +101,20 @@ pub struct Price {
     pub before: f64,
     /// Its value with the change.
     pub after: f64,
+    /// The seeds that have these values.
+    pub seeds: Seeds,
 }
 
 impl Price {
     /// The price of going from `before` to `after`; `None` if the difference is tolerated.
     pub fn of(figure: Measure, before: f64, after: f64) -> Option<Price> {
         let is_high = after - before > figure.tolerance(before)? * CAUTION;
-        is_high.then_some(Price { figure, before, after })
+        is_high.then_some(Price { figure, before, after, seeds: Seeds::All })
+    }
+
+    /// Whether the figure rises by more than is tolerated, and does not only come close to that.
+    pub fn exceeds_tolerance(&self) -> bool {
+        Some(self.after - self.before) > self.figure.tolerance(self.before)
     }
 
     /// All `prices` as part of a sentence.
@@ -109,7 +126,8 @@ impl Price {
 impl Display for Price {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let [before, after] = [self.before, self.after].map(|value| self.figure.format(value));
-        write!(f, "{} {before} → {after}", self.figure.title())
+        let seeds = if self.seeds == Seeds::Unlucky { " on unlucky seeds" } else { "" };
+        write!(f, "{} {before} → {after}{seeds}", self.figure.title())
     }
 }
 

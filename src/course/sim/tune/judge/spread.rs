@@ -1,0 +1,73 @@
+//! What a figure may be on other seeds.
+//!
+//! A 99th percentile is not a smooth figure. If about 1 % of the requests wait for a resend, it is
+//! 3 ms on some seeds and 50 ms on others, and no fixed margin covers that. So the judge draws many
+//! groups from the runs that it has, and computes the figure for each group (the bootstrap).
+
+use laconic_campaign::random_stream::RandomStream;
+
+use super::scorecard::{Measure, Price, Seeds};
+
+/// The number of groups that are drawn.
+const GROUPS: u64 = 200;
+/// This many groups, or 2 % of them, are worse than the one that counts as unlucky.
+const WORSE_GROUPS: usize = 4;
+
+/// The value of a figure in each group. Equally long lists of runs give groups of the same seeds.
+#[derive(Debug)]
+pub struct Spread(Vec<Option<f64>>);
+
+impl Spread {
+    /// Draws groups of `size` from `runs`, and computes the `value` of each group.
+    pub fn of<T: Clone>(runs: &[T], size: usize, value: impl Fn(&[T]) -> Option<f64>) -> Spread {
+        let group = |number| {
+            let mut random = RandomStream::new(0, "groups", number);
+            value(&Vec::from_iter((0..size).filter_map(|_| random.pick(runs).cloned())))
+        };
+        Spread((0..GROUPS).map(group).collect())
+    }
+
+    /// The value on unlucky seeds.
+    pub fn unlucky(&self) -> Option<f64> {
+        let mut values = Vec::from_iter(self.0.iter().flatten().copied());
+        values.sort_by(f64::total_cmp);
+        values.into_iter().nth_back(WORSE_GROUPS)
+    }
+
+    /// The highest price that any one group pays `after` a change.
+    pub fn highest_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
+        let pairs = self.0.iter().zip(&after.0);
+        let prices = pairs.filter_map(|(before, after)| Price::of(figure, (*before)?, (*after)?));
+        let highest = prices
+            .filter(Price::exceeds_tolerance)
+            .max_by_key(|price| (price.after - price.before) as u64)?;
+        Some(Price { seeds: Seeds::Unlucky, ..highest })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The p99 of 100 runs, of which the first `slow` have a resend for one request in twenty.
+    fn p99(slow: usize) -> Spread {
+        let runs = Vec::from_iter((0..100).map(|run| run < slow));
+        Spread::of(&runs, 10, |group| {
+            let slow_runs = group.iter().filter(|is_slow| **is_slow).count();
+            Some(if slow_runs >= 2 { 50_000.0 } else { 3_000.0 })
+        })
+    }
+
+    #[test]
+    fn a_tail_of_half_a_percent_reaches_the_p99_of_unlucky_seeds() {
+        assert_eq!([p99(0).unlucky(), p99(10).unlucky()], [Some(3_000.0), Some(50_000.0)]);
+
+        let price = p99(0).highest_price(&p99(10), Measure::P99LatencyUs).unwrap();
+        assert_eq!(price.to_string(), "p99 3 ms → 50 ms on unlucky seeds");
+    }
+
+    #[test]
+    fn a_spread_that_both_settings_share_is_no_price() {
+        assert_eq!(p99(10).highest_price(&p99(10), Measure::P99LatencyUs), None);
+    }
+}
