@@ -48,7 +48,10 @@ groups:
           __dashboardUid__: laconic-cluster
           __panelId__: '31'
       - alert: LaconicLeaderFlapping
-        expr: max by (job, cluster) (increase(laconic_leader_changes_total[1m])) > 3
+        expr: >-
+          (max by (job, cluster) (increase(laconic_leader_changes_total[1m]))
+          - sum by (job, cluster) (increase(laconic_leader_placements_total[1m]))
+          or max by (job, cluster) (increase(laconic_leader_changes_total[1m]))) > 3
         labels: { severity: warning }
         annotations:
           summary: >-

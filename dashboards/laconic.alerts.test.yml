@@ -611,6 +611,18 @@ tests:
               __dashboardUid__: 'laconic-cluster'
               __panelId__: '13'
 
+  - name: 'a move of the lead for speed is no flapping'
+    interval: 15s
+    input_series:
+      - series: 'laconic_leader_changes_total{job="laconic",cluster="g",replica="0000"}'
+        values: 1x69 2x9 3x9 4x9 5x40
+      - series: 'laconic_leader_placements_total{job="laconic",cluster="g",replica="0001"}'
+        values: 0x79 1x19 2x40
+    alert_rule_test:
+      - eval_time: 27m
+        alertname: LaconicLeaderFlapping
+        exp_alerts: []
+
   - name: 'of three disks one is slow, and only that is told'
     interval: 15s
     input_series:

@@ -51,7 +51,10 @@ groups:
           __dashboardUid__: laconic-cluster
           __panelId__: '31'
       - alert: LaconicLeaderFlapping
-        expr: max by (job, cluster) (increase(laconic_leader_changes_total[15m])) > 3
+        expr: >-
+          (max by (job, cluster) (increase(laconic_leader_changes_total[15m]))
+          - sum by (job, cluster) (increase(laconic_leader_placements_total[15m]))
+          or max by (job, cluster) (increase(laconic_leader_changes_total[15m]))) > 3
         labels: { severity: warning }
         annotations:
           summary: >-

@@ -6,7 +6,7 @@ use super::core::{Context, Core};
 use super::event::{Output, To};
 use super::incarnation::{Incarnation, Incarnations, Objection};
 use super::loss::Loss;
-use super::message::{Cause, Message, PreVote, Why};
+use super::message::{Cause, Message, Position, PreVote, Why};
 use super::question::Question;
 use super::role::Role;
 use super::types::{Index, Member, Micros, Term};
@@ -110,8 +110,13 @@ pub(super) fn on_objection(
     let known = match objection {
         Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
         Objection::Held(index) if core.policies.has_snapshots() => {
-            return recover_if_lost(role, core, term, index);
+            return recover_if_lost(role, core, index, Loss::end_of_term(term));
         }
+        Objection::Announced(index) if core.policies.has_snapshots() => {
+            // An ordinary crash looks the same, so the member must still be able to elect that log.
+            return recover_if_lost(role, core, index, Position { term, index });
+        }
+        Objection::Announced(_) => None,
         Objection::Held(index) if core.log.last_index() >= index => None,
         Objection::Held(_) => core.may_vote().then_some(own),
     };
@@ -120,9 +125,10 @@ pub(super) fn on_objection(
     }
 }
 
-/// The leader of `term` says that this managed member has acknowledged the log up to `held`. If it
-/// lacks that, its disk has lost writes, and it recovers them as it does after damage (rule R67).
-fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
+/// A leader relies on this managed member's log up to `held`. If the member lacks that, it recovers
+/// as it does after damage (rule R67), up to the position `through` in that leader's term.
+fn recover_if_lost(role: &mut Role, core: &mut Core, held: Index, through: Position) {
+    let term = through.term;
     let last = core.log.last();
     // The objection may answer a question from before those acknowledgements.
     let has_same_log = last.term == term || (core.term == term && core.promised_round > 0);
@@ -131,6 +137,6 @@ fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
         return;
     }
     *role = Role::Follower;
-    core.begin_recovery(Loss { through: Loss::end_of_term(term), fragments: Vec::new() });
+    core.begin_recovery(Loss { through, fragments: Vec::new() });
     core.store_soon();
 }

@@ -19,9 +19,6 @@ const MAX_RETRIES_IN_SILENCE: u8 = 3;
 const MAX_RETRIES: u8 = 4;
 /// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
 const MAX_RESENDS_FOR_AN_INQUIRY: u64 = 4;
-/// Members that replace a candidate with a shorter log start a resend timeout divided by this
-/// apart. That is two or three round trips, so each hears the previous one in time.
-const CANDIDATE_SPACING: u64 = 4;
 
 /// Postpones the election until this member's promise (rule R7) and startup silence have ended.
 /// Returns whether it was postponed.
@@ -329,15 +326,12 @@ pub(super) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
         return;
     }
     let core = &mut context.core;
-    let count = core.count as u64;
-    let before = (u64::from(core.me.0) + count - u64::from(from.0) - 1) % count;
+    let before = core.voters_ahead(from);
     if before == 0 {
         context.mark(Mark::StoodAtOnce);
         return begin(role, context);
     }
-    let apart =
-        Micros(core.tuning.resend_timeout_us / CANDIDATE_SPACING).max(core.usual_round_trip);
-    let at = context.now + Micros(before * apart.0);
+    let at = context.now + Micros(before * core.candidate_spacing().0);
     let earlier = core.early_candidacy_at.map_or(at, |other| other.min(at));
     core.early_candidacy_at = Some(earlier);
 }
@@ -451,7 +445,10 @@ pub(super) fn on_vote_reply(
     note_answer(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
     core.heard_commit = core.heard_commit.max(reply.heard_commit);
-    let refused = candidacy.heard.without(candidacy.granted).len();
+    // A stream loses no request, so a former leader that has stayed silent will not vote.
+    let is_one_gone = core.policies.has_streams()
+        && candidacy.suspect.is_some_and(|leader| core.others().contains(leader));
+    let refused = candidacy.heard.without(candidacy.granted).len() + usize::from(is_one_gone);
     if candidacy.granted.len() > core.others_needed() {
         let suspect = candidacy.suspect;
         lead(role, context, suspect);

@@ -10,6 +10,7 @@ use super::types::{Index, Member, MemberSet, Micros, Term};
 const USED: Term = 1 << 62;
 /// The offset of [`Objection::Held`] in a term field.
 const HELD: Term = 1 << 61;
+const ANNOUNCED: Term = HELD + (1 << 60);
 
 /// One run of a member's process on its disk, from a start to an exit or crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -34,6 +35,8 @@ pub enum Objection {
     },
     /// The member acknowledged the log up to this committed index.
     Held(Index),
+    /// The member has all that it acknowledged, but may have committed up to this index (rule R93).
+    Announced(Index),
 }
 
 impl Objection {
@@ -44,6 +47,7 @@ impl Objection {
                 USED + ((incarnation as Term) << 30) + asked as Term
             }
             Objection::Held(index) => HELD + index,
+            Objection::Announced(index) => ANNOUNCED + index,
         }
     }
 
@@ -56,6 +60,7 @@ impl Objection {
                     .ok()
                     .map(|incarnation| Objection::Used { incarnation, asked })
             }
+            None if term >= ANNOUNCED => Some(Objection::Announced(term - ANNOUNCED)),
             None => term.checked_sub(HELD).map(Objection::Held),
         }
     }

@@ -15,7 +15,7 @@ use super::role::Role;
 use super::step::{Raft, become_follower};
 use super::stream::Successor;
 use super::types::{Index, Member, MemberSet, Micros, Term};
-use super::{follower, inquiry, recovery};
+use super::{failover, follower, recovery};
 
 impl Raft {
     /// Puts a restored member under its caller's management. Call this before the first step, and
@@ -234,10 +234,25 @@ impl Raft {
                 leader.suspect(context, member);
                 leader.maybe_widen(context);
             }
-            Role::Follower if is_leader => {
-                inquiry::begin(context);
-            }
+            Role::Follower if is_leader => failover::on_closed(context),
             _ => {}
+        }
+    }
+
+    /// Reports that the machine of `member` has refused a connection. A follower of that member
+    /// keeps its promise only until `leased_until`, and then campaigns (rule R91).
+    #[doc(hidden)]
+    pub fn on_refused(
+        &mut self,
+        now: Micros,
+        member: Member,
+        leased_until: Micros,
+        out: &mut Vec<Output>,
+    ) {
+        if let Raft { core, role: Role::Follower } = self
+            && core.leader == Some(member)
+        {
+            failover::on_refused(&mut Context { core, now, out }, member, leased_until);
         }
     }
 
@@ -252,8 +267,7 @@ impl Raft {
         let core = &self.core;
         let lacks = |member: &Member| {
             // A follower that lags is catching up, and its appends carry the commit index.
-            let is_near = !leader.lags(core, *member) && leader.has_room(core, *member);
-            is_near && self.commit_sent_to(*member) < core.commit
+            leader.is_near(core, *member) && self.commit_sent_to(*member) < core.commit
         };
         leader.healthy(core).iter().filter(lacks).collect()
     }
@@ -264,14 +278,16 @@ impl Raft {
         self.leadership().map_or(0, |leader| {
             let progress = &leader.progress[member.rank()];
             // A follower commits no further than the entries that it was sent.
-            progress.told_commit.min(progress.next - 1)
+            let told = progress.told_commit.min(progress.next - 1);
+            told.max(progress.stream.announced.min(progress.matched))
         })
     }
 
     /// Sends `member` the commit index and the committed entries it lacks. It does not reply, so it
     /// need not sync them yet (rule R47).
     pub fn send_commit(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
-        self.as_leader(now, out, |leader, context| leader.send_commit(context, member));
+        let commit = self.core.commit;
+        self.as_leader(now, out, |leader, context| leader.send_notice(context, member, commit));
     }
 
     /// The last synced index. `None` while the term, vote or promise is not synced (rule R47).
@@ -320,7 +336,14 @@ impl Raft {
         })
     }
 
-    fn as_leader(
+    pub(super) fn leadership_mut(&mut self) -> Option<&mut Leader> {
+        match &mut self.role {
+            Role::Leader(leader) => Some(leader),
+            _ => None,
+        }
+    }
+
+    pub(super) fn as_leader(
         &mut self,
         now: Micros,
         out: &mut Vec<Output>,

@@ -121,6 +121,7 @@ impl Progress {
         self.settled_round = round;
         self.awaiting = None;
         self.stream.restart();
+        self.stream.announced = 0;
     }
 
     /// Whether the follower can be counted on for a quorum.

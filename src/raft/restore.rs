@@ -150,15 +150,24 @@ impl Raft {
         if !core.peers().contains(member) {
             return;
         }
-        let matched = match role {
-            Role::Leader(leader) => leader.progress[member.rank()].matched,
-            _ => 0,
+        let (matched, announced) = match role {
+            Role::Leader(leader) => {
+                let progress = &leader.progress[member.rank()];
+                (progress.matched, progress.stream.announced)
+            }
+            _ => (0, 0),
         };
+
         // Only a later leader can have replaced acknowledged entries, and only uncommitted ones.
         let must_have_all = core.policies.has_snapshots() && asked.term <= core.term + 1;
         let held = if must_have_all { matched } else { matched.min(core.commit) };
         let has_older_log = must_have_all && asked.last < core.log.position(held);
         let lacks_held = asked.last.index < held || has_older_log;
+
+        // Until this leader commits an announced entry, the member's copy may be half its majority.
+        let is_relied_on = must_have_all && announced > core.commit;
+        let lacks_announced = is_relied_on && asked.last < core.log.position(announced);
+
         let known = core.incarnations.of(member);
         let since = core.log.members().map_or(0, |members| members.since(member));
         let objection = if incarnation == known {
@@ -181,12 +190,13 @@ impl Raft {
         }
         if let Role::Leader(leader) = role
             && must_have_all
-            && lacks_held
+            && (lacks_held || lacks_announced)
         {
             // Lost copies must stop counting, even if the objection never arrives.
             leader.forget_log_of(member);
         }
         let objection = objection.or(lacks_held.then_some(Objection::Held(held)));
+        let objection = objection.or(lacks_announced.then_some(Objection::Announced(announced)));
         if let Some(objection) = objection {
             core.marks.add(Mark::OldDiskObjectedTo);
             let term = core.term;

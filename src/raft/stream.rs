@@ -41,6 +41,8 @@ pub struct Stream {
     pub known_commit: Index,
     /// An unanswered round, and the commit index that it carried.
     pub told: Option<(Round, Index)>,
+    /// The follower may commit up to here as soon as it has synced that far (rule R93).
+    pub announced: Index,
 }
 
 impl Stream {
@@ -89,7 +91,8 @@ impl Stream {
 
     /// The follower has refused an append, so it also refuses all that are behind that one.
     pub fn restart(&mut self) {
-        *self = Stream { heard_at: self.heard_at, is_closed: self.is_closed, ..Stream::default() };
+        let Stream { heard_at, is_closed, announced, .. } = *self;
+        *self = Stream { heard_at, is_closed, announced, ..Stream::default() };
     }
 
     /// Notes a sign of life.

@@ -17,12 +17,14 @@ pub const ALIVE: (Kind, Why) = (Kind::AppendReply, Why::Own(Cause::Heartbeat));
 pub const REPAIR: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::CatchUp));
 /// A follower says which keys its watchers may wait for.
 pub const WATCHING: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::Commit));
+/// The members measure which of them would commit fastest as the leader.
+pub const SURVEY: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::Heartbeat));
 /// The leader says what is committed. On the wire this is an append.
 const COMMIT_NOTICE: (Kind, Why) = (Kind::Append, Why::Own(Cause::Commit));
 
 /// The messages that only the store sends.
-pub const OF_STORE: [(Kind, Why); 7] =
-    [FORWARD, READ_REQUEST, READ_ANSWER, SNAPSHOT, ALIVE, REPAIR, WATCHING];
+pub const OF_STORE: [(Kind, Why); 8] =
+    [FORWARD, READ_REQUEST, READ_ANSWER, SNAPSHOT, ALIVE, REPAIR, WATCHING, SURVEY];
 
 /// The name of a message's type, for all that people read.
 pub fn type_name(kind: Kind, why: Why) -> &'static str {
@@ -34,6 +36,7 @@ pub fn type_name(kind: Kind, why: Why) -> &'static str {
         ALIVE => "alive",
         REPAIR => "repair",
         WATCHING => "watching",
+        SURVEY => "survey",
         COMMIT_NOTICE => "commit_notice",
         _ => kind.name(),
     }

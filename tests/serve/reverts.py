@@ -15,6 +15,51 @@ COPY = ROOT / "target/reverts"
 SEEDS = 500
 
 REVERTS = {
+    "a refused call ends a promise that a read lease relies on": (
+        "store/mvcc/node/annexes.rs",
+        "if !annex.has_no_lease {",
+        "if !OFF && !annex.has_no_lease {",
+    ),
+    "a leader announces entries before its own sync": (
+        "store/mvcc/node/early_commits.rs",
+        "+ 1..=synced {",
+        "+ 1..=synced + u64::from(OFF) {",
+    ),
+    "a leader announces entries that change more than keys": (
+        "store/mvcc/node/early_commits.rs",
+        "|write| write.changes_only_keys",
+        "|write| OFF || write.changes_only_keys",
+    ),
+    "a leader of five voters announces": (
+        "raft/early_commit.rs",
+        "self.core.voters().len() == VOTERS &&",
+        "(OFF || self.core.voters().len() == VOTERS) &&",
+    ),
+    "a leader with a read lease announces": (
+        "raft/early_commit.rs",
+        "let confirms_reads = ",
+        "let confirms_reads = OFF || ",
+    ),
+    "a follower commits announced entries before its own sync": (
+        "raft/early_commit.rs",
+        "announced.min(synced);",
+        "if OFF { announced } else { announced.min(synced) };",
+    ),
+    "a read takes the leader's commit index for the newest": (
+        "store/mvcc/node/leading.rs",
+        "announced: self.announced()",
+        "announced: if OFF { 0 } else { self.announced() }",
+    ),
+    "a read keeps waiting for a former leader's announcement": (
+        "store/mvcc/node/messages.rs",
+        "self.requests.unconfirm_after(self.raft.commit());",
+        "if !OFF { self.requests.unconfirm_after(self.raft.commit()); }",
+    ),
+    "a leader accepts a disk that has lost announced entries": (
+        "raft/restore.rs",
+        "let is_relied_on = ",
+        "let is_relied_on = !OFF && ",
+    ),
     "catching up sends one append per round trip": (
         "raft/stream.rs",
         "self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes",

@@ -96,6 +96,8 @@ pub(super) struct Leader {
     pub commit_unannounced: bool,
     /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
     pub is_own_copy_late: bool,
+    /// The follower whose client waits for the unsent entries, if it can commit them (rule R93).
+    pub preferred: Incidental<MemberSet>,
 }
 
 /// What one append carries, and where it goes.
@@ -249,7 +251,8 @@ impl Leader {
     /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
     pub fn turn(&self, prompt: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
-        (stream.is_stalled, !prompt.contains(member), stream.asked_through, *addressed_at, member)
+        let fitness = (stream.is_stalled, !prompt.contains(member));
+        (fitness, !self.preferred.contains(member), stream.asked_through, *addressed_at, member)
     }
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then

@@ -58,6 +58,9 @@ impl Leader {
                 break;
             }
         }
+        if self.batched_through == last {
+            *self.preferred = MemberSet::EMPTY;
+        }
         // Blocked or done. An answer, or the next proposal, sets the time again.
         self.flush_at = None;
         self.lingering.clear();
@@ -353,11 +356,10 @@ impl Leader {
                     > core.tuning.batch_most_bytes / 2)
     }
 
-    /// Sends `member` the commit index and the committed entries it lacks.
-    pub fn send_commit(&mut self, context: &mut Context<'_>, member: Member) {
+    /// Sends `member` the commit index and the entries up to `last` that it lacks.
+    pub fn send_notice(&mut self, context: &mut Context<'_>, member: Member, last: Index) {
         let progress = &self.progress[member.rank()];
         let first = progress.next;
-        let last = context.core.commit;
         let route = Route::direct(member);
         let cause = Cause::Commit;
         let wants_answer =

@@ -12,6 +12,11 @@ impl Leader {
         !core.policies.has_streams() || self.progress[member.rank()].stream.has_room(&core.tuning)
     }
 
+    /// Whether one append can bring `member` up to date.
+    pub fn is_near(&self, core: &Core, member: Member) -> bool {
+        !self.lags(core, member) && self.has_room(core, member)
+    }
+
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
     /// window is full. If an earlier append was lost, the receiver refuses this one and says where
     /// its log ends.

@@ -4,6 +4,7 @@
 mod answers;
 mod candidacies;
 mod driven;
+mod early_commits;
 mod electing;
 mod leader;
 mod sending;

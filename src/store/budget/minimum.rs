@@ -77,6 +77,17 @@ pub const NEEDS: [Need; 6] = [
     },
 ];
 
+/// The part of the first need's messages that a leader has spent on followers beyond its quorum.
+pub const SPARES: Need = Need {
+    name: "spare followers",
+    purposes: &[],
+    minimum: |_| 0,
+    buys: Some(
+        "Some answers were late, so the leader asked more followers than a quorum needs. A lost \
+         packet or a paused follower then delays no client. This ends after a calm period.",
+    ),
+};
+
 /// The minimum of all messages in `spent`.
 pub fn min_messages(spent: &Spent) -> u64 {
     NEEDS.iter().map(|need| (need.minimum)(spent)).fold(0, u64::saturating_add)

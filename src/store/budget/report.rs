@@ -20,7 +20,7 @@ use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
 use super::in_force::InForce;
 use super::keeping::Keeping;
-use super::minimum::{NEEDS, Need};
+use super::minimum::{NEEDS, Need, SPARES};
 use super::price::{Latency, Settings};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
@@ -169,7 +169,16 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
         spent: totals.messages(need.purposes),
         minimum: (need.minimum)(&totals.spent),
     };
-    NEEDS.iter().map(cost).collect()
+    let mut costs = Vec::from_iter(NEEDS.iter().map(cost));
+
+    // The leader also counts the answers of followers that may be missing from the report.
+    let quorum = &mut costs[0];
+    let spare = totals.spent.spare_messages.min(quorum.spent.saturating_sub(quorum.minimum));
+    if spare > 0 {
+        quorum.spent -= spare;
+        costs.push(Cost { spent: spare, ..cost(&SPARES) });
+    }
+    costs
 }
 
 /// What the cluster has got for the messages above their minimum, where that is worth a sentence.
@@ -180,7 +189,7 @@ fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
         let buys = need.buys.filter(|_| part(messages, all) >= MIN_TRADED)?;
         Some(TradeOff { purpose: need.name, messages, buys })
     };
-    NEEDS.iter().zip(purposes).filter_map(trade_off).collect()
+    NEEDS.iter().chain([&SPARES]).zip(purposes).filter_map(trade_off).collect()
 }
 
 fn controllers(totals: &Totals, recent: &Slice) -> Vec<Share> {

@@ -53,6 +53,7 @@ fn spent(node: &Node) -> Spent {
     Spent {
         commits: costs.commits,
         overlaps: costs.overlaps,
+        spare_messages: costs.spare_messages,
         log_syncs: costs.syncs,
         log_sync_us: costs.sync_time.0,
         syncs: costs.syncs,

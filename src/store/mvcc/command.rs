@@ -66,6 +66,11 @@ pub(crate) struct CommandSummary {
     pub incarnation: u32,
     #[prost(uint64, tag = "3")]
     pub request: u64,
+    #[prost(uint64, tag = "4")]
+    pub seen_index: u64,
+    /// Present for a [`Write::Keys`].
+    #[prost(message, optional, tag = "6")]
+    pub changes_keys: Option<()>,
     /// The lease of a [`Write::Revoke`].
     #[prost(int64, optional, tag = "9")]
     pub revokes: Option<i64>,
@@ -241,8 +246,13 @@ mod tests {
     use super::*;
 
     fn summary_of(write: Write) -> CommandSummary {
-        let command =
-            Command { incarnation: 7, request: 8, write: Some(write), ..Command::default() };
+        let command = Command {
+            incarnation: 7,
+            request: 8,
+            seen_index: 6,
+            write: Some(write),
+            ..Command::default()
+        };
         CommandSummary::decode(&*command.encode_to_vec()).unwrap()
     }
 
@@ -257,8 +267,11 @@ mod tests {
 
         assert_eq!(summary_of(AuthChange::Enable(true).into()).changes_users, Some(()));
 
+        let put = summary_of(Write::Keys(Request::Put(PutRequest::default()).into()));
+        assert_eq!((put.changes_keys, put.seen_index), (Some(()), 6));
+
         let other = summary_of(Write::Compact(9));
-        assert_eq!(other.changes_users, None);
+        assert_eq!((other.changes_users, other.changes_keys), (None, None));
         assert_eq!((other.revokes, other.updates_member), (None, None));
     }
 }

@@ -9,7 +9,9 @@ use laconic_raft::tuning::Reads;
 use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
-use crate::{accidents, bit_rot, budgets, checks, damage, floods, notices, space, starvation};
+use crate::{
+    accidents, bit_rot, budgets, checks, damage, distance, floods, notices, space, starvation,
+};
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
 /// A longer gap between events means that there are none.
@@ -29,6 +31,8 @@ pub struct Case {
     has_users: bool,
     /// Whether limits by prefix come and go.
     has_limits: bool,
+    /// Whether the members are at different distances during the faults.
+    is_spread_out: bool,
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
     condition: Option<Condition>,
@@ -97,7 +101,18 @@ impl Case {
         // This has its own random numbers, so a seed without users keeps its run.
         let has_users = RandomStream::new(seed, "users", 0).below(3) == 0;
         let has_limits = seed % 20 == 1;
-        Case { seed, setup, request_gap, change_gap, has_users, has_limits, faults, condition }
+        let is_spread_out = RandomStream::new(seed, "spread", 0).below(3) == 0;
+        Case {
+            seed,
+            setup,
+            request_gap,
+            change_gap,
+            has_users,
+            has_limits,
+            is_spread_out,
+            faults,
+            condition,
+        }
     }
 
     /// Runs only the accidents of this case, which are a small part of its time.
@@ -137,6 +152,7 @@ impl Case {
         add(&|case| case.condition = None);
         add(&|case| case.has_users = false);
         add(&|case| case.has_limits = false);
+        add(&|case| case.is_spread_out = false);
         add(&|case| case.change_gap = NEVER);
         add(&|case| case.request_gap = NEVER);
         add(&|case| case.setup.bandwidth = u64::MAX);
@@ -151,6 +167,7 @@ impl Case {
             self.condition.is_some(),
             self.has_users,
             self.has_limits,
+            self.is_spread_out,
             self.change_gap < NEVER,
             self.request_gap < NEVER,
             self.setup.bandwidth < u64::MAX,
@@ -195,6 +212,9 @@ impl Case {
         if self.has_limits {
             cluster.repeat(operator_gap, FAULTS_END, Cluster::change_limit);
         }
+        if self.is_spread_out {
+            cluster.spread_out(FAULTS_END);
+        }
         for &(time, seed) in &self.faults {
             cluster.at(time, move |cluster| cluster.inject_fault(seed));
         }
@@ -219,6 +239,8 @@ impl Case {
             cluster.balance().check();
             cluster.counts.insert("leaders elected", cluster.judge.leaders.len() as u64);
             cluster.counts.insert("leases expired", cluster.judge.expired.len() as u64);
+            cluster.counts.insert("early commits at followers", cluster.judge.early_commits);
+            distance::check(cluster, self.seed);
             accidents::check(cluster, self.seed);
             budgets::check(cluster, self.seed);
             floods::check(cluster, self.seed);

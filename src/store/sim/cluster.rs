@@ -149,6 +149,8 @@ pub struct Link {
     pub free_at: Micros,
     /// Whether it looks open but delivers nothing, as behind a broken proxy.
     pub is_silent: bool,
+    /// Whether a call was refused since it was last open.
+    pub was_refused: bool,
     /// The end of the entries that were sent on it.
     pub sent: LogEnd,
     /// How often entries may be sent again, because the receiver has refused an append.
@@ -186,6 +188,10 @@ pub struct Cluster {
     pub hosts: Vec<Host>,
     /// Until when nothing gets from one host to another.
     pub blocked: BTreeMap<(usize, usize), Micros>,
+    /// Until when the calls from one host to another are refused, and not just unanswered.
+    pub refused: BTreeMap<(usize, usize), Micros>,
+    /// Until then, a client whose write is answered reads at another member at once.
+    pub reads_back_until: Micros,
     /// Until then, frames get lost and disks fail in the middle of a snapshot.
     pub flaky_until: Micros,
     /// The time that one read from a disk takes.

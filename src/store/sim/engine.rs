@@ -23,6 +23,8 @@ impl Cluster {
             max_events: 300_000,
             hosts: Vec::new(),
             blocked: Default::default(),
+            refused: Default::default(),
+            reads_back_until: Micros(0),
             flaky_until: Micros(0),
             read_time: Micros(0),
             leaving: None,

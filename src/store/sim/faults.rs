@@ -81,6 +81,14 @@ impl Cluster {
         }
     }
 
+    /// Cuts `host` off for `span`, so that it looks as if its process had ended.
+    pub fn put_behind_firewall(&mut self, host: usize, span: Micros) {
+        for other in (0..self.hosts.len()).filter(|other| *other != host) {
+            self.block(host, other, span);
+            self.reject(other, host, span);
+        }
+    }
+
     /// Injects the fault that `seed` describes. With its own random numbers, it stays the same
     /// when a case is shrunk.
     pub fn inject_fault(&mut self, seed: u64) {
@@ -116,7 +124,11 @@ impl Cluster {
                 "partitions"
             }
             Fault::MemberCutOff => {
-                self.partition(&[host], span);
+                if self.one_in(2) {
+                    self.put_behind_firewall(host, span);
+                } else {
+                    self.partition(&[host], span);
+                }
                 "partitions"
             }
             Fault::DelayInOneDirection => {

@@ -87,6 +87,8 @@ pub struct Judge {
     pub expired: BTreeMap<Index, Micros>,
     /// Until when each lease must last.
     promised: BTreeMap<Index, Micros>,
+    /// How many entries a follower has committed before its leader.
+    pub early_commits: u64,
     /// The committed entries.
     pub log: Vec<Entry>,
     writes: BTreeMap<RequestName, Committed>,

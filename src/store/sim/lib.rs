@@ -8,6 +8,7 @@
 //! - `judge` and `watching` compare the answers with `model` and `model_users`. A violation is a
 //!   panic.
 //! - `notices` checks when followers hear of commits, and `balance` that no run beats its minimum.
+//! - `distance` checks followers that commit before their leader, and sets traps for them.
 //! - `scaling` counts what many watchers and many permissions cost.
 //! - `rescue` damages files, and recovers clusters from backups and folders.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
@@ -36,6 +37,7 @@ mod conversion;
 mod damage;
 mod diagnosis;
 mod disk_threads;
+mod distance;
 mod engine;
 mod faults;
 mod floods;

@@ -160,8 +160,11 @@ impl Cluster {
     fn dial(&mut self, host: usize, to: usize) {
         let link = self.link(host, to);
         let is_wanted = link.peer.is_none() && link.host == Some(to) && !self.rejects(host, to);
-        if !is_wanted || !self.can_connect(host, to) {
+        if !is_wanted {
             return;
+        }
+        if !self.can_connect(host, to) {
+            return self.maybe_refuse(host, to);
         }
         if self.rejects(to, host) {
             return self.dismiss(host);
@@ -183,6 +186,29 @@ impl Cluster {
         }
         self.meet(to, host);
         self.dial_soon(to, host);
+    }
+
+    /// Tells `host` of the first refusal in an outage, as the server does.
+    fn maybe_refuse(&mut self, host: usize, to: usize) {
+        let is_refused = self.refused.get(&(host, to)).is_some_and(|until| self.now < *until);
+        if !is_refused || std::mem::replace(&mut self.link(host, to).was_refused, true) {
+            return;
+        }
+        let rank = self.hosts[to].rank;
+        let round_trip = self.latency(host, to) + self.latency(to, host);
+        self.at_host(host, self.now + round_trip, move |cluster| {
+            if cluster.link(host, to).peer.is_none() {
+                cluster.note(host, format_args!("is refused by {}", rank.0));
+                cluster.input(host, |node, now| node.on_refused(now, rank));
+            }
+        });
+    }
+
+    /// For `span`, a firewall resets the connection from `host` to `to`, and refuses new ones.
+    pub fn reject(&mut self, host: usize, to: usize, span: Micros) {
+        self.block(host, to, span);
+        self.refused.insert((host, to), self.now + span);
+        self.at_host(host, self.now, move |cluster| cluster.disconnect(host, to));
     }
 
     /// Closes the connection from `host` to `to`.
@@ -232,6 +258,8 @@ impl Cluster {
             _ => true,
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
+        let announced = frame.annex.announced.map(|index| LogEnd { term: frame.term, index });
+        assert!(announced <= Some(process.synced), "a leader announces an unsynced entry");
         let link = &mut process.links[to.rank()];
         let Some(peer) = link.peer else {
             link.waiting.push((now, bytes));

@@ -8,7 +8,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::disk::{Disk, Recovered};
 use laconic_mvcc::frame::ReadResult;
 use laconic_mvcc::measure::Timeline;
-use laconic_mvcc::node::{Action, ApplyJob, Node, RequestId};
+use laconic_mvcc::node::{Action, ApplyJob, Node, PlacementNews, RequestId};
 use laconic_mvcc::repair::{DamageEvent, RepairJob};
 use laconic_mvcc::state::{Outcome, ROOT, State};
 use laconic_mvcc::values::ValueFiles;
@@ -93,6 +93,8 @@ impl Cluster {
     pub fn crash(&mut self, host: usize, loses_power: bool, down: Micros) {
         self.note(host, format_args!("stops; loses power: {loses_power}"));
         self.hang_up(host, if loses_power { down } else { self.setup.latency });
+        let refuses_until = if loses_power { self.now } else { self.now + down };
+        self.refused.extend((0..self.hosts.len()).map(|other| ((other, host), refuses_until)));
         let Host { process, files, paused_until, .. } = &mut self.hosts[host];
         self.spent_before += process.take().map(|it| Balance::of(&it.node)).unwrap_or_default();
         *paused_until = Micros(0);
@@ -206,6 +208,7 @@ impl Cluster {
         if let Some(flag) = process.node.objection() {
             return self.on_objection(host, flag);
         }
+        self.judge.check_early_commit(raft, process.synced);
         self.judge.check_core(self.now, raft, commit);
         if state.index != applied {
             assert!(state.index > applied, "a state goes back");
@@ -245,6 +248,7 @@ impl Cluster {
                     let name = RequestName { origin, incarnation, request: id };
                     self.count_permission(host, &asked.sender, &result);
                     self.check_write(host, name, asked, result, REPAIR_ATTEMPTS);
+                    self.maybe_read_back(host);
                 }
             }
             Action::Read(id, result, timeline) => {
@@ -269,6 +273,13 @@ impl Cluster {
             Action::Budget(news) => {
                 self.note(host, format_args!("{news:?}"));
                 self.budget_news.push(*news);
+            }
+            Action::Placement(news) => {
+                self.count(match news {
+                    PlacementNews::Moving { .. } => "moves of the lead for speed",
+                    PlacementNews::Measured { .. } => "measured gains of such moves",
+                });
+                self.note(host, format_args!("{news:?}"));
             }
             Action::LeaderChanged(change) => {
                 self.meter(host, |it, now| {

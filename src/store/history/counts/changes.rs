@@ -120,7 +120,7 @@ impl Evidence {
                 return (ChangeCause::Pause, format!("was paused for {}", shown(pause)));
             }
             Some(OwnCause::Transfer) => {
-                (ChangeCause::Transfer, "transferred its role on request, or to stop")
+                (ChangeCause::Transfer, "transferred its role on request, to stop, or for speed")
             }
             Some(OwnCause::StalledDisk) => {
                 (ChangeCause::StalledDisk, "transferred its role because its disk had stalled")

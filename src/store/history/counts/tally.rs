@@ -95,6 +95,8 @@ counters! {
         commits,
         /// The committed writes that arrived while another was not committed yet.
         overlaps,
+        /// The messages for writes and reads that it has caused by asking spare followers.
+        spare_messages,
         /// The syncs of its log.
         log_syncs,
         /// The time of those syncs together.

@@ -3,13 +3,17 @@
 //!
 //! `steering` decides when batches leave. It measures the `spending`, asks `sharing` about the
 //! writers, makes a `forecast` for each limit of the [`Budget`], and sets the `pacing`.
+//!
+//! `spares` decides how many followers a leader asks, and `placement` which member should lead.
 
 mod budget;
 mod forecast;
 mod goals;
 mod pacing;
 mod pauses;
+mod placement;
 mod sharing;
+mod spares;
 mod spending;
 mod steering;
 mod timers;
@@ -19,6 +23,8 @@ pub use budget::{
 };
 pub use goals::Goals;
 pub(crate) use pacing::Pace;
+pub(crate) use placement::{Placement, Search, Survey, commit_time};
+pub(crate) use spares::Spares;
 pub(crate) use steering::Bounds;
 pub use steering::Steering;
 pub use timers::{Delays, Plan, Timers};

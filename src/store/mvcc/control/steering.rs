@@ -34,7 +34,7 @@ const NOTABLE_FACTOR: f64 = 1.25;
 const MAX_SPEEDUP: u64 = 4;
 /// They may always take this share of the messages, because appends replace them under load.
 const HEARTBEAT_SHARE: f64 = 0.1;
-/// They become more frequent only if they then take at most this share of their room.
+/// More heartbeats, or spare followers, may fill at most this share of their room.
 const SAFE_SHARE: f64 = 0.8;
 
 /// The limits that the goals set on a decision.
@@ -126,6 +126,12 @@ impl Steering {
     /// How long a write can wait for its batch.
     pub fn wait(&self) -> Micros {
         self.pacer.pace.wait()
+    }
+
+    /// Whether each limit leaves room for `factor` times the present spending, without any wait.
+    pub(crate) fn has_room_for(&self, factor: f64) -> bool {
+        let fits = |balance: Balance| balance.spent * factor <= balance.allowed * SAFE_SHARE;
+        !self.recent.is_empty() && self.wait() == Micros(0) && self.balances().all(fits)
     }
 
     pub(crate) const fn speedup(&self) -> u64 {

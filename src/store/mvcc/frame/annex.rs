@@ -1,5 +1,5 @@
-//! What a frame can carry beside its message. The protocol depends on none of it, and a member that
-//! does not know these fields skips them.
+//! What a frame can carry beside its message. A member that does not know these fields skips them,
+//! so the protocol must be safe without each of them.
 
 use laconic_raft::Index;
 use prost::Message;
@@ -35,6 +35,31 @@ pub struct TracedWrite {
     pub is_committed: bool,
 }
 
+/// Why a leader has chosen its successor (rule R92).
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Succession {
+    /// The successor's rank.
+    #[prost(uint32, tag = "1")]
+    pub to: u32,
+    /// The gain that the leader expects; `None` if an operator has named the successor.
+    #[prost(message, optional, tag = "2")]
+    pub gain: Option<Gain>,
+    /// For how long no member may move the lead for another gain.
+    #[prost(uint64, tag = "3")]
+    pub pause_us: u64,
+}
+
+/// The time of a commit under two leaders.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Gain {
+    /// The time that the former leader has measured.
+    #[prost(uint64, tag = "1")]
+    pub before_us: u64,
+    /// The time that its successor should need.
+    #[prost(uint64, tag = "2")]
+    pub predicted_us: u64,
+}
+
 /// The extra fields of a frame. Their numbers are those of the whole frame, so an encoded annex can
 /// be appended to an encoded frame.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -48,4 +73,18 @@ pub struct Annex {
     /// A leader's gap between its batches, for its successor.
     #[prost(uint64, tag = "45")]
     pub gap_us: u64,
+    /// On an append: no read lease relies on its promise (rule R91).
+    #[prost(bool, tag = "46")]
+    pub has_no_lease: bool,
+    /// On an append of a leader that announces its syncs: the last index that it has announced to
+    /// the receiver (rule R93).
+    #[prost(uint64, optional, tag = "47")]
+    pub announced: Option<Index>,
+    /// On an acknowledgement: the usual time of the sender's syncs. Only a sound voter adds it, and
+    /// so shows that it can take part in surveys and announcements.
+    #[prost(uint64, optional, tag = "48")]
+    pub sync_us: Option<u64>,
+    /// On a leader's last append.
+    #[prost(message, optional, tag = "49")]
+    pub succession: Option<Succession>,
 }

@@ -113,6 +113,17 @@ impl Answer {
     }
 }
 
+/// A message of a survey, in which each voter measures how fast it would commit (rule R92).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SurveyStep {
+    /// The sender times this link. A ping from the leader also begins the receiver's measurement.
+    Ping,
+    /// The answer to a ping, with the usual time of the sender's syncs.
+    Pong(Micros),
+    /// A follower would need this time for a commit.
+    Estimate(Micros),
+}
+
 /// The content of a frame.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
@@ -140,6 +151,8 @@ pub enum Body {
     Paused(Micros),
     /// The topics of a follower's watchers, for the leader of the frame's term (rule R75).
     Watching(Arc<Topics>),
+    /// A step of the survey that has this number in the frame's term.
+    Survey(u64, SurveyStep),
 }
 
 impl Body {
@@ -159,6 +172,7 @@ impl Body {
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => message_type::REPAIR,
             Body::Alive | Body::Paused(_) => message_type::ALIVE,
             Body::Watching(_) => message_type::WATCHING,
+            Body::Survey(..) => message_type::SURVEY,
         }
     }
 
@@ -179,7 +193,7 @@ pub struct Frame {
     pub term: Term,
     /// The content.
     pub body: Body,
-    /// What it carries for the instruments.
+    /// What it carries beside the content.
     pub annex: Annex,
 }
 

@@ -11,8 +11,8 @@ use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage
 use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
-use super::annex::{Annex, DiskMeter, TracedWrite};
-use super::body::{Answer, Ask, Body, Frame};
+use super::annex::{Annex, DiskMeter, Succession, TracedWrite};
+use super::body::{Answer, Ask, Body, Frame, SurveyStep};
 use super::repair::{Copies, Fetch};
 use crate::state::RANKS;
 use crate::topics::Topics;
@@ -30,6 +30,10 @@ const WANT_STATE: u32 = 23;
 const STATE: u32 = 24;
 const PAUSED: u32 = 25;
 const WATCHING: u32 = 26;
+/// These go only to members that have sent [`Annex::sync_us`].
+const PING: u32 = 27;
+const PONG: u32 = 28;
+const ESTIMATE: u32 = 29;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -100,6 +104,14 @@ pub(super) struct Fields {
     pub traced: Vec<TracedWrite>,
     #[prost(uint64, tag = "45")]
     pub gap_us: u64,
+    #[prost(bool, tag = "46")]
+    pub has_no_lease: bool,
+    #[prost(uint64, optional, tag = "47")]
+    pub announced: Option<u64>,
+    #[prost(uint64, optional, tag = "48")]
+    pub sync_us: Option<u64>,
+    #[prost(message, optional, tag = "49")]
+    pub succession: Option<Succession>,
 }
 
 /// Reads a frame's kind, and skips its other fields.
@@ -129,13 +141,18 @@ fn shared(command: &Arc<[u8]>) -> Bytes {
 
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
-        let Annex { meter, traced, gap_us } = frame.annex.clone();
+        let Annex { meter, traced, gap_us, has_no_lease, announced, sync_us, succession } =
+            frame.annex.clone();
         let head = Fields {
             number: frame.number,
             term: frame.term,
             meter,
             traced,
             gap_us,
+            has_no_lease,
+            announced,
+            sync_us,
+            succession,
             ..Fields::default()
         };
         match &frame.body {
@@ -158,6 +175,14 @@ impl Fields {
             Body::State => Fields { kind: STATE, ..head },
             Body::Paused(length) => Fields { kind: PAUSED, round_trip_us: length.0, ..head },
             Body::Watching(topics) => Fields { kind: WATCHING, topics: topics.encode(), ..head },
+            Body::Survey(number, step) => {
+                let (kind, time) = match *step {
+                    SurveyStep::Ping => (PING, Micros(0)),
+                    SurveyStep::Pong(sync) => (PONG, sync),
+                    SurveyStep::Estimate(commit) => (ESTIMATE, commit),
+                };
+                Fields { kind, round: *number, round_trip_us: time.0, ..head }
+            }
         }
     }
 
@@ -224,6 +249,9 @@ impl Fields {
             STATE => Body::State,
             PAUSED => Body::Paused(Micros(self.round_trip_us)),
             WATCHING => Body::Watching(Topics::decode(&self.topics)?.into()),
+            PING => Body::Survey(self.round, SurveyStep::Ping),
+            PONG => Body::Survey(self.round, SurveyStep::Pong(Micros(self.round_trip_us))),
+            ESTIMATE => Body::Survey(self.round, SurveyStep::Estimate(Micros(self.round_trip_us))),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
                 let entries = self.terms.iter().zip(commands);
@@ -231,7 +259,9 @@ impl Fields {
                 Body::Raft(self.message(entries.collect())?)
             }
         };
-        let annex = Annex { meter: self.meter, traced: self.traced, gap_us: self.gap_us };
+        let Fields { meter, traced, gap_us, has_no_lease, announced, sync_us, succession, .. } =
+            self;
+        let annex = Annex { meter, traced, gap_us, has_no_lease, announced, sync_us, succession };
         Some(Frame { number: self.number, term: self.term, body, annex })
     }
 

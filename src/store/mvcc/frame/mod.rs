@@ -7,8 +7,8 @@ mod encoding;
 mod repair;
 pub mod version_1;
 
-pub use annex::{Annex, DiskMeter, TracedWrite};
-pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
+pub use annex::{Annex, DiskMeter, Gain, Succession, TracedWrite};
+pub use body::{Answer, Ask, Body, Frame, Query, ReadResult, SurveyStep};
 pub use encoding::needs_repairs;
 pub use repair::{Copies, Copy, Fetch, Wanted};
 

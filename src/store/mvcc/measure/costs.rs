@@ -25,7 +25,7 @@ pub enum Purpose {
     Heartbeat,
     /// It brings a follower up to date.
     CatchUp,
-    /// It elects a leader, or checks on a silent member.
+    /// It elects a leader, looks for a better one, or checks on a silent member.
     Election,
 }
 
@@ -38,6 +38,7 @@ impl Purpose {
             Body::Snapshot | Body::State => Purpose::CatchUp,
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => Purpose::CatchUp,
             Body::Alive | Body::Paused(_) => Purpose::Heartbeat,
+            Body::Survey(..) => Purpose::Election,
             Body::Watching(_) => Purpose::Notice,
             Body::Raft(message) => match message.why().cause() {
                 Cause::Replicate => Purpose::Write,
@@ -65,6 +66,9 @@ pub struct Traffic {
 pub struct Costs {
     /// The messages that it has sent.
     pub sent: BTreeMap<(Purpose, Kind, Why), Traffic>,
+    /// The messages for writes and confirmations that it has caused as the leader, by asking more
+    /// followers than a quorum needs (rule R90). They include those followers' answers.
+    pub spare_messages: u64,
     /// The syncs of its log.
     pub syncs: u64,
     /// The time of those syncs together.

@@ -53,6 +53,8 @@ impl Progress {
 /// A write as its leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderWrite {
+    /// Whether it changes nothing but keys.
+    pub changes_only_keys: bool,
     /// The member at which its client waits.
     pub origin: Member,
     /// When it arrived at the leader.

@@ -9,7 +9,7 @@ use crate::command::RequestId;
 use crate::control::{BudgetNews, Delays, Plan};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
-use crate::frame::ReadResult;
+use crate::frame::{Gain, ReadResult};
 use crate::measure::{LeaderChange, Timeline};
 use crate::repair::{DamageEvent, RepairJob};
 use crate::snapshot::Snapshot;
@@ -51,10 +51,31 @@ pub enum Action {
     Adjusted(Adjustment),
     /// Tell the operator about the budget.
     Budget(Box<BudgetNews>),
+    /// Tell the operator why the lead moves, or what the move has brought.
+    Placement(PlacementNews),
     /// Tell the operator about a change of leader.
     LeaderChanged(LeaderChange),
     /// Tell the operator about damage to this member's files.
     Damage(DamageEvent),
+}
+
+/// A move of the lead to a member that commits faster (rule R92).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlacementNews {
+    /// This leader begins the transfer.
+    Moving {
+        /// Its successor.
+        to: Member,
+        /// What it expects.
+        gain: Gain,
+    },
+    /// This member has got the lead, and has timed its commits.
+    Measured {
+        /// What its predecessor had expected.
+        gain: Gain,
+        /// The usual time of a commit now.
+        measured: Micros,
+    },
 }
 
 /// A decision of the controller.

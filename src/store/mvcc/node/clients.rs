@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_raft::{Index, Input, Micros};
+use laconic_raft::{Index, Input, Micros, Term};
 use laconic_records::{AnswerKind, Fact, OperationKind};
 use prost::Message;
 
@@ -14,6 +14,9 @@ use crate::command::{Caller, Command, RequestId, Write};
 use crate::error::Error;
 use crate::frame::{Answer, Body, Query};
 use crate::measure::Timeline;
+
+/// On long links, confirmations overlap, and leave at least this far apart.
+const READ_HOLD: Micros = Micros::from_millis(5);
 
 /// How a request ends.
 #[derive(Clone, Copy)]
@@ -146,7 +149,7 @@ impl Node {
             now: self.now,
             term: self.raft.term(),
             is_local: self.raft.is_leader(),
-            holds_reads: self.should_hold_reads(),
+            holds_reads: self.reads_held_until().is_some(),
             incarnation: self.origin.incarnation,
         };
         let outgoing = self.requests.dispatch(&dispatch);
@@ -165,16 +168,31 @@ impl Node {
         }
     }
 
-    /// Whether new plain reads should wait for the previous one, and then share one confirmation.
-    fn should_hold_reads(&self) -> bool {
-        let Some(sent_at) = self.requests.awaits_confirmation_since() else { return false };
-        let may_be_lost = self.now >= sent_at + self.settings.tuning.resend_timeout();
+    /// Until when new plain reads wait for the previous one, to share one confirmation (rule R90).
+    fn reads_held_until(&self) -> Option<Micros> {
+        let sent_at = self.requests.awaits_confirmation_since()?;
         let costs_messages = self.raft.configuration().voters.len() > 1;
-        costs_messages && !may_be_lost
+
+        // A further question helps only on a long link, and not if the other end has stalled.
+        let is_on_its_way = sent_at + READ_HOLD < self.requests.confirmation_overdue_at();
+        let may_overlap = is_on_its_way && self.settings.goals.budget.messages_per_second.is_none();
+        let hold = if may_overlap { READ_HOLD } else { self.settings.tuning.resend_timeout() };
+        Some(sent_at + hold).filter(|until| costs_messages && self.now < *until)
     }
 
-    /// The leader has answered a read or a query.
-    pub(super) fn on_answer(&mut self, answer: Answer) {
+    /// When the reads that are held must leave.
+    pub(super) fn held_reads_deadline(&self) -> Micros {
+        let first_unsent = self.requests.unsent().next();
+        first_unsent.and_then(|_| self.reads_held_until()).unwrap_or(Micros::NEVER)
+    }
+
+    /// The leader of `term` has answered a read or a query.
+    pub(super) fn on_answer(&mut self, term: Term, answer: Answer) {
+        // A former leader may have announced an index that the log will not reach (rule R93).
+        if term < self.raft.term() && answer.needed_index() > self.raft.commit() {
+            return;
+        }
+
         // An earlier start of this member had other requests with the same numbers.
         let is_own = answer.ask.incarnation == self.origin.incarnation;
         // The index of another history says nothing about this state (rule R81).

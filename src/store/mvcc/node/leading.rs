@@ -1,10 +1,10 @@
-//! A leader's duties besides writes: it answers reads, expires leases, carries out changes of
-//! membership, and hands over its role.
+//! A leader's duties besides writes: it answers reads, expires leases, and carries out changes of
+//! membership.
 
-use laconic_raft::{Index, Input, Member, MemberSet, Micros, Successor, Term};
+use laconic_raft::{Index, Input, Member, Micros, Term};
 
 use super::Node;
-use super::parts::{Confirmed, Handover, LeaderWork, Proposal, Timer};
+use super::parts::{Confirmed, LeaderWork, Proposal, Question, Timer};
 use crate::command::{NO_REQUEST, Write};
 use crate::frame::{Answer, Ask, Body, Query, ReadResult};
 
@@ -17,11 +17,14 @@ impl Node {
         if !self.raft.is_leader() {
             return;
         }
+        self.choose_spares();
+        self.allow_announcements();
         self.run_lease_timers();
         self.serve_confirmed_work();
         self.propose();
         self.send_snapshots();
         self.reconcile_members();
+        self.place_lead();
         self.continue_handover();
     }
 
@@ -42,7 +45,7 @@ impl Node {
 
     /// The member `from` has asked this leader in `term`.
     pub(super) fn on_ask(&mut self, from: Member, term: Term, ask: Ask) {
-        let work = LeaderWork::Answer(from, ask);
+        let work = LeaderWork::Answer(Question { from, ask, announced: self.announced() });
         if self.raft.is_confirmed_by(from, term) {
             let commit = self.raft.commit();
             self.leadership.confirmations.add_confirmed(Confirmed { work, commit });
@@ -61,23 +64,28 @@ impl Node {
         for confirmed in self.leadership.confirmations.take_confirmed() {
             match confirmed.work {
                 LeaderWork::Expire(time) => self.propose_expiries(time),
-                LeaderWork::Answer(from, ask) => match self.result_for(ask, confirmed.commit) {
-                    Some(result) => self.answer(from, ask, confirmed.commit, result),
-                    // The end of an apply job brings the next attempt.
-                    None => self.leadership.confirmations.add_confirmed(confirmed),
-                },
+                LeaderWork::Answer(question) => {
+                    match self.result_for(question.ask, confirmed.commit) {
+                        Some(result) => self.answer(question, confirmed.commit, result),
+                        // The end of an apply job brings the next attempt.
+                        None => self.leadership.confirmations.add_confirmed(confirmed),
+                    }
+                }
             }
         }
     }
 
-    fn answer(&mut self, to: Member, ask: Ask, commit: Index, result: ReadResult) {
+    fn answer(&mut self, question: Question, commit: Index, result: ReadResult) {
+        let Question { from: to, ask, announced } = question;
         // The result of a query comes from this state, so the asker's must not be older.
-        let answer = Answer::new(ask, commit.max(self.state.index), result);
+        let answer = Answer::new(ask, commit.max(self.state.index).max(announced), result);
+
         if to == self.origin.member {
-            self.on_answer(answer);
+            self.on_answer(self.raft.term(), answer);
         } else {
             self.send(to, Body::Answer(answer));
             self.leadership.notices.hurry(to, answer.needed_index());
+            self.leadership.announcements.on_awaited(to, announced.min(answer.needed_index()));
         }
     }
 
@@ -192,29 +200,6 @@ impl Node {
             let since = members.slots[rank.rank()].since;
             let becomes_voter = !member.is_learner;
             self.drive(|raft, out| raft.admit(now, rank, since, becomes_voter, out));
-        }
-    }
-
-    /// Transfers leadership to one of `candidates`, if this member leads. Writes wait until the
-    /// successor has the whole log, but at most for an election timeout.
-    pub fn hand_over(&mut self, now: Micros, candidates: MemberSet) {
-        self.now = now;
-        if self.raft.is_leader() {
-            let until = now + self.settings.tuning.election_timeout_min();
-            self.leadership.handover = Some(Handover { candidates, until });
-        }
-    }
-
-    fn continue_handover(&mut self) {
-        let Some(Handover { candidates, until }) = self.leadership.handover else { return };
-        let now = self.now;
-        match self.drive(|raft, out| raft.prepare_successor(now, candidates, out)) {
-            Successor::Ready => self.drive(|raft, out| raft.hand_over_to(now, candidates, out)),
-            Successor::CatchingUp if now < until => {}
-            Successor::CatchingUp | Successor::Unreachable => {
-                self.leadership.handover = None;
-                self.propose();
-            }
         }
     }
 }

@@ -11,7 +11,7 @@ use super::action::Action;
 use super::parts::Leadership;
 use crate::command::Origin;
 use crate::control::Goals;
-use crate::frame::{Body, Frame};
+use crate::frame::{Annex, Body, Frame};
 use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
 use crate::state::RANKS;
@@ -45,7 +45,7 @@ impl Node {
         let is_current_member = sender.incarnation >= self.raft.counts_since(from);
         let disposition = if is_current_member {
             self.leadership.notices.on_frame(sender);
-            self.handle_body(sender, term, body, snapshot)
+            self.handle_body(sender, term, body, &annex, snapshot)
         } else {
             Disposition::Stale
         };
@@ -59,6 +59,7 @@ impl Node {
         sender: Origin,
         term: Term,
         body: Body,
+        annex: &Annex,
         snapshot: Option<Snapshot>,
     ) -> Disposition {
         let now = self.now;
@@ -66,13 +67,13 @@ impl Node {
         let is_leader = self.raft.is_leader();
         let is_same_term = term == self.raft.term();
         match (body, snapshot) {
-            (Body::Raft(message), _) => return self.on_raft_message(from, term, message),
+            (Body::Raft(message), _) => return self.on_raft_message(from, term, message, annex),
             // The origin repeats a write after this term, so no other may accept it (rule R49).
             (Body::Forward(commands), _) if is_leader && is_same_term => {
                 self.enqueue(from, commands);
             }
             (Body::Ask(ask), _) if is_leader => self.on_ask(from, term, ask),
-            (Body::Answer(answer), _) => self.on_answer(answer),
+            (Body::Answer(answer), _) => self.on_answer(term, answer),
             (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
             (Body::Fetch(fetch), _) => self.repairs.on_question(from, fetch),
             (Body::Copies(copies), _) => self.on_copies(from, copies),
@@ -82,6 +83,7 @@ impl Node {
             (Body::Watching(topics), _) if is_leader && is_same_term => {
                 self.leadership.notices.on_topics(sender, topics, self.state.index);
             }
+            (Body::Survey(number, step), _) if is_same_term => self.on_survey(from, number, step),
             (Body::Alive, _) if is_same_term => {
                 self.drive(|raft, out| raft.on_alive(now, from, out));
             }
@@ -90,9 +92,16 @@ impl Node {
         Disposition::Accepted
     }
 
-    fn on_raft_message(&mut self, from: Member, term: Term, message: Message) -> Disposition {
+    fn on_raft_message(
+        &mut self,
+        from: Member,
+        term: Term,
+        message: Message,
+        annex: &Annex,
+    ) -> Disposition {
         let now = self.now;
         self.learn_timers(from, &message);
+        self.read_annex(from, &message, annex);
         match &message {
             Message::Append(append) => {
                 let is_transfer = append.transfer().is_some();
@@ -108,23 +117,32 @@ impl Node {
             }
             _ => {}
         }
+
         let is_notice = matches!(&message, Message::Append(it) if it.cause == Cause::Commit);
         let commit = self.raft.commit();
         let handled = self.step(Input::Message { from, message });
         if is_notice && self.raft.commit() > commit {
-            self.measures.on_notice(self.raft.commit());
+            // An announcement counts only once, when its own index is committed.
+            if annex.announced.is_none_or(|index| index <= self.raft.commit()) {
+                self.measures.on_notice(self.raft.commit());
+            }
             self.announcer.on_notice(now);
         }
-        match handled {
-            Some(Handled::Message(disposition)) => disposition,
-            _ => Disposition::Accepted,
+
+        let Some(Handled::Message(disposition)) = handled else { return Disposition::Accepted };
+        if let Some(index) = annex.announced
+            && matches!(disposition, Disposition::Accepted | Disposition::Duplicate)
+        {
+            self.on_announcement(index);
         }
+        disposition
     }
 
     /// The connection to `member` is open again. Frames may have been lost.
     pub fn on_connected(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.timers.forget_rounds(MemberSet::only(member));
+        self.leadership.spares.forget_round(member);
         self.ask_again(member);
         if self.raft.leader() == Some(member) {
             self.announcer.repeat();
@@ -137,6 +155,14 @@ impl Node {
         self.now = now;
         self.measures.evidence_mut().on_closed(member);
         self.drive(|raft, out| raft.on_unreachable(now, member, out));
+    }
+
+    /// The machine of `member` has refused a new connection. If that member leads, this starts an
+    /// election as soon as no read lease forbids it (rule R91). Call this once for each outage.
+    pub fn on_refused(&mut self, now: Micros, member: Member) {
+        self.now = now;
+        let leased_until = self.leased_until;
+        self.drive(|raft, out| raft.on_refused(now, member, leased_until, out));
     }
 
     /// A large frame from `member` is still arriving. Call this every [`Node::BYTES_NOTICE`] while
@@ -203,9 +229,16 @@ impl Node {
             Event::Committed { through } => {
                 self.measures.on_commit(now, &self.raft, through, self.state.index);
             }
+            Event::TermStarted { .. } => {
+                self.requests.unconfirm_after(self.raft.commit());
+                self.requests.repeat_reads(now);
+            }
             Event::BecameLeader { term, .. } => {
-                self.leadership =
-                    Leadership { steering: self.new_steering(), ..Leadership::default() };
+                self.leadership = Leadership {
+                    steering: self.new_steering(),
+                    search: self.new_search(),
+                    ..Leadership::default()
+                };
                 self.on_new_leader(self.origin.member, term);
             }
             Event::SteppedDown { reason, .. } => {
@@ -225,6 +258,8 @@ impl Node {
         if let Some(change) = self.measures.on_leader(now, leader, term, longest_wait) {
             self.outbox.push(Action::LeaderChanged(change));
         }
+        self.placement.succession = None;
+
         // Writes are repeated later, when they are known to be lost (rule R49).
         self.requests.repeat_reads(now);
     }
@@ -247,11 +282,12 @@ impl Node {
         };
         let mut frame = Frame::new(self.outbox.next_number(), term, body);
         self.charge(&mut frame);
+        self.write_annex(to, &mut frame);
         let encoded = frame.encode();
 
         if let Body::Raft(Message::Append(append)) = &frame.body {
             if append.wants_answer {
-                self.timers.on_asked(self.now, to, append.round);
+                self.time_append(to, append);
             }
             // The confirmation of a read may carry an old commit index.
             if append.cause != Cause::Confirm {

@@ -15,12 +15,14 @@
 //! 2. `proposing` appends it to the leader's log.
 //! 3. `storing` writes the log, and holds back messages until that is safe.
 //! 4. `applying` starts an [`ApplyJob`], and answers the client with its result.
-//! 5. `notifying` tells the followers of its commit.
+//! 5. `notifying` tells the followers of its commit. On long links, `early_commits` lets a follower
+//!    commit by itself.
 //!
 //! Beside that path:
 //!
-//! - `messages` receives and sends frames, and calls the core.
-//! - `leading` has a leader's other duties: reads, leases, membership and handing over.
+//! - `messages` receives and sends frames, and calls the core. `annexes` adds the store's fields.
+//! - `leading` has a leader's other duties: reads, leases and membership.
+//! - `placing` hands over the lead, and looks for a faster leader.
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
 //! - `repairing` fetches copies of damaged values, and runs the scrub.
 //! - `refilling` closes a gap in a damaged log while there is no leader.
@@ -28,14 +30,17 @@
 //! - `users` lets reads of users and roles pass entries that take long to apply.
 
 mod action;
+mod annexes;
 mod applying;
 mod budgeting;
 mod clients;
+mod early_commits;
 mod leading;
 mod messages;
 mod names;
 mod notifying;
 mod parts;
+mod placing;
 mod proposing;
 mod refilling;
 mod repairing;
@@ -45,22 +50,22 @@ mod storing;
 mod tuning;
 mod users;
 
-use laconic_raft::{Index, Input, Member, Micros, Raft, Term};
+use laconic_raft::{Index, Input, Member, MemberSet, Micros, Raft, Term};
 use laconic_records::Fact;
 
 pub use crate::apply::{Applied, ApplyJob, replay};
 pub use crate::command::RequestId;
-pub use action::{Action, Adjustment};
+pub use action::{Action, Adjustment, PlacementNews};
 pub use settings::Settings;
 
 use crate::command::Origin;
-use crate::control::Timers;
+use crate::control::{Placement, Timers};
 use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announcer, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs, Requests,
-    Saver, Scrub, Transfers,
+    Announced, Announcer, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs,
+    Requests, Saver, Scrub, Transfers,
 };
 
 /// One member of the store.
@@ -91,6 +96,10 @@ pub struct Node {
     leadership: Leadership,
     /// The latest leader's gap between batches. The next leader begins with it (rule R85).
     last_gap: Micros,
+    /// Until when a leader's read lease may rely on this member's promises (rule R91).
+    leased_until: Micros,
+    announced: Option<Announced>,
+    placement: Placement,
     timers: Timers,
     measures: Measures,
 }
@@ -129,6 +138,8 @@ impl Node {
         let scrub = Scrub::new(now, settings.scrub_period, &state.keys, seed);
         let refill =
             Refill::new(now + settings.tuning.election_timeout_min(), raft.loss().is_some());
+        // The disk does not show what the last promise was for.
+        let leased_until = raft.status().promise_until;
         Node {
             origin,
             settings,
@@ -149,6 +160,9 @@ impl Node {
             scrub,
             leadership: Leadership::default(),
             last_gap: Micros(0),
+            leased_until,
+            announced: None,
+            placement: Placement::default(),
             timers: Timers::default(),
             measures: Measures::default(),
         }
@@ -196,6 +210,7 @@ impl Node {
         self.keep_budget();
         self.repair();
         self.refill();
+        self.commit_early();
         self.report_divergence();
         // A snapshot is taken before the next job starts, and before the decision to sync.
         self.take_snapshot_if_due();
@@ -213,6 +228,7 @@ impl Node {
     pub fn deadline(&self) -> Micros {
         let deadlines = [
             self.requests.deadline(&self.settings),
+            self.held_reads_deadline(),
             self.leader_deadline(),
             self.writer.deadline(),
             self.stall_deadline(),
@@ -236,6 +252,11 @@ impl Node {
         let is_applying = self.applier.is_busy() || self.applier.is_blocked();
         assert!(!has_unapplied || is_applying, "nothing applies the committed entries");
         self.requests.assert_consistent();
+    }
+
+    /// The other voters of the committed configuration.
+    fn other_voters(&self) -> MemberSet {
+        self.raft.configuration().voters.without(MemberSet::only(self.origin.member))
     }
 
     /// The term of the last applied entry.

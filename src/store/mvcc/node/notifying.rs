@@ -24,6 +24,10 @@ impl Node {
     /// at once. Otherwise it must [`Node::catch_up`] first.
     pub fn on_progress_request(&mut self, now: Micros) -> bool {
         self.now = now;
+        // The other follower may be ahead of the leader, and so of all notices (rule R93).
+        if self.announced_by_leader().is_some() {
+            return false;
+        }
         self.announcer.on_progress_request(now, self.raft.commit());
         self.announcer.gets_all(self.raft.term())
     }
@@ -45,6 +49,7 @@ impl Node {
         }
         let now = self.now;
         self.note_commits();
+        self.send_announcements();
         self.note_who_is_behind();
         for follower in self.raft.lacks_commit().iter() {
             if now >= self.notice_due_at(follower) {
@@ -63,6 +68,7 @@ impl Node {
             self.measures.on_write_committed(self.now, &self.raft, write);
             writes += 1;
         }
+        self.leadership.search.on_writes(self.now, writes);
         let is_idle = self.leadership.proposals.is_idle();
         self.leadership.notices.on_commit(self.now, commit, writes, is_idle);
     }
@@ -76,6 +82,8 @@ impl Node {
 
     /// When `follower`, which lacks a commit, must get a notice.
     pub(super) fn notice_due_at(&self, follower: Member) -> Micros {
-        self.leadership.notices.due_at(follower, self.raft.commit_sent_to(follower))
+        // After an announcement, a notice is only needed if the follower's disk is slow.
+        let known = self.raft.commit_sent_to(follower).max(self.raft.announced_to(follower));
+        self.leadership.notices.due_at(follower, known)
     }
 }

@@ -23,7 +23,9 @@ impl Node {
         for command in commands {
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_announcement {
-                let overlaps = proposals.has_write_in_flight(self.raft.commit());
+                // A follower can answer a write before this leader has committed it (rule R93).
+                let ended = self.raft.commit().max(proposal.seen_index);
+                let overlaps = proposals.has_write_in_flight(ended);
                 if overlaps {
                     self.measures.on_overlap();
                 }
@@ -79,8 +81,8 @@ impl Node {
     }
 
     fn append(&mut self, proposal: Proposal) {
-        let Proposal { command, origin, request, revokes, since, .. } = proposal;
-        let write = LeaderWrite { origin: origin.member, since };
+        let Proposal { command, origin, request, revokes, since, changes_only_keys, .. } = proposal;
+        let write = LeaderWrite { origin: origin.member, since, changes_only_keys };
         // The entry names its request, so the core's ticket is not needed.
         let handled = self.step(Input::Propose { ticket: 0, command });
         let Some(Handled::Put(index)) = handled else { return };
@@ -91,6 +93,7 @@ impl Node {
             term: self.raft.term(),
         });
         self.leadership.proposals.on_appended(index, write);
+        self.prefer_origin(origin.member);
         if origin == self.origin {
             self.requests.on_proposed(self.now, request);
         }

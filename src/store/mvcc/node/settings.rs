@@ -31,6 +31,8 @@ pub struct Settings {
     pub usual_silence: Micros,
     /// The time in which the scrub reads all that the member has stored.
     pub scrub_period: Micros,
+    /// Whether this member gives or takes the lead to make commits faster.
+    pub places_leader: bool,
 }
 
 impl Settings {
@@ -89,6 +91,7 @@ impl Settings {
             backlog_bytes: 32 << 20,
             usual_silence: Micros(0),
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
+            places_leader: true,
         }
     }
 

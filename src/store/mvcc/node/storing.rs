@@ -84,7 +84,9 @@ impl Node {
     /// Whether nothing waits for the unsynced entries. A follower outside the quorum then saves
     /// syncs, by letting several entries share one.
     fn may_delay_sync(&self) -> bool {
-        let is_awaited = self.writer.has_held_messages() || self.saver.is_waiting_for_sync();
+        let is_awaited = self.writer.has_held_messages()
+            || self.saver.is_waiting_for_sync()
+            || self.open_announcement().is_some();
         if is_awaited || !self.is_unhurried_follower() {
             return false;
         }
@@ -132,6 +134,7 @@ impl Node {
         }
         let (write, released) = self.writer.end_write();
         self.timers.on_synced(now, written.took);
+        self.placement.on_delay(now, written.took);
         self.measures.on_synced(now, write.since, written);
         if let Some(steering) = &mut self.leadership.steering {
             steering.spending.on_synced();

@@ -1,6 +1,7 @@
-//! Runs the controller, and records its decisions (rules R58 and R59).
+//! Runs the controller, and records its decisions (rules R58, R59 and R90).
 
-use laconic_raft::{Input, Member, MemberSet, Message, Micros, Tuning};
+use laconic_raft::message::Append;
+use laconic_raft::{Cause, Input, Member, Message, Micros, Round, Tuning};
 use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
@@ -22,6 +23,7 @@ impl Node {
     /// This process has not run for `length`. Call this before passing in what arrived meanwhile.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
         self.timers.on_pause(now, length);
+        self.placement.on_delay(now, length);
         self.measures.evidence_mut().on_pause(now, length);
         // Any member may lead next, and any may grow impatient. A short pause matters to none.
         let matters = length.0 >= self.settings.tuning.election_timeout_min_us / 4;
@@ -49,8 +51,7 @@ impl Node {
 
     /// The delays of an election among the other voters; `None` if none of them was timed.
     pub(super) fn delays(&self) -> Option<Delays> {
-        let voters = self.raft.configuration().voters;
-        self.timers.delays(self.now, voters.without(MemberSet::only(self.origin.member)))
+        self.timers.delays(self.now, self.other_voters())
     }
 
     /// The slowest timers that meet the failover goal.
@@ -93,11 +94,53 @@ impl Node {
         }
     }
 
+    /// Lets the core ask one more follower for each that has been late, if the budget allows that.
+    pub(super) fn choose_spares(&mut self) {
+        let present = self.raft.tuning().quorum_spares;
+        let mut wanted = self.leadership.spares.unreliable().len() as u64;
+
+        // Spares at most double the spending.
+        let factor = if wanted > present { 2.0 } else { 1.0 };
+        if self.steering().is_some_and(|steering| !steering.has_room_for(factor)) {
+            wanted = 0;
+        }
+        if wanted != present {
+            self.step(Input::Retune(Tuning {
+                quorum_spares: wanted,
+                ..self.raft.tuning().clone()
+            }));
+        }
+    }
+
+    /// An `append` that wants an answer leaves for `to`.
+    pub(super) fn time_append(&mut self, to: Member, append: &Append) {
+        let spares = &mut self.leadership.spares;
+        self.timers.on_asked(self.now, to, append.round);
+        spares.on_asked(self.now, to, append.round);
+
+        let asks_quorum = matches!(append.cause, Cause::Replicate | Cause::Confirm);
+        if asks_quorum && self.raft.tuning().quorum_spares > 0 {
+            self.measures.on_fan_out(&self.raft, spares.count_request(self.now, to, append.round));
+        }
+    }
+
+    fn time_answer(&mut self, from: Member, round: Round) {
+        let spares = &mut self.leadership.spares;
+        self.timers.on_answer(self.now, from, round);
+        self.measures.on_fan_out(&self.raft, spares.count_answer(round));
+
+        // No client waits for a learner, or for a follower that is too slow for the quorums.
+        spares.on_answer(self.now, from, round, || {
+            let voter = self.raft.followers().find(|follower| follower.member == from)?;
+            voter.round_trip.filter(|_| !self.raft.is_left_out(from))
+        });
+    }
+
     /// Takes what a message from `from` says about the timers.
     pub(super) fn learn_timers(&mut self, from: Member, message: &Message) {
         match message {
             Message::AppendReply(reply) if reply.term == self.raft.term() => {
-                self.timers.on_answer(self.now, from, reply.round);
+                self.time_answer(from, reply.round);
             }
             Message::Append(append) if append.term >= self.raft.term() => {
                 self.adopt_timeout(append.election_timeout);

@@ -17,12 +17,12 @@ use laconic_wal::{Flag, Folder};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::budget;
 use super::instruments::Instruments;
 use super::publisher::Publisher;
 use super::tracer::Tracer;
 use super::waiting::Waiting;
 use super::workers::{self, FolderState, Workers};
+use super::{budget, placement};
 use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::audience::Audience;
@@ -414,6 +414,7 @@ impl Driver {
                 self.node.on_connected(now, member);
             }
             LinkState::Closed => self.node.on_disconnected(now, member),
+            LinkState::Refused => self.node.on_refused(now, member),
             LinkState::Open { .. } | LinkState::Unreachable => {}
         }
     }
@@ -457,6 +458,7 @@ impl Driver {
             Action::Record(record) => self.record(record),
             Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
             Action::Budget(news) => budget::report(*news, &self.telemetry.profiler),
+            Action::Placement(news) => placement::report(news, &self.node),
             Action::LeaderChanged(change) => {
                 let name = |rank| name_of(&self.node.state().members, Member(rank));
                 tracing::info!(term = change.term, "{}", explain(change, name).words);

@@ -16,8 +16,8 @@ use laconic_util::private;
 use metrics::gauge;
 use tokio::sync::watch;
 
-use super::budget;
 use super::lag::Lags;
+use super::{budget, placement};
 use crate::flags::Flags;
 use crate::member::events::Status;
 use crate::member::handle::Handle;
@@ -226,6 +226,7 @@ impl Instruments {
         }
         publish_for_etcd(node, pending_writes);
         budget::publish(node);
+        placement::publish(node);
         Status { json: self.status_json(now, node), metrics: self.sinks.metrics.handle() }
     }
 

@@ -10,6 +10,7 @@ pub mod compactor;
 mod event_loop;
 mod instruments;
 mod lag;
+mod placement;
 mod publisher;
 mod tracer;
 pub mod waiting;

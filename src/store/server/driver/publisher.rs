@@ -81,7 +81,7 @@ impl Publisher {
                 view.versions[member.rank()] = version;
             }
             LinkState::Closed => view.connected.remove(member),
-            LinkState::Unreachable => view.unreachable.insert(member),
+            LinkState::Refused | LinkState::Unreachable => view.unreachable.insert(member),
         });
     }
 
@@ -106,7 +106,7 @@ impl Publisher {
         let has_same_state = old.state.index == state.index
             && old.state.keys.history_from() == state.keys.history_from()
             && old.state.keys.generation() == state.keys.generation();
-        if has_same_leader && has_same_state {
+        if has_same_leader && has_same_state && old.announced == node.announced() {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, standing, ..old.updated(node) }));

@@ -301,6 +301,10 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub allow_plaintext: bool,
+    /// Move the lead to a member that would commit clearly faster [default: true]
+    #[arg(long, value_name = "BOOL")]
+    #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
+    pub leader_placement: Option<bool>,
     /// Let the leader answer reads without a quorum; a clock that stands still can make them stale
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]

@@ -21,8 +21,12 @@ use crate::telemetry::account::Account;
 /// A change of the connection on which this member sends to another.
 #[derive(Clone, Copy)]
 pub enum LinkState {
-    Open { version: u32 },
+    Open {
+        version: u32,
+    },
     Closed,
+    /// The machine answers, but nothing listens at the port.
+    Refused,
     Unreachable,
 }
 

@@ -187,8 +187,14 @@ impl Handle {
         Ok(self.view())
     }
 
-    /// Whether this member has a leader that may hold back commits (rule R75).
+    /// Whether another member may have served writes that the view lacks (rules R75 and R93).
     pub fn may_lack_commits(&self) -> bool {
+        let view = self.view();
+        view.announced > view.state.index || self.gets_late_notices()
+    }
+
+    /// Whether this member has a leader that may hold back commits.
+    fn gets_late_notices(&self) -> bool {
         let leader = self.views.borrow().leader;
         leader.is_some_and(|leader| leader != self.identity.me()) && !self.is_learner()
     }
@@ -202,7 +208,7 @@ impl Handle {
 
     /// Catches up before a decision that an outdated state would get wrong (rule R83).
     pub async fn catch_up_if_behind(&self) {
-        if self.may_lack_commits() {
+        if self.gets_late_notices() {
             self.catch_up().await;
         } else {
             let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, self.apply_known_commits()).await;
@@ -211,8 +217,8 @@ impl Handle {
 
     /// Even a leader can be behind: a follower may apply a commit and answer its client first.
     async fn apply_known_commits(&self) -> Result<(), Error> {
-        let commit = self.with_node(|node, _| node.raft().commit()).await?;
-        self.until(|view| view.state.index >= commit).await
+        let newest = self.with_node(|node, _| node.newest_index()).await?;
+        self.until(|view| view.state.index >= newest).await
     }
 
     async fn catch_up_for(&self, payer: Payer) {

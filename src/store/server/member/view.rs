@@ -13,6 +13,8 @@ pub struct View {
     pub state: State,
     pub term: Term,
     pub commit: Index,
+    /// The highest index that this leader has announced. A follower may have served it (rule R93).
+    pub announced: Index,
     /// `None` also while its leader does not answer this member. A member that sends its clients
     /// away because of its disk still names its leader.
     pub leader: Option<Member>,
@@ -37,6 +39,7 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
+            announced: node.announced(),
             leader: raft.trusted_leader(),
             standing: Standing::InContact,
             configured: raft.configuration(),
@@ -86,6 +89,7 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
+            announced: node.announced(),
             leader: raft.trusted_leader(),
             configured: raft.configuration(),
             ..*self

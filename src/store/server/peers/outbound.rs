@@ -327,14 +327,24 @@ impl Peers {
                 Err(error) => {
                     failures.increment(1);
                     link.meter.on_failed(&error);
+                    let state = if is_refused(&error) {
+                        LinkState::Refused
+                    } else {
+                        LinkState::Unreachable
+                    };
+                    // A process that is ending can still take one call. The next call is refused.
+                    let may_be_ending = last_error.is_none() && !is_refused(&error);
+
                     let error = error.to_string();
                     if last_error.as_ref() != Some(&error) {
                         tracing::warn!(peer = name, "cannot reach member {name}: {error}");
-                        self.report(rank, LinkState::Unreachable).await;
+                        self.report(rank, state).await;
                         last_error = Some(error);
                     }
-                    // A call from that member ends the wait early.
-                    let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
+                    if !may_be_ending {
+                        // A call from that member ends the wait early.
+                        let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
+                    }
                 }
             }
             // Without a pause, a member that closes each connection would cause a busy loop.

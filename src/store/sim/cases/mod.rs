@@ -3,10 +3,12 @@
 mod budgets;
 mod costs;
 mod cut_off;
+mod distance;
 mod explaining;
 mod leases;
 mod notices;
 mod pages;
+mod placement;
 mod rebuilds;
 mod recovery;
 mod repairs;

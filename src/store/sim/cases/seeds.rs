@@ -15,7 +15,8 @@ fn random_clusters_survive_random_faults() {
     let of_faults = ["snapshots installed", "leases expired", "ranks reused", "strains"];
     let of_reads = ["watch events", "repairs of values", "stopped backups", "nearly full disks"];
     let of_users = ["writes of users allowed", "writes of users denied", "tokens refused"];
-    for name in of_faults.into_iter().chain(of_reads).chain(of_users) {
+    let of_distance = ["early commits at followers", "traps on long links"];
+    for name in of_faults.into_iter().chain(of_distance).chain(of_reads).chain(of_users) {
         assert!(runs.iter().any(|counts| counts.get(name) > Some(&0)), "no {name}");
     }
 }
@@ -142,4 +143,13 @@ fn r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
 #[test]
 fn r44_a_half_made_segment_is_no_damage() {
     assert_eq!(Case::draw(38_862).run().err(), None);
+}
+
+/// A former leader learns of its successor from a third member, while a read waits for an announced
+/// entry. A follower crashes before it has synced such an entry.
+#[test]
+fn r93_seeds_that_have_found_a_fault_in_an_announcement_pass() {
+    for seed in [16, 581] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
 }

@@ -178,7 +178,10 @@ mod tests {
 
     #[test]
     fn a_slow_request_that_ends_as_the_doctor_asks_counts() {
-        assert!(DiagnosisCase::draw(3_585).run().unwrap().grade == Grade::Right);
+        // The times of this case coincide. The seed only decides which member has the fault.
+        let run = |seed| DiagnosisCase { seed, ..DiagnosisCase::draw(3_585) }.run().unwrap();
+        let hurt = (0..40).map(run).find(|graded| graded.is_hurt);
+        assert_eq!(hurt.unwrap().grade, Grade::Right);
     }
 
     #[test]

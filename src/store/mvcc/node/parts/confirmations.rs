@@ -7,11 +7,21 @@ use laconic_raft::{Index, Member, Micros, Ticket};
 
 use crate::frame::Ask;
 
+/// A read or a query that has reached the leader.
+#[derive(Clone, Copy, Debug)]
+pub struct Question {
+    /// The member that asks, which may be the leader itself.
+    pub from: Member,
+    pub ask: Ask,
+    /// The highest announced index at its arrival. Followers may have served entries up to there.
+    pub announced: Index,
+}
+
 /// Something that only the current leader may do.
 #[derive(Clone, Copy, Debug)]
 pub enum LeaderWork {
-    /// Answer a member's read or query. The member may be the leader itself.
-    Answer(Member, Ask),
+    /// Answer a member's read or query.
+    Answer(Question),
     /// Propose the expiry of the leases that had run out at this time.
     Expire(Micros),
 }
@@ -20,7 +30,7 @@ pub enum LeaderWork {
 #[derive(Clone, Copy, Debug)]
 pub struct Confirmed {
     pub work: LeaderWork,
-    /// The commit index at the confirmation. It covers every write that had ended before.
+    /// The commit index at the confirmation.
     pub commit: Index,
 }
 

@@ -4,10 +4,13 @@
 use laconic_raft::{MemberSet, Micros};
 
 use super::confirmations::Confirmations;
+use super::early_commits::Announcements;
 use super::lease_timers::LeaseTimers;
 use super::notices::Notices;
 use super::proposals::Proposals;
-use crate::control::Steering;
+use crate::control::{Search, Spares, Steering};
+use crate::frame::Succession;
+use crate::state::RANKS;
 
 /// A transfer of leadership in progress. Writes wait meanwhile.
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +19,8 @@ pub struct Handover {
     pub candidates: MemberSet,
     /// When it is given up.
     pub until: Micros,
+    /// What the others must know about it; `None` if this member only has to give up its role.
+    pub succession: Option<Succession>,
 }
 
 /// The parts of a leader.
@@ -25,6 +30,11 @@ pub struct Leadership {
     pub confirmations: Confirmations,
     pub leases: LeaseTimers,
     pub notices: Notices,
+    pub announcements: Announcements,
+    pub spares: Spares,
+    pub search: Search,
+    /// The usual time of each follower's syncs; `None` unless it is an upgraded and sound voter.
+    pub syncs: [Option<Micros>; RANKS],
     pub handover: Option<Handover>,
     /// `None` if no write may wait for others.
     pub steering: Option<Box<Steering>>,

@@ -112,6 +112,13 @@ impl Measures {
         }
     }
 
+    /// This leader has sent or got the message at `place`, counted from 1, among the requests or
+    /// the answers of one round.
+    pub fn on_fan_out(&mut self, raft: &Raft, place: usize) {
+        let is_spare = place > 1 && place as u64 > others_needed(raft);
+        self.costs.spare_messages += u64::from(is_spare);
+    }
+
     /// A write of the log begins.
     pub fn on_write_begun(&mut self, unstored: &Unstored) {
         self.writing_bytes = self.written_entries.add(unstored.after, &unstored.entries);

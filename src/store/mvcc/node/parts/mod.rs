@@ -4,6 +4,7 @@
 mod announcer;
 mod applier;
 mod confirmations;
+mod early_commits;
 mod leadership;
 mod lease_timers;
 mod log_writer;
@@ -21,7 +22,8 @@ mod transfers;
 
 pub use announcer::Announcer;
 pub use applier::Applier;
-pub use confirmations::{Confirmed, LeaderWork};
+pub use confirmations::{Confirmed, LeaderWork, Question};
+pub use early_commits::Announced;
 pub use leadership::{Handover, Leadership};
 pub use lease_timers::Timer;
 pub use log_writer::{Held, Lateness, LogWriter};

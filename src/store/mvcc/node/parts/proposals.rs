@@ -22,6 +22,10 @@ pub struct Proposal {
     /// Whether a member announces its name and URLs. Members that start together all do that at
     /// once, which says nothing about the load.
     pub is_announcement: bool,
+    /// Whether it changes nothing but keys.
+    pub changes_only_keys: bool,
+    /// The last entry that its origin had applied.
+    pub seen_index: Index,
     /// When it arrived at the leader.
     pub since: Micros,
     /// When it is dropped, because its client has timed out.
@@ -39,6 +43,8 @@ impl Proposal {
             request: summary.request,
             revokes: summary.revokes,
             is_announcement: summary.updates_member.is_some(),
+            changes_only_keys: summary.changes_keys.is_some(),
+            seen_index: summary.seen_index,
             since: now,
             until,
         }
@@ -106,6 +112,12 @@ impl Proposals {
         let is_last = self.uncommitted.back().is_none_or(|(last, _)| *last < index);
         assert!(is_last, "a leader overwrites its own entry at {index}");
         self.uncommitted.push_back((index, write));
+    }
+
+    /// The uncommitted write at `index`; `None` for any other entry.
+    pub fn write_at(&self, index: Index) -> Option<LeaderWrite> {
+        let place = self.uncommitted.binary_search_by_key(&index, |(index, _)| *index).ok()?;
+        Some(self.uncommitted[place].1)
     }
 
     /// Takes the next write that is committed, now that the commit index is `commit`.

@@ -100,6 +100,9 @@ pub struct Requests {
     of_users: BTreeSet<RequestId>,
     /// The newest plain read that was sent, and when.
     last_read: Option<(RequestId, Micros)>,
+    /// How long the last confirmation of a plain read took, and since when the next is awaited.
+    confirmation_time: Micros,
+    unconfirmed_since: Micros,
     /// When the unconfirmed reads were last repeated.
     repeated_at: Micros,
 }
@@ -193,6 +196,9 @@ impl Requests {
         }
         // The answer to the newest plain read serves all earlier ones.
         if let Some(id) = newest_read {
+            if self.awaits_confirmation_since().is_none() {
+                self.unconfirmed_since = to.now;
+            }
             self.last_read = Some((id, to.now));
             outgoing.asks.push(ask(id, None));
         }
@@ -205,6 +211,11 @@ impl Requests {
         let read = self.pending.get(&id)?;
         let is_awaited = read.sent_in.is_some() && !read.is_confirmed();
         is_awaited.then_some(sent_at)
+    }
+
+    /// When the awaited confirmation has taken so long that the length of the links is no reason.
+    pub fn confirmation_overdue_at(&self) -> Micros {
+        self.unconfirmed_since + self.confirmation_time + self.confirmation_time
     }
 
     /// This member leads, and has appended the write `id` to its log.
@@ -224,6 +235,13 @@ impl Requests {
         let first = if ask.query.is_some() { ask.request } else { 0 };
         let mut served = Vec::from_iter(self.pending.range_mut(first..=ask.request));
         served.retain(|(_, pending)| pending.work.is_asked_by(ask) && !pending.is_confirmed());
+
+        let sent_at = served.last().and_then(|(_, pending)| pending.progress.left_at);
+        if let Some(sent_at) = sent_at.filter(|_| ask.query.is_none()) {
+            self.confirmation_time = now.since(sent_at);
+            self.unconfirmed_since = now;
+        }
+
         let agreement = Agreement { at: now, awaited, requests: served.len() as u32 };
         for (id, pending) in served {
             pending.progress.confirmed = Some(agreement);
@@ -277,6 +295,16 @@ impl Requests {
     pub fn repeat_reads(&mut self, now: Micros) {
         self.repeated_at = now;
         self.repeat(|pending, _| !pending.work.is_write() && !pending.is_confirmed());
+    }
+
+    /// Takes back the confirmations that name an index after `commit`. A former leader may have
+    /// announced that index, and the log of its successor may never reach it (rule R93).
+    pub fn unconfirm_after(&mut self, commit: Index) {
+        for (_, id) in self.confirmed.split_off(&(commit + 1, 0)).into_keys() {
+            if let Some(pending) = self.pending.get_mut(&id) {
+                pending.progress.confirmed = None;
+            }
+        }
     }
 
     /// Sends the writes again that went to a leader before `applied_term`. All committed entries of

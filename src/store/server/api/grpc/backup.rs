@@ -45,7 +45,9 @@ fn lacks_quorum(view: &View) -> bool {
 async fn may_use_own_log(api: &Api) -> Result<bool, Error> {
     let view = api.node.view();
     if view.leader.is_some() {
-        return Ok(false);
+        // A leader's read waits for its announced entries, which no follower may be able to store.
+        // The log of a leader that still has its quorum lacks no acknowledged write (rule R93).
+        return Ok(view.announced > view.commit);
     }
     if lacks_quorum(&view) {
         return Ok(true);

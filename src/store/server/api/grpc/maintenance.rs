@@ -8,7 +8,6 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Outcome, State, Version};
-use laconic_raft::MemberSet;
 
 use super::access;
 use crate::api::context::Api;
@@ -144,6 +143,6 @@ pub async fn move_leader(api: Arc<Api>, request: MemberId) -> Result<(), Error> 
     if !view.configured.voters.contains(rank) {
         return Err(Error::BadTransferee);
     }
-    api.node.tell_node(move |node, now| node.hand_over(now, MemberSet::only(rank))).await;
+    api.node.tell_node(move |node, now| node.move_leader(now, rank)).await;
     api.node.until(|view| view.leader == Some(rank)).await
 }

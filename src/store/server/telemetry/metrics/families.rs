@@ -8,6 +8,8 @@ pub const BUDGET_LIMIT: &str = "laconic_budget_limit";
 pub const BUDGET_SMALLEST: &str = "laconic_budget_smallest_limit";
 pub const BATCH_WAIT: &str = "laconic_budget_batch_wait_seconds";
 pub const BUDGET_DECISIONS: &str = "laconic_budget_decisions_total";
+pub const SPARE_MESSAGES: &str = "laconic_spare_messages_total";
+pub const PLACEMENTS: &str = "laconic_leader_placements_total";
 pub const SPANS_EXPORTED: &str = "laconic_spans_exported_total";
 pub const REQUESTS: &str = "laconic_consensus_requests_total";
 pub const SYNCS: &str = "laconic_syncs_total";
@@ -93,6 +95,8 @@ pub fn describe() {
         BUDGET_DECISIONS,
         "Decisions of the controller, by the limit that they follow."
     );
+    describe_counter!(SPARE_MESSAGES, "Messages to and from spare followers, after late answers.");
+    describe_counter!(PLACEMENTS, "Transfers that this leader has begun for faster commits.");
     describe_counter!(SPANS_EXPORTED, "Spans for the collector, by outcome.");
     describe_counter!(REQUESTS, "Requests that needed consensus, by the role of this member.");
     describe_counter!(SYNCS, "Writes that were synced to disk, by cause.");

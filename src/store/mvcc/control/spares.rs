@@ -1,0 +1,147 @@
+//! Decides how many *spare* followers a leader asks beyond its quorum (rule R90).
+//!
+//! A spare helps only if one follower is slow while another is not. So an answer counts as *late*
+//! only if another follower has overtaken it. A delay that hits all members costs no message.
+
+use std::collections::VecDeque;
+
+use laconic_raft::{Member, MemberSet, Micros, Round};
+
+use crate::state::RANKS;
+
+/// A shorter delay is ordinary scheduling.
+const SHORTEST_DELAY: Micros = Micros::from_millis(10);
+/// Two late answers among this many begin to show in the 99th percentile.
+const ANSWERS_TO_BEGIN: u64 = 300;
+/// A late answer is forgotten after this many further answers, or else after this time.
+const CALM_ANSWERS: u64 = 600;
+const CALM_TIME: Micros = Micros::from_seconds(60);
+/// How many requests to several followers are remembered, to count their answers.
+const MAX_FAN_OUTS: usize = 256;
+
+/// A follower's oldest unanswered round.
+#[derive(Clone, Copy, Debug)]
+struct Timed {
+    round: Round,
+    asked_at: Micros,
+    /// When another follower first answered a round that was no older.
+    overtaken_at: Option<Micros>,
+}
+
+/// When an answer was late, and how many answers had been timed until then.
+#[derive(Clone, Copy, Debug)]
+struct Late {
+    at: Micros,
+    answers: u64,
+}
+
+/// The appends with which one batch or one confirmation has left.
+#[derive(Debug)]
+struct FanOut {
+    at: Micros,
+    first_round: Round,
+    asked: MemberSet,
+    answers: usize,
+}
+
+impl FanOut {
+    fn end_round(&self) -> Round {
+        self.first_round + self.asked.len() as Round
+    }
+}
+
+/// What a leader knows about late answers.
+#[derive(Debug, Default)]
+pub struct Spares {
+    timed: [Option<Timed>; RANKS],
+    answers: u64,
+    /// Each follower's last late answer, until that is forgotten.
+    late: [Option<Late>; RANKS],
+    /// Whether late answers are so frequent that spares pay.
+    do_pay: bool,
+    fan_outs: VecDeque<FanOut>,
+}
+
+impl Spares {
+    /// An append that wants an answer has left.
+    pub fn on_asked(&mut self, now: Micros, to: Member, round: Round) {
+        self.timed[to.rank()].get_or_insert(Timed { round, asked_at: now, overtaken_at: None });
+    }
+
+    /// The connection to `member` is new, so its earlier rounds say nothing about its speed.
+    pub const fn forget_round(&mut self, member: Member) {
+        self.timed[member.rank()] = None;
+    }
+
+    /// A follower has answered `round`. `usual` gives its usual round trip, if quorums use it.
+    pub fn on_answer(
+        &mut self,
+        now: Micros,
+        from: Member,
+        round: Round,
+        usual: impl FnOnce() -> Option<Micros>,
+    ) {
+        let Some(timed) = self.timed[from.rank()].take_if(|it| it.round <= round) else { return };
+        self.answers += 1;
+        self.forget_old(now);
+
+        for other in self.timed.iter_mut().flatten().filter(|it| it.asked_at <= timed.asked_at) {
+            other.overtaken_at.get_or_insert(now);
+        }
+
+        let was_overtaken = timed.overtaken_at.is_some_and(|at| now >= at + SHORTEST_DELAY);
+        let exceeds = |usual: Micros| {
+            now.since(timed.asked_at) >= usual + SHORTEST_DELAY.max(Micros(usual.0 / 2))
+        };
+        if was_overtaken && usual().is_some_and(exceeds) {
+            let mut earlier = self.late.iter().flatten();
+            self.do_pay |= earlier.any(|late| self.answers <= late.answers + ANSWERS_TO_BEGIN);
+            self.late[from.rank()] = Some(Late { at: now, answers: self.answers });
+        }
+    }
+
+    fn forget_old(&mut self, now: Micros) {
+        for late in &mut self.late {
+            late.take_if(|it| self.answers > it.answers + CALM_ANSWERS || now > it.at + CALM_TIME);
+        }
+        self.do_pay &= self.late.iter().any(Option::is_some);
+    }
+
+    /// The followers that each need a spare, because they have recently been late.
+    pub fn unreliable(&self) -> MemberSet {
+        if !self.do_pay {
+            return MemberSet::EMPTY;
+        }
+        (0..RANKS as u8).map(Member).filter(|member| self.late[member.rank()].is_some()).collect()
+    }
+
+    /// Notes an append for a batch or a confirmation. Returns how many followers have got that now.
+    pub fn count_request(&mut self, now: Micros, to: Member, round: Round) -> usize {
+        if let Some(last) = self.fan_outs.back_mut()
+            && (last.at, last.end_round()) == (now, round)
+            && !last.asked.contains(to)
+        {
+            last.asked.insert(to);
+            return last.asked.len();
+        }
+
+        if self.fan_outs.len() == MAX_FAN_OUTS {
+            self.fan_outs.pop_front();
+        }
+        let asked = MemberSet::only(to);
+        self.fan_outs.push_back(FanOut { at: now, first_round: round, asked, answers: 0 });
+        1
+    }
+
+    /// Notes an answer to `round`. Returns how many answers its counted request has got now.
+    pub fn count_answer(&mut self, round: Round) -> usize {
+        let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
+        match self.fan_outs.get_mut(place).filter(|it| it.first_round <= round) {
+            Some(fan_out) => {
+                fan_out.answers += 1;
+                fan_out.answers
+            }
+            None => 0,
+        }
+    }
+}

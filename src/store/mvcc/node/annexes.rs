@@ -1,0 +1,50 @@
+//! What members tell each other beside the core's messages (rules R91 to R93).
+
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Member, Message, Micros};
+
+use super::Node;
+use crate::control::Goals;
+use crate::frame::{Annex, Body, Frame};
+
+impl Node {
+    /// Fills the annex of a frame that leaves for `to`.
+    pub(super) fn write_annex(&self, to: Member, frame: &mut Frame) {
+        let Frame { body: Body::Raft(message), annex, .. } = frame else { return };
+        match message {
+            Message::Append(append) => {
+                annex.has_no_lease = self.settings.tuning.reads == Reads::Confirm;
+                if self.leadership.announcements.are_allowed && append.term == self.raft.term() {
+                    annex.announced = Some(self.raft.announced_to(to));
+                }
+                if append.transfer().is_some() {
+                    annex.succession = self.leadership.handover.and_then(|it| it.succession);
+                }
+            }
+            Message::AppendReply(_) => {
+                let is_sound = self.raft.is_sound_voter() && !self.writer.has_lost_folder();
+                annex.sync_us = is_sound.then(|| self.timers.sync().0);
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes what holds whether or not the core accepts `message`.
+    pub(super) fn read_annex(&mut self, from: Member, message: &Message, annex: &Annex) {
+        match message {
+            Message::Append(append) => {
+                if !annex.has_no_lease {
+                    self.leased_until = self.leased_until.max(self.now + append.promise);
+                }
+                if let Some(succession) = annex.succession {
+                    self.placement.on_succession(self.now, succession);
+                }
+            }
+            Message::AppendReply(_) => {
+                let sync = annex.sync_us.map(|time| Micros(time).min(Goals::MAX_FAILOVER));
+                self.leadership.syncs[from.rank()] = sync;
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! What a leader has announced, and what a follower may therefore commit (rule R93).
+
+use laconic_raft::{Index, Member, Term};
+
+use crate::state::RANKS;
+
+/// A leader's announcements.
+#[derive(Debug, Default)]
+pub struct Announcements {
+    /// Whether the conditions for announcements have held in this turn.
+    pub are_allowed: bool,
+    /// The uncommitted entries up to here are synced, and change only keys.
+    pub checked: Index,
+    /// The highest announced index. A follower may have committed that far.
+    pub highest: Index,
+    /// For each follower, the last checked entry that one of its clients waits for.
+    awaited: [Index; RANKS],
+}
+
+impl Announcements {
+    /// A client at `member` waits for the checked entry at `index`.
+    pub fn on_awaited(&mut self, member: Member, index: Index) {
+        assert!(index <= self.checked, "an entry would be announced without a check");
+        let awaited = &mut self.awaited[member.rank()];
+        *awaited = index.max(*awaited);
+    }
+
+    pub const fn awaited_by(&self, member: Member) -> Index {
+        self.awaited[member.rank()]
+    }
+}
+
+/// The latest announcement that a follower has got.
+#[derive(Clone, Copy, Debug)]
+pub struct Announced {
+    /// It holds only in this term.
+    pub term: Term,
+    pub index: Index,
+}

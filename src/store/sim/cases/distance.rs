@@ -1,0 +1,200 @@
+//! What clients wait for on long or imperfect links, and after the end of a leader's process.
+
+use laconic_campaign::test_seeds;
+use laconic_mvcc::command::Write;
+use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
+
+use super::script::{apart, apart_with, seconds};
+use crate::cluster::Cluster;
+use crate::judge::Call;
+use crate::workload::{get, put};
+
+/// Twice a second, the next of `followers` stands still for 150 ms.
+fn pause_in_turn(cluster: &mut Cluster, followers: &[usize], span: u64) {
+    for (turn, &host) in (0..2 * span).zip(followers.iter().cycle()) {
+        cluster.at(cluster.now + Micros::from_millis(500 * turn), move |cluster| {
+            cluster.hosts[host].paused_until = cluster.now + Micros::from_millis(150);
+        });
+    }
+}
+
+fn spares(cluster: &Cluster, leader: usize) -> u64 {
+    cluster.node(leader).raft().tuning().quorum_spares
+}
+
+/// The time of one call, in milliseconds.
+fn time_of(cluster: &mut Cluster, host: usize, call: Call) -> u64 {
+    let began = cluster.now;
+    cluster.call(host, call).unwrap();
+    cluster.now.since(began).0 / 1_000
+}
+
+#[test]
+fn r90_paused_followers_delay_no_client_and_calm_ones_cost_no_message() {
+    let (mut cluster, [leader, one, other]) = apart(0, 2);
+    pause_in_turn(&mut cluster, &[one, other], 9);
+    assert!(cluster.longest_wait(leader, put, 50, 2) > 15);
+    for call in [put, get] {
+        let longest = cluster.longest_wait(leader, call, 100, 3);
+        assert!(longest < 10, "{longest} ms");
+    }
+
+    // Of the four messages for a read, two are spare.
+    cluster.run_for(seconds(1));
+    let before = cluster.node(leader).costs().spare_messages;
+    cluster.call(leader, get()).unwrap();
+    cluster.run_for(seconds(1));
+    assert_eq!(cluster.node(leader).costs().spare_messages, before + 2);
+
+    cluster.longest_wait(leader, get, 100, 6);
+    assert_eq!(spares(&cluster, leader), 0);
+    cluster.balance().check();
+}
+
+#[test]
+fn r90_one_unreliable_follower_of_four_needs_one_spare() {
+    let (mut cluster, [leader, unreliable, ..]) = apart::<5>(0, 2);
+    pause_in_turn(&mut cluster, &[unreliable], 6);
+    cluster.longest_wait(leader, put, 50, 2);
+    assert!(cluster.longest_wait(leader, put, 50, 3) < 10);
+    assert_eq!(spares(&cluster, leader), 1);
+}
+
+#[test]
+fn r90_a_far_follower_and_a_pause_of_all_need_no_spare() {
+    let (mut cluster, [leader, near, far]) = apart(0, 2);
+    pause_in_turn(&mut cluster, &[near], 3);
+    pause_in_turn(&mut cluster, &[far], 3);
+    cluster.longest_wait(leader, put, 50, 3);
+    assert_eq!(cluster.node(leader).costs().spare_messages, 0);
+
+    cluster.hosts[far].distance = Micros::from_millis(40);
+    cluster.longest_wait(leader, get, 100, 12);
+    assert_eq!(spares(&cluster, leader), 0);
+}
+
+#[test]
+fn r90_spares_get_only_what_a_budget_leaves() {
+    for (rate, has_spares) in [(20, true), (80, false)] {
+        let (mut cluster, [leader, one, other]) =
+            apart_with(0, 2, |settings| settings.goals.budget.messages_per_second = Some(200));
+        pause_in_turn(&mut cluster, &[one, other], 14);
+        cluster.longest_wait(leader, get, rate, 14);
+        assert_eq!(spares(&cluster, leader) > 0, has_spares, "{rate} reads a second");
+    }
+}
+
+#[test]
+fn r90_confirmations_overlap_on_long_links() {
+    let (mut cluster, [leader, follower, _]) = apart(0, 60);
+    for host in [leader, follower] {
+        cluster.call(host, get()).unwrap();
+        let longest = cluster.longest_wait(host, get, 100, 2);
+        assert!(longest <= 66, "{longest} ms");
+    }
+}
+
+/// The time without service after the leader's process is killed, in milliseconds.
+fn failover<const N: usize>((mut cluster, hosts): (Cluster, [usize; N])) -> u64 {
+    // Only a bare quorum has the last entry.
+    for _ in 0..=cluster.random.below(4) {
+        cluster.call(hosts[0], put()).unwrap();
+    }
+    cluster.crash(hosts[0], false, seconds(60));
+    time_of(&mut cluster, hosts[1], put())
+}
+
+#[test]
+fn r91_a_killed_leader_is_replaced_at_once() {
+    for seed in 0..test_seeds::count(100) {
+        let near = [failover::<3>(apart(seed, 2)), failover::<5>(apart(seed, 2))];
+        let far = [failover::<3>(apart(seed, 60)), failover::<5>(apart(seed, 60))];
+        assert!(near.iter().all(|time| *time < 100), "seed {seed}: {near:?} ms");
+        assert!(far.iter().all(|time| *time < 700), "seed {seed}: {far:?} ms");
+    }
+}
+
+#[test]
+fn r91_a_read_lease_keeps_its_promises() {
+    let cluster = apart_with(0, 2, |settings| settings.tuning.reads = Reads::Lease);
+    assert!((790..1_000).contains(&failover::<3>(cluster)));
+}
+
+#[test]
+fn r91_a_live_leader_survives_resets_and_the_refusals_of_a_minority() {
+    let (mut cluster, hosts @ [leader, follower, _]) = apart(0, 60);
+    let leaders = cluster.judge.leaders.len();
+    for _ in 0..20 {
+        // An idle follower's last promise may have ended long ago.
+        let idle = cluster.about(seconds(2));
+        cluster.run_for(idle);
+        for host in hosts {
+            for to in hosts.into_iter().filter(|to| *to != host) {
+                cluster.block(host, to, Micros::from_millis(150));
+                cluster.disconnect(host, to);
+            }
+        }
+        cluster.run_for(seconds(3));
+        cluster.reject(follower, leader, seconds(1));
+    }
+    assert_eq!(cluster.judge.leaders.len(), leaders);
+}
+
+#[test]
+fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_four_messages() {
+    let (mut cluster, [_, follower, _]) = apart(0, 60);
+    for host in &mut cluster.hosts {
+        host.sync_delay = Micros::from_millis(10);
+    }
+    cluster.run_for(Micros::from_millis(300));
+    cluster.counts.clear();
+    let time = time_of(&mut cluster, follower, put());
+    assert!((71..=73).contains(&time), "{time} ms");
+    cluster.run_for(Micros::from_millis(100));
+    assert_eq!(cluster.counted("messages"), 4);
+
+    // Only the other follower still needs a notice.
+    cluster.run_for(Micros::from_millis(500));
+    assert_eq!(cluster.counted("messages"), 5);
+}
+
+#[test]
+fn r93_a_mixed_load_takes_one_round_trip_at_every_member() {
+    let (mut cluster, hosts) = apart::<3>(0, 60);
+    cluster.reads_back_until = Micros::NEVER;
+    for host in hosts {
+        cluster.call(host, get()).unwrap();
+    }
+    for host in hosts {
+        cluster.offer(host, put, 25, seconds(5));
+    }
+    let longest = cluster.longest_wait(hosts[0], get, 25, 5);
+    assert!(longest <= 72, "{longest} ms");
+    cluster.balance().check();
+}
+
+#[test]
+fn r93_other_entries_and_other_clusters_wait_for_the_leaders_commit() {
+    let (mut cluster, [leader, follower, other]) = apart(0, 60);
+    assert!(time_of(&mut cluster, follower, Call::Write(Write::Compact(2))) > 120);
+    cluster.crash(other, false, seconds(60));
+    assert!(time_of(&mut cluster, follower, put()) > 120);
+    assert_eq!(cluster.node(leader).announced(), 0);
+
+    let with_lease = apart_with(0, 60, |settings| settings.tuning.reads = Reads::Lease);
+    for (mut cluster, [leader, follower, _]) in [apart(0, 2), with_lease] {
+        cluster.puts(follower, 3);
+        assert_eq!(cluster.node(leader).announced(), 0);
+    }
+    let (mut cluster, [_, follower, ..]) = apart::<5>(0, 60);
+    assert!(time_of(&mut cluster, follower, put()) > 120);
+}
+
+#[test]
+fn r93_a_follower_whose_disk_stalls_gets_a_notice_after_all() {
+    let (mut cluster, [_, follower, _]) = apart(0, 60);
+    cluster.hosts[follower].stalled_until = cluster.now + seconds(5);
+    let time = time_of(&mut cluster, follower, put());
+    assert!(time < 400, "{time} ms");
+}

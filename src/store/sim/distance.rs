@@ -1,0 +1,171 @@
+//! Members that are far apart. There a follower commits before its leader (rule R93), and replaces
+//! a leader that refuses its calls (rule R91). Random faults rarely hit the one round trip in which
+//! that matters, so some runs end with a trap.
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_mvcc::command::{Command, Write};
+use laconic_mvcc::node::Settings;
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Micros, Raft};
+use prost::Message;
+
+use crate::cluster::{Cluster, LogEnd, Setup};
+use crate::judge::Judge;
+use crate::workload::{get, put};
+
+/// One seed in this many has a trap.
+const EVERY: u64 = 4;
+const SECOND: Micros = Micros::from_seconds(1);
+const OUTAGE: Micros = Micros::from_seconds(12);
+
+/// The leader, the follower that has the clients, and the other follower.
+type Hosts = [usize; 3];
+
+impl Judge {
+    /// Checks the entries that a follower is the first to commit. Its disk has `synced`.
+    pub fn check_early_commit(&mut self, raft: &Raft, synced: LogEnd) {
+        let last = raft.log().position(raft.commit());
+        let follows = raft.leader().is_some_and(|leader| leader != raft.member());
+        if !follows || last.index <= self.commit() || last.term < raft.term() {
+            return;
+        }
+
+        assert!(last.index <= synced.index, "a follower counts its unsynced copy");
+        assert!(raft.configuration().voters.len() == 3, "two members are taken for a majority");
+        assert!(raft.tuning().reads == Reads::Confirm, "a follower is ahead of a read lease");
+        let is_sound = raft.may_vote() && raft.has_caught_up() && raft.loss().is_none();
+        assert!(is_sound, "a recovering follower counts its copy");
+
+        for entry in raft.log().range(self.commit() + 1, last.index).iter() {
+            let write = Command::decode(&*entry.command).ok().and_then(|command| command.write);
+            assert!(matches!(write, Some(Write::Keys(_))), "a follower commits more than keys");
+            self.early_commits += 1;
+        }
+    }
+}
+
+impl Cluster {
+    /// Puts the members at uneven distances `until` then, and lets writers read elsewhere.
+    pub fn spread_out(&mut self, until: Micros) {
+        self.reads_back_until = until;
+        for host in 0..self.hosts.len() {
+            let millis = *self.random.pick(&[0, 3, 15, 40]).expect("there are some");
+            self.hosts[host].distance = Micros::from_millis(millis);
+            self.at(until, move |cluster| cluster.hosts[host].distance = Micros(0));
+        }
+    }
+
+    /// A write at `host` has just been answered.
+    pub fn maybe_read_back(&mut self, host: usize) {
+        if self.now < self.reads_back_until
+            && let Some(other) = self.any_running().filter(|other| *other != host)
+        {
+            self.ask(other, get());
+        }
+    }
+
+    /// Gives each link this `round_trip`, and lets a leader measure that. Returns the hosts, the
+    /// leader first.
+    pub fn settle_apart<const N: usize>(&mut self, round_trip: Micros) -> [usize; N] {
+        for host in &mut self.hosts {
+            host.distance = Micros(round_trip.0 / 4);
+        }
+        self.run_for(Micros::from_seconds(6));
+
+        let leader = self.leader().expect("a calm cluster has a leader");
+        for _ in 0..8 {
+            self.call(leader, put()).expect("a calm cluster serves");
+        }
+        self.run_for(Micros::from_millis(150) + round_trip);
+        std::array::from_fn(|place| (leader + place) % N)
+    }
+
+    /// Sends `count` puts to `follower`, and runs until `leader` has announced them.
+    fn put_until_announced(&mut self, leader: usize, follower: usize, count: u64) {
+        let last = self.judge.commit() + count;
+        for _ in 0..count {
+            self.ask(follower, put());
+        }
+        let is_announced = self.run_until(SECOND, |it| it.node(leader).announced() == last);
+        assert!(is_announced, "a distant follower gets no announcement");
+    }
+
+    fn wait_for_successor(&mut self, leader: usize) {
+        let is_replaced = self.run_until(OUTAGE, |it| it.leader().is_some_and(|new| new != leader));
+        assert!(is_replaced, "a leader that is cut off is never replaced");
+    }
+}
+
+/// A follower answers a write, and its disk forgets that write before the leader has heard of it.
+/// The leader fails just after the follower's next start.
+fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
+    cluster.judge.expects_damage = true;
+    let before = cluster.copy_of_disk(follower);
+    cluster.silence(leader, other);
+    cluster.put_until_announced(leader, follower, 1);
+    cluster.silence(follower, leader);
+    cluster.run_until(SECOND, |it| it.node(follower).waiting_requests() == 0);
+
+    cluster.crash(follower, false, Micros::from_millis(20));
+    cluster.roll_back(follower, before);
+    cluster.run_for(Micros::from_millis(21));
+    cluster.run_until(SECOND, |it| it.node(follower).raft().leader().is_some());
+    cluster.crash(leader, true, OUTAGE);
+}
+
+/// A read waits for announced entries, which the next leader lacks.
+fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
+    cluster.silence(leader, follower);
+    cluster.put_until_announced(leader, follower, 3);
+    cluster.ask(leader, get());
+    cluster.run_for(Micros::from_millis(1));
+    cluster.silence(leader, other);
+
+    // After its restart, the follower has no client that would repeat the writes.
+    cluster.block(leader, follower, OUTAGE);
+    cluster.block(leader, other, OUTAGE);
+    cluster.crash(follower, false, Micros::from_millis(20));
+    cluster.wait_for_successor(leader);
+    cluster.blocked.clear();
+    cluster.disconnect(leader, follower);
+    cluster.disconnect(leader, other);
+
+    cluster.run_for(OUTAGE);
+    assert!(cluster.answer.is_some_and(|it| it.is_ok()), "a read waits for an abandoned entry");
+}
+
+/// The leader has a read lease, and only seems to be dead.
+fn refusal_under_a_lease(cluster: &mut Cluster, [leader, follower, _]: Hosts) {
+    cluster.call(leader, put()).expect("a calm cluster serves");
+    cluster.put_behind_firewall(leader, OUTAGE);
+    cluster.call(follower, put()).expect("a majority serves");
+    cluster.ask(leader, get());
+}
+
+/// For some seeds, replaces `cluster` with a new one that runs into a trap.
+pub fn check(cluster: &mut Cluster, seed: u64) {
+    if !seed.is_multiple_of(EVERY) {
+        return;
+    }
+    let mut random = RandomStream::new(seed, "distance", 0);
+    let (trap, reads): (fn(&mut Cluster, Hosts), Reads) = match seed / EVERY % 3 {
+        0 => (forgotten_write, Reads::Confirm),
+        1 => (abandoned_entries, Reads::Confirm),
+        _ => (refusal_under_a_lease, Reads::Lease),
+    };
+    let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);
+    settings.tuning.reads = reads;
+    settings.request_timeout = OUTAGE;
+
+    let old = std::mem::replace(cluster, Cluster::new(seed, Setup::calm(3, settings)));
+    cluster.counts = old.counts;
+    cluster.story = old.story.map(|story| story + "A new cluster has long links.\n");
+    cluster.count("traps on long links");
+
+    let hosts = cluster.settle_apart(Micros::from_millis(15 + random.below(60)));
+    trap(cluster, hosts);
+    cluster.run_for(OUTAGE + OUTAGE);
+    for host in hosts {
+        assert!(cluster.call(host, get()).is_ok(), "a member does not serve after a trap");
+    }
+}
