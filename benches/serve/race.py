@@ -1,6 +1,7 @@
 """Runs workloads alternately on fresh clusters of etcd and Laconic: `race [ROUNDS [WORKLOAD...]]`.
 
-Without names, the table of `neighbour` follows. docs/internals/speed.md describes the method.
+Without names, the tables of `distance` and `neighbour` follow. docs/internals/speed.md describes
+the method.
 """
 
 import os
@@ -12,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import cache
 
+from distance import CONDITIONS, print_distances
 from driving import (
     QUOTA,
     Figures,
@@ -237,6 +239,8 @@ def main() -> None:
     print()
     print_costs(races)
     if not sys.argv[2:]:
+        print()
+        print_distances(rounds, list(CONDITIONS))
         print()
         print_neighbours(rounds)
 

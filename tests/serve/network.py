@@ -66,6 +66,10 @@ class Network:
         member.command = [*enter, *member.command, *["--allow-plaintext"] * (self.store != "etcd")]
         return member
 
+    def spread(self, round_trip: float) -> None:
+        """Gives all links this round trip, in seconds."""
+        self.distances = dict.fromkeys(self.members, round_trip / 4)
+
     def route(self) -> None:
         waiting: list[tuple[float, int, bytes]] = []
         free_at: dict[tuple[int, int], float] = {}

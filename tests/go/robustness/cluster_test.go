@@ -45,6 +45,11 @@ func startCluster(t *testing.T, program string, fault fault) *cluster {
 	}
 	members, err := e2e.NewEtcdProcessCluster(ctx, t, e2e.WithConfig(config))
 	must(t, err)
+	if fault.delay > 0 {
+		for _, member := range members.Procs {
+			member.PeerProxy().DelayTx(fault.delay, fault.delay/4)
+		}
+	}
 	return &cluster{members, fault, t, ctx, time.Now(), identity.NewIDProvider()}
 }
 

@@ -18,12 +18,21 @@ type fault struct {
 	inject func(*cluster)
 	// Whether the members must reach each other through a proxy.
 	needsProxy bool
+	// How long the proxies delay all bytes, throughout the run.
+	delay time.Duration
 }
 
 var killLeader = fault{name: "KillLeader", inject: func(c *cluster) { c.crash(2000, c.leader()) }}
 
+// On such links, followers commit before their leader (rule R93).
+func onLongLinks(name string, inject func(*cluster)) fault {
+	return fault{name + "OnLongLinks", inject, true, 8 * time.Millisecond}
+}
+
 var faults = []fault{
 	killLeader,
+	onLongLinks("KillLeader", killLeader.inject),
+	onLongLinks("PauseFollower", func(c *cluster) { c.pause(c.follower()) }),
 	{name: "KillFollower", inject: func(c *cluster) { c.crash(3000, c.follower()) }},
 	{name: "KillAll", inject: func(c *cluster) { c.crash(100, c.Procs...) }},
 	{name: "KillInDefragment", inject: (*cluster).crashInDefragment},
