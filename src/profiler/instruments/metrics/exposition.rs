@@ -78,28 +78,61 @@ pub struct Series {
 impl Series {
     /// The value of the label `name`, as it is written in the text.
     pub fn label(&self, name: &str) -> Option<&str> {
-        // No value of a replica's labels contains a comma or a quote.
-        let pairs = self.labels.split(',').filter_map(|pair| pair.split_once('='));
-        let found = pairs.into_iter().find(|(key, _)| *key == name);
-        found.map(|(_, value)| value.trim_matches('"'))
+        label(&self.labels, name)
     }
+}
+
+/// The place of the first `mark` in `text` that is not between quotes.
+fn find_unquoted(text: &str, mark: u8) -> Option<usize> {
+    let mut is_quoted = false;
+    let mut bytes = text.bytes().enumerate();
+    while let Some((place, byte)) = bytes.next() {
+        match byte {
+            b'\\' => drop(bytes.next()),
+            b'"' => is_quoted = !is_quoted,
+            _ if byte == mark && !is_quoted => return Some(place),
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The value of the label `name` among the `labels` of a series, as it is written in the text.
+pub fn label<'a>(mut labels: &'a str, name: &str) -> Option<&'a str> {
+    loop {
+        let end = find_unquoted(labels, b',').unwrap_or(labels.len());
+        let (key, value) = labels[..end].split_once('=')?;
+        if key.trim() == name {
+            return value.strip_prefix('"')?.strip_suffix('"');
+        }
+        labels = labels.get(end + 1..)?;
+    }
+}
+
+fn sample(line: &str) -> Option<(Series, f64)> {
+    let (name, rest) = line.split_at(line.find(['{', ' '])?);
+    let (labels, rest) = match rest.strip_prefix('{') {
+        Some(rest) => find_unquoted(rest, b'}').map(|end| (&rest[..end], &rest[end + 1..]))?,
+        None => ("", rest),
+    };
+
+    // A time or an exemplar can follow the value.
+    let value = rest.split_whitespace().next()?.parse().ok()?;
+    Some((Series { name: name.to_owned(), labels: labels.to_owned() }, value))
 }
 
 /// The samples of `text` in order, without exemplars. Other lines are skipped.
 pub fn samples(text: &str) -> impl Iterator<Item = (Series, f64)> + '_ {
-    text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| {
-        let line = line.split(" # ").next().unwrap_or(line);
-        let (series, value) = line.rsplit_once(' ')?;
-        let (name, labels) = match series.split_once('{') {
-            Some((name, labels)) => (name, labels.strip_suffix('}')?),
-            None => (series, ""),
-        };
-        let series = Series { name: name.to_owned(), labels: labels.to_owned() };
-        Some((series, value.parse().ok()?))
-    })
+    text.lines().filter(|line| !line.starts_with('#')).filter_map(sample)
 }
 
 /// The samples of `text`, by series.
 pub fn by_series(text: &str) -> BTreeMap<Series, f64> {
     samples(text).collect()
+}
+
+#[test]
+fn a_label_may_contain_any_mark_and_a_time_may_follow() {
+    let (series, value) = sample(r#"a{b="1,c=\"} # ",c="2"} 3 1700000000 # {d="4"} 5"#).unwrap();
+    assert_eq!((series.label("c"), series.label("d"), value), (Some("2"), None, 3.0));
 }
