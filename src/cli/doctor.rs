@@ -26,10 +26,11 @@ etcd is sampled with a few cheap reads. Its sources can be given together:
   laconic doctor --endpoints localhost:2379             a running cluster
   laconic doctor snapshot.db                            what fills the store
   laconic doctor etcd-*.log                             what happened
+  laconic doctor must-gather.tar.gz                     logs in an archive
   laconic doctor                                        on kubeadm, k3s or RKE2
 
 Exit status: 0 healthy, 1 clients were hurt in the period, 3 only warnings,
-2 bad input or nothing is known of the period, 4 no member answers, lets
+2 bad input or too little is known of the period, 4 no member answers, lets
 it in, or --out cannot be written.")]
 pub struct DoctorArguments {
     /// Data folders, the folder of `laconic cluster`, a file of --out, or etcd's snapshot and logs

@@ -61,7 +61,7 @@ fn no_files_of_a_folder_use_each_other_in_a_cycle() {
             let src = root().join("src");
             let folder = |depth: usize| src.join(path[..depth].join("/"));
             let is_crate = |depth: &usize| folder(*depth).join("Cargo.toml").exists();
-            let depth = (1..=path.len()).find(is_crate).unwrap_or(0);
+            let depth = (1..=path.len()).rfind(is_crate).unwrap_or(0);
             let uses = cycles::uses_within(&folder(depth), &path[depth..]);
             used += uses.values().map(BTreeSet::len).sum::<usize>();
             let cycle = cycles::cycle(&uses)?.join(" uses ");

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use laconic_admin::etcd::{Cluster, LogFile, Sampler, Snapshot, add_logs, add_snapshot};
+use laconic_admin::etcd::{Cluster, Sampler, Snapshot, add_snapshot};
 use laconic_history::Evidence;
 use laconic_raft::Micros;
+use laconic_sources::{LogSource, add_logs};
 use laconic_util::interrupt;
 
 use crate::cli::failure::Failure;
@@ -17,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub struct Files {
     pub snapshots: Vec<PathBuf>,
-    pub logs: Vec<LogFile>,
+    pub logs: Vec<LogSource>,
 }
 
 impl Files {
@@ -44,9 +45,9 @@ impl Files {
             match add_logs(&mut evidence, self.logs) {
                 // The snapshot still gives an answer.
                 Err(failure) if snapshot.is_some() && evidence.members.is_empty() => {
-                    evidence.problems.push(failure.to_string());
+                    evidence.problems.push(failure);
                 }
-                added => added?,
+                added => added.map_err(Failure::input)?,
             }
         }
         if let Some(snapshot) = snapshot {

@@ -12,6 +12,7 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
+use laconic_sources::LogSource;
 use laconic_store_budget::folder;
 
 use super::endpoints::{Running, credentials, find_either};
@@ -58,6 +59,9 @@ impl Inputs {
                         Evidence::decode(content).map_err(|it| Failure::input_at(path, it))?;
                     inputs.stored.push((path.clone(), saved));
                 }
+                Input::Other if path.is_dir() && !is_of_laconic(path) => {
+                    inputs.etcd.logs.push(LogSource::Folder(path.clone()));
+                }
                 Input::Other => inputs.stored.push((path.clone(), stored_at(path)?)),
             }
         }
@@ -78,6 +82,19 @@ impl Inputs {
         let snapshot = self.etcd.read_snapshot()?;
         self.etcd.add_to(Evidence::default(), snapshot)
     }
+}
+
+fn is_of_laconic(path: &Path) -> bool {
+    has_store(path) || folder::find(path).is_some() || !data_folders(path).is_empty()
+}
+
+/// Says what a silent port can mean: etcd serves no call until it has had a majority once.
+fn explain_silence(mut failure: Failure) -> Failure {
+    if failure.message.contains("it does not answer") {
+        failure.message += "; an etcd that takes connections but stays silent may be waiting for \
+                            a majority, so give the doctor its --metrics-urls and its log";
+    }
+    failure
 }
 
 fn micros(length: Duration) -> Micros {
@@ -152,7 +169,9 @@ impl Source {
                 let Ok(access) = credentials(endpoints) else { return Err(failure) };
                 let urls = &endpoints.endpoints;
                 let of_etcd = || find_outage(urls, sampling.metrics_urls, &access);
-                Remote::find_outage(urls, &access).or_else(of_etcd).ok_or(failure)?
+                Remote::find_outage(urls, &access)
+                    .or_else(of_etcd)
+                    .ok_or_else(|| explain_silence(failure))?
             }
         };
         Ok(Source::Stored(evidence.into()))

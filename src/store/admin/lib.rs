@@ -3,7 +3,7 @@
 //! - `connection` reaches a member, logs in, and carries every call.
 //! - A [`Client`] uses that for etcd's API at one member, and repeats calls that fail.
 //! - A [`Remote`] uses it to fetch the counts and the history of all members.
-//! - [`etcd`] gathers the same evidence from etcd's members, snapshots and logs.
+//! - [`etcd`] gathers the same evidence from etcd's members and snapshots.
 //! - [`moving`] has the steps of a move from or to etcd, and [`backup`] saves and keeps backups.
 //!   They share their `calls`.
 

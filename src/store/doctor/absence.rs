@@ -268,6 +268,13 @@ fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
             context.by_product("data folder", "log")
         )
         .into();
+        // In the log of another member, an orderly restart of etcd looks like this.
+        let is_back = silence.period.length() < GAP && !silence.period.overlaps(context.end());
+        suspect.is_normal = context.etcd().is_some() && is_back && silence.link.timeouts == 0;
+        if context.etcd().is_some() && !silence.link.error.is_empty() {
+            suspect.add(&format!("Calls to it ended with: {}.", silence.link.error));
+            suspect.advice.first("Check that it runs, and that no firewall blocks its peer port.");
+        }
     }
     suspect
 }

@@ -53,6 +53,12 @@ impl From<&str> for Advice {
 
 impl<Step: Into<String>, const COUNT: usize> From<[Step; COUNT]> for Advice {
     fn from(steps: [Step; COUNT]) -> Advice {
+        Advice::from_iter(steps)
+    }
+}
+
+impl<Step: Into<String>> FromIterator<Step> for Advice {
+    fn from_iter<Steps: IntoIterator<Item = Step>>(steps: Steps) -> Advice {
         let mut advice = Advice::default();
         for step in steps {
             advice.then(step);

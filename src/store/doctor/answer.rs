@@ -1,14 +1,16 @@
 //! The verdict, the troubles and the changes as a document. What is wrong now fits one screen.
 
 use laconic_budget::blocks::heading;
+use laconic_budget::words::counted;
 use laconic_budget::{Block, text};
 
 use crate::context::GAP;
 use crate::diagnosis::Diagnosis;
 use crate::etcd::contents;
-use crate::etcd::timeline::Moment;
+use crate::etcd::remarks::MessageCount;
 use crate::phrases::{about, time_of_day};
 use crate::suspect::Severity;
+use crate::timeline::Moment;
 use crate::trouble::Trouble;
 use crate::verdict::{Status, Verdict};
 
@@ -18,6 +20,8 @@ pub const SCREEN_LINES: usize = 24;
 const MAX_HEADLINES: usize = 5;
 /// A short timeline has this many last moments.
 const MAX_MOMENTS: usize = 30;
+/// A short list of other messages has this many.
+const MAX_MESSAGES: usize = 5;
 
 /// Since when a trouble was seen, and whether it is over.
 fn when(trouble: &Trouble, verdict: &Verdict) -> String {
@@ -115,7 +119,9 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
     let (current, others) = troubles.split_at(troubles.partition_point(Trouble::is_current));
     let fits =
         |count: &usize| text(&screen(verdict, current, *count)).lines().count() <= SCREEN_LINES;
-    let count = (0..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(0);
+    // A single trouble needs no list of headlines, however long it is.
+    let least = usize::from(current.len() == 1);
+    let count = (0..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
     let mut blocks = screen(verdict, current, count);
     blocks.extend(entries(&current[count..], verdict));
     blocks.extend(entries(others, verdict));
@@ -132,9 +138,28 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
     blocks
 }
 
+fn other_messages(all: &[MessageCount], is_full: bool) -> Vec<Block> {
+    if all.is_empty() {
+        return Vec::new();
+    }
+    let line = |MessageCount { member, quote, count, period }: &MessageCount| {
+        let (first, last) = (time_of_day(period.from), time_of_day(period.until));
+        let when =
+            if first == last { format!("at {first}") } else { format!("from {first} to {last}") };
+        format!("{member}, {} {when}: \"{quote}\"", counted(*count, "line", "lines"))
+    };
+
+    let shown = if is_full { all.len() } else { MAX_MESSAGES };
+    let mut lines = Vec::from_iter(all.iter().take(shown).map(line));
+    if all.len() > shown {
+        lines.push(format!("--full shows {} more.", all.len() - shown));
+    }
+    vec![heading("Other warnings and errors"), Block::List(lines)]
+}
+
 /// The timeline of etcd's logs, and the contents of its snapshot. They are short unless `is_full`.
 pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
-    let mut blocks = Vec::new();
+    let mut blocks = other_messages(&diagnosis.other_messages, is_full);
     let all = &diagnosis.timeline;
     let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_MOMENTS) };
     if !all.is_empty() {

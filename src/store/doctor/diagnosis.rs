@@ -6,12 +6,13 @@ use serde::Serialize;
 
 use crate::changes::{self, Change};
 use crate::context::{Context, DAY, HOUR};
-use crate::etcd::timeline::{Moment, timeline};
+use crate::etcd::remarks::{MessageCount, other_messages};
 use crate::etcd::unseen::unseen;
 use crate::expected::Expected;
 use crate::summary::{LevelRow, MemberRow, SymptomRow};
 use crate::suspect::Suspect;
 use crate::symptoms::{self, Symptom};
+use crate::timeline::{Moment, timeline};
 use crate::trouble::Trouble;
 use crate::verdict::Verdict;
 use crate::{
@@ -45,6 +46,9 @@ pub struct Diagnosis {
     /// What the logs of etcd say, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub timeline: Vec<Moment>,
+    /// The warnings and errors in those logs that name no cause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_messages: Vec<MessageCount>,
     /// What the sources of etcd cannot show, and how to see it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<String>,
@@ -79,7 +83,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     outages::add_suspects(context, &mut suspects);
     settings::add_suspects(context, &mut suspects);
     match context.etcd() {
-        Some(etcd) => etcd::members::add_suspects(context, etcd, &mut suspects),
+        Some(etcd) => etcd::add_suspects(context, etcd, &mut suspects),
         // No source of etcd has the past requests, and their absence is no silence.
         None => silence::add_suspects(context, &mut suspects),
     }
@@ -92,7 +96,16 @@ fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
     // An error is its own cause only if no suspect has claimed it.
     let (delays, errors) = left.into_iter().partition(Symptom::is_delay);
     suspects.extend(refusals::suspects(context, errors, expected));
-    let groups = groups::groups(context, suspects, delays, expected);
+    let mut groups = groups::groups(context, suspects, delays, expected);
+
+    // No warning in a log may get lost, so those that no trouble explains are troubles too.
+    if let Some(etcd) = context.etcd() {
+        let reported = Vec::from_iter(groups.iter().flat_map(|group| &group.suspects));
+        let rest = etcd::remarks::unexplained(context, etcd, &reported);
+        groups.extend(groups::groups(context, rest, Vec::new(), expected));
+        groups = groups::merge_recurrences(context, groups);
+    }
+
     let mut troubles = Vec::from_iter(groups.iter().map(|group| Trouble::of(context, group)));
     for trouble in &mut troubles {
         triggers::add_to(context, trouble);
@@ -133,6 +146,10 @@ impl Diagnosis {
                 .unwrap_or_default(),
             contents: context.etcd().and_then(|etcd| etcd.contents.clone()),
             timeline: if has_logs { timeline(&context, &troubles) } else { Vec::new() },
+            other_messages: context
+                .etcd()
+                .map(|it| other_messages(&context, it))
+                .unwrap_or_default(),
             unseen: context.etcd().map(|etcd| unseen(&context, etcd)).unwrap_or_default(),
             troubles,
         }

@@ -80,10 +80,13 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
         format!("a slow disk: a sync takes {}, and up to {}", time(mean), time(longest))
     };
     let first = run[0].period;
-    let (kind, role) = if context.leaders(first).contains(&rank) {
-        (Kind::SlowLeaderDisk, "the leader")
+    let leaders = context.leaders(first);
+    let (kind, role) = if leaders.contains(&rank) {
+        (Kind::SlowLeaderDisk, ", the leader,")
+    } else if leaders.is_empty() && context.etcd().is_some() {
+        (Kind::SlowDisk, "")
     } else {
-        (Kind::SlowFollowerDisk, "a follower")
+        (Kind::SlowFollowerDisk, ", a follower,")
     };
     let is_lasting = is_always_slow && sum.syncs.time_us >= context.us(LASTING);
     let seconds = sum.period.seconds();
@@ -91,7 +94,7 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     let mut suspect = Suspect {
         members: vec![rank],
         resource: Resource::Disk(rank),
-        words: format!("{name}, {role}, has {seen}."),
+        words: format!("{name}{role} has {seen}."),
         advice: ADVICE.into(),
         severity: warning_if(is_lasting || longest >= context.us(LONG_SYNC)),
         may_be_load: sum.spent.bytes_written as f64 >= HEAVY_BYTES * seconds && !is_stall,

@@ -9,6 +9,7 @@ use laconic_raft::Micros;
 use crate::advice::Advice;
 use crate::blame::{assign, reaches};
 use crate::context::{Context, SECOND};
+use crate::etcd::delays;
 use crate::expected::{Expected, covers};
 use crate::kind::Kind;
 use crate::past::is_present;
@@ -176,7 +177,7 @@ fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> 
 }
 
 /// Merges the groups that are one trouble at several times. The worst time stays the main one.
-fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
+pub fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
     all.sort_by_cached_key(|group| {
         let failed: u64 = group.symptoms.iter().map(Symptom::failed).sum();
         let slow: u64 = group.symptoms.iter().map(|symptom| symptom.slow).sum();
@@ -213,7 +214,10 @@ pub fn groups(
         symptoms.extend(left.extract_if(.., is_near));
     }
     for symptoms in runs(left, |symptom| symptom.period) {
-        if are_an_incident(context, &symptoms) {
+        if let Some(etcd) = context.etcd().filter(|etcd| delays::is_logged(etcd, &symptoms[0])) {
+            let suspect = delays::suspect(context, etcd, symptoms);
+            groups.push(Group::new(context, vec![suspect], expected));
+        } else if are_an_incident(context, &symptoms) {
             groups.push(Group::new(
                 context,
                 vec![main_cause(context, &slight, symptoms)],

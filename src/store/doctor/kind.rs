@@ -1,7 +1,7 @@
 //! The kinds of trouble.
 
 use laconic_history::Stock;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strum::{Display, EnumIter, EnumMessage, EnumString};
 
 /// A kind of trouble. Its name in snake case is promised. Its doc comment is its headline.
@@ -14,6 +14,7 @@ use strum::{Display, EnumIter, EnumMessage, EnumString};
     PartialOrd,
     Ord,
     Serialize,
+    Deserialize,
     Display,
     EnumIter,
     EnumMessage,
@@ -26,6 +27,8 @@ pub enum Kind {
     MissingMember,
     /// A member crashed
     Crash,
+    /// A member cannot start
+    FailedStart,
     /// A member was restarted
     Restart,
     /// The majority was lost
@@ -52,6 +55,8 @@ pub enum Kind {
     SlowLeaderDisk,
     /// A follower's disk is slow
     SlowFollowerDisk,
+    /// A disk is slow
+    SlowDisk,
     /// Disk reads are slow
     SlowDiskReads,
     /// The network was cut
@@ -202,6 +207,10 @@ pub enum Kind {
     BadRequests,
     /// Requests fail
     FailingRequests,
+    /// Requests are slow
+    SlowRequests,
+    /// The log has unexplained messages
+    UnknownMessages,
     /// The cause is unknown
     Unexplained,
 }
@@ -233,7 +242,7 @@ impl Kind {
     /// role changes.
     pub(crate) const fn family(self) -> Kind {
         match self {
-            Kind::SlowFollowerDisk => Kind::SlowLeaderDisk,
+            Kind::SlowFollowerDisk | Kind::SlowDisk => Kind::SlowLeaderDisk,
             kind => kind,
         }
     }

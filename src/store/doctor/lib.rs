@@ -19,7 +19,8 @@
 //! `diagnosis` runs these steps. All of them read the evidence through a `context`, compare it with
 //! the `thresholds`, and ask the `past` what is normal. None reads a sentence. Beside them,
 //! `changes` lists what differs from before. `answer`, `document` and `prometheus` show the result.
-//! `etcd` has what differs if the cluster is etcd.
+//! `etcd` has what differs if the cluster is etcd. The crate in `sources` reads its logs, and
+//! `timeline` puts their events in order.
 
 mod absence;
 mod advice;
@@ -65,6 +66,7 @@ mod symptoms;
 #[cfg(test)]
 mod tests;
 mod thresholds;
+mod timeline;
 mod trend;
 mod triggers;
 mod trouble;
@@ -76,12 +78,14 @@ pub use changes::{Change, Figure, Unit};
 pub use culprits::Culprits;
 pub use diagnosis::Diagnosis;
 pub use document::{limits_table, overview, stock_amount, stock_label};
-pub use etcd::timeline::Moment;
+pub use etcd::messages;
+pub use etcd::remarks::MessageCount;
 pub use expected::Expected;
 pub use kind::Kind;
 pub use phrases::{about, size, time_of_day};
 pub use prometheus::prometheus;
 pub use summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 pub use suspect::{Resource, Severity};
+pub use timeline::Moment;
 pub use trouble::Trouble;
 pub use verdict::{Status, Verdict};

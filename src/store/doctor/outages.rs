@@ -8,6 +8,7 @@ use laconic_history::Period;
 use crate::absence::rejection_of;
 use crate::advice::Advice;
 use crate::context::{Context, SECOND};
+use crate::etcd::procedures::Procedure;
 use crate::kind::Kind;
 use crate::phrases::{list, time};
 use crate::restarts::{failed_start, stalemate};
@@ -27,20 +28,26 @@ fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
         return Advice::from([
             format!("Start {all} with an empty data folder and --initial-cluster-state=existing."),
             format!(
-                "If you have added that member by mistake, restart {} once with \
+                "If you have added that member by mistake, {}restart {} once with \
                  --force-new-cluster. No member can be removed without a majority.",
+                context.by_product("", "copy the data folder, and "),
                 context.name(*survivor)
             ),
         ]);
     }
-    let recover = context.by_product(
-        "follow docs/guides/back-up-and-recover.md",
-        "restore the cluster from the data folder of a survivor or from a snapshot",
-    );
-    Advice::from([
-        format!("Start {all} again. Each member must keep its own data folder."),
-        format!("If those folders are lost for good, {recover}, and delete no folder."),
-    ])
+
+    let mut advice =
+        Advice::from(format!("Start {all} again. Each member must keep its own data folder."));
+    match present.first() {
+        Some(survivor) if context.etcd().is_some() => {
+            advice.extend(&Procedure::Recover.advice(context, *survivor));
+        }
+        _ => advice.then(format!(
+            "If those folders are lost for good, {}, and delete no folder.",
+            context.by_product("follow docs/guides/back-up-and-recover.md", "restore a snapshot"),
+        )),
+    }
+    advice
 }
 
 /// That the running cluster has no leader, unless a suspect explains that, and then says so.
@@ -89,7 +96,11 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
 fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let is_voter = |rank: u8| context.peers().any(|(it, peer)| it == rank && !peer.is_learner);
     let mut absences = Vec::new();
-    for suspect in suspects {
+    // Most logs of etcd begin with a start, and say nothing about the time before it.
+    let begins_log = |it: &&Suspect| {
+        context.etcd().is_some() && it.kind == Kind::Restart && it.has_unknown_start
+    };
+    for suspect in suspects.iter().filter(|it| !begins_log(it)) {
         let Resource::Process(rank) = suspect.resource else { continue };
         let own = suspect.occurrences.iter().filter(|it| it.delay == Occurrence::ENDLESS);
         absences.extend(own.filter(|_| is_voter(rank)).map(|it| (rank, it.period)));
@@ -126,6 +137,12 @@ fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
                       not share a machine or its power."
         .into();
     suspect.members = ranks.into_iter().collect();
+    if context.etcd().is_some() && period.overlaps(context.end()) {
+        let mut present = Vec::from_iter(context.members().map(|member| member.state.rank));
+        present.retain(|rank| is_voter(*rank) && !suspect.members.contains(rank));
+        suspect.advice = advice_for(context, &suspect.members, &present);
+        suspect.severity = Some(Severity::Hurt);
+    }
     if context.sum(period).shows_suffering() {
         suspect.severity = Some(Severity::Hurt);
     }

@@ -91,7 +91,8 @@ fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static st
              or a lack of CPU looks the same.",
             time(figures.longest_turn_us)
         );
-        let advice = "While that happens, run the doctor with --endpoints. It tells those apart.";
+        let advice = "Test its disk with `iostat -x 1`, and its CPU with `top`. Or run the doctor \
+                      with --endpoints while that happens, which tells those apart.";
         return (Kind::BusyMember, words, advice);
     }
     let words = format!(

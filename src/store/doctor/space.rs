@@ -31,7 +31,13 @@ const PLENTY_BYTES: u64 = 4 << 30;
 /// When any member has shown this in the period.
 fn times(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
     let slices = context.members().flat_map(|member| member.during(context.period));
-    slices.filter(|slice| shows(slice)).map(|slice| slice.period).reduce(Period::joined)
+    let period = slices.filter(|it| shows(it)).map(|it| it.period).reduce(Period::joined)?;
+
+    // An alarm outlasts the log that has shown it last.
+    let mut last_slices = context.members().filter_map(|member| member.slices.last());
+    let ends_a_log = last_slices.any(|last| shows(last) && last.period.until == period.until);
+    let goes_on = ends_a_log && context.etcd().is_some_and(|etcd| etcd.sampled.is_none());
+    Some(if goes_on { period.joined(context.end()) } else { period })
 }
 
 fn has_error(slice: &Slice, kind: ErrorKind) -> bool {
@@ -236,11 +242,17 @@ fn corruption(context: &Context) -> Option<Suspect> {
         suspect.words = "The alarm CORRUPT was raised, which refuses requests for keys: the \
                          members' states differ, or someone has raised it by hand."
             .into();
+        let odd = context.etcd().and_then(|etcd| etcd.corrupt_member);
+        if let Some(rank) = odd {
+            suspect.culprit = context.name(rank).into();
+            suspect.members = vec![rank];
+            suspect.add(&format!("etcd names {} as the member that differs.", context.name(rank)));
+        }
         suspect.advice = context.by_product(
             "Compare `etcdctl endpoint hashkv --cluster`, and follow \
              docs/guides/back-up-and-recover.md."
                 .into(),
-            etcd::members::divergence_advice(context, None),
+            etcd::members::divergence_advice(context, odd),
         );
         return Some(suspect);
     }

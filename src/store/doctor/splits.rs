@@ -5,18 +5,10 @@ use std::collections::BTreeSet;
 use laconic_history::{Period, Sign};
 
 use crate::context::Context;
+use crate::etcd::procedures::Procedure;
 use crate::kind::Kind;
 use crate::phrases::list;
 use crate::suspect::{Severity, Suspect, span};
-
-const ADVICE: [&str; 3] = [
-    "Compare the revisions and sizes of both sides with `etcdctl endpoint status -w fields`, and \
-     keep clients away from the side with the wrong data.",
-    "Save a backup of each side, with `etcdctl snapshot save FILE`.",
-    "At the side with the right data, replace each other member with `etcdctl member remove ID` \
-     and `etcdctl member add NAME --peer-urls=URL`. Start it with an empty folder and \
-     --initial-cluster-state=existing.",
-];
 
 /// One refusal between two clusters.
 struct Refusal<'a> {
@@ -82,8 +74,16 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         };
         let split = split.get_or_insert_with(new);
         split.add(&format!(
-            "The endpoints are not of one cluster: {urls} and the first one have different data."
+            "The endpoints are not of one cluster: {urls} and {} have different data.",
+            context.by_product("the first one", "the others"),
         ));
+        let sides = context.etcd().map_or(&[][..], |etcd| &etcd.sides);
+        for side in sides.chunk_by(|one, other| one.cluster == other.cluster) {
+            let names = list(side.iter().map(|member| member.name.clone()));
+            let revision = side.iter().map(|member| member.revision).max().unwrap_or(0);
+            split.add(&format!("One side has {names}, at revision {revision}."));
+        }
+
         let is_foreign = |url: &String| context.evidence.foreign.contains(url);
         let strays = context.peers().filter(|(_, peer)| peer.client_urls.iter().any(is_foreign));
         let mut members = BTreeSet::from_iter(strays.map(|(rank, _)| rank));
@@ -103,7 +103,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         split.occurrences.extend(effect.occurrences);
     }
     split.occurrences.sort_by_key(|occurrence| occurrence.period);
-    split.advice = ADVICE.into();
+    split.advice = Procedure::Reunite.steps().iter().copied().collect();
     // The clients that use these endpoints get different data.
     if context.is_now() && !context.evidence.foreign.is_empty() {
         split.severity = Some(Severity::Hurt);

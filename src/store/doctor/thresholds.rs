@@ -169,3 +169,12 @@ pub const FEW_ERRORS: u64 = 3;
 pub const MISTAKES: u64 = 5;
 /// All requests in progress fail when their token expires.
 pub const TOKEN_ERRORS: u64 = 10;
+
+// The files of etcd
+
+/// Logged requests are an incident if this many seconds of one spell have such a delay.
+pub const LOGGED_DELAYS: [(usize, Delay); 3] =
+    [(1, Delay(1_000)), (5, Delay(300)), (15, Delay(100))];
+/// etcd's own advice on disks is about the 99th percentile.
+pub const LONG_SYNC_SHARE: Percent = Percent(1);
+pub const UNKNOWN_WARNINGS: u64 = 5;

@@ -25,7 +25,7 @@ pub enum Status {
     Warning,
     /// Clients have suffered.
     Hurt,
-    /// No member remembers this period.
+    /// No member remembers this period, or the files of etcd show too little.
     Unknown,
 }
 
@@ -72,7 +72,12 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
     let has_cause = troubles.iter().any(|it| it.severity == Severity::Hurt && it.is_ongoing);
     let is_wrong_now = troubles.iter().any(Trouble::is_current);
     let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
+    let has = |kind| troubles.iter().any(|trouble| trouble.kind == kind);
     match status {
+        Status::Unknown if context.period.length() > Micros(0) => {
+            "The input is too short to judge: it shows no fault, but it does not show that etcd \
+             serves clients either. Give the doctor a longer log."
+        }
         Status::Unknown => "No member remembers this period.",
         Status::Hurt if is_hurting && context.is_now() && !is_present => {
             "Clients are hurt again and again."
@@ -80,6 +85,9 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
         Status::Hurt if is_hurting && context.is_now() => "Clients are hurt.",
         Status::Hurt if has_cause && context.is_now() => {
             "Clients were hurt, and the cause is still there."
+        }
+        Status::Hurt if is_hurting && context.etcd().is_some_and(|it| !it.logged.is_empty()) => {
+            "Clients were still hurt when the logs ended."
         }
         Status::Hurt if is_wrong_now => "Clients were hurt.",
         Status::Hurt => "Clients were hurt, and that is over.",
@@ -93,6 +101,10 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
         Status::Warning => "The members saw no client hurt, but there was trouble.",
         Status::Healthy if is_silent => "The members are well, but their clients are silent.",
         Status::Healthy if troubles.iter().any(|it| it.is_expected) => "All trouble is expected.",
+        Status::Healthy if has(Kind::UnknownMessages) => {
+            "The logs show no known fault, but a few warnings that the doctor cannot judge."
+        }
+        Status::Healthy if has(Kind::SlowRequests) => "The logs show only a few slow requests.",
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
         Status::Healthy => {
             context.etcd().map_or("The cluster is healthy.", |it| etcd::calm_lead(context, it))
@@ -142,14 +154,17 @@ impl Verdict {
         let sum = Slice::sum(context.members().flat_map(|member| served(context, member)));
         let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
         let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
+        let is_inconclusive =
+            context.etcd().is_some_and(|it| it.is_inconclusive && it.sampled.is_none());
         let status = match troubles.iter().map(|trouble| trouble.severity).max() {
             _ if context.period.length() == Micros(0) => Status::Unknown,
             Some(Severity::Hurt) => Status::Hurt,
             Some(Severity::Warning) => Status::Warning,
+            _ if is_inconclusive && !troubles.iter().any(|it| it.is_expected) => Status::Unknown,
             Some(Severity::Note) | None => Status::Healthy,
         };
         let mut words = lead(context, status, troubles, failed).to_owned();
-        if status != Status::Unknown {
+        if context.period.length() > Micros(0) {
             words += &figures(context, &sum);
         }
         if !context.evidence.is_live && context.etcd().is_none() && status == Status::Healthy {

@@ -2,10 +2,14 @@
 //! from its metrics, a snapshot or its logs. A figure that a source lacks stays 0 in the slices,
 //! and this part says which sources there were.
 
+use std::collections::BTreeMap;
+
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
+use crate::figures::Work;
 use crate::period::Period;
+use crate::remarks::{Remark, Setup, StepTime};
 
 /// The sources of evidence about etcd, and what they show beyond the slices.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -27,6 +31,56 @@ pub struct Etcd {
     pub earlier_elections: Option<(u64, Micros)>,
     /// The members whose data differ from another's.
     pub diverged: Vec<Divergence>,
+    /// The rank of the member that the alarm CORRUPT names.
+    pub corrupt_member: Option<u8>,
+    /// The members that have answered, if they are of several clusters.
+    pub sides: Vec<Side>,
+    /// The warnings and errors in the logs, except for the harmless ones.
+    pub remarks: Vec<Remark>,
+    /// Where the time of slow requests went.
+    pub steps: Vec<StepTime>,
+    /// What the log of each rank says of that member's setup.
+    pub setups: BTreeMap<u8, Setup>,
+    /// What the metrics of each rank had counted when they were first read.
+    pub totals: BTreeMap<u8, Totals>,
+    /// Whether the logs show that the cluster has only one member.
+    pub is_single: bool,
+    /// Whether the files show too little to call the cluster healthy.
+    pub is_inconclusive: bool,
+    /// Whether some input lacks its time or its year, so that the present stands in for it.
+    pub has_assumed_times: bool,
+    /// Whether the database is in a data folder, whose WAL was not read.
+    pub has_unread_wal: bool,
+}
+
+/// What a member's metrics have counted since its start.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Totals {
+    /// When they were read.
+    pub at: Micros,
+    /// The syncs of its WAL.
+    pub syncs: Work,
+    /// Those that took longer than [`Totals::LONG_SYNC_US`]. Their time is a lower bound.
+    pub long_syncs: Work,
+    /// The commits of its database.
+    pub commits: Work,
+}
+
+impl Totals {
+    /// The first bound of etcd's histogram above the time of a slow request.
+    pub const LONG_SYNC_US: u64 = 128_000;
+}
+
+/// The side that one member of a split cluster is on.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Side {
+    /// The ID of its cluster.
+    pub cluster: u64,
+    /// The member's name.
+    pub name: String,
+    /// Its revision.
+    pub revision: i64,
 }
 
 impl Etcd {

@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 
 use crate::counts::controller::ENCRYPTED;
-use crate::etcd::Contents;
+use crate::etcd::{Contents, Etcd};
 use crate::events::{Ending, Event};
 use crate::evidence::Evidence;
 use crate::names;
+use crate::remarks::Setup;
 use crate::signs::Sign;
 use crate::slice::Slice;
 
@@ -112,6 +113,20 @@ impl Aliases {
         slice.events.iter_mut().for_each(|(_, event)| self.hide_event(event));
     }
 
+    fn hide_etcd(&mut self, etcd: &mut Etcd) {
+        if let Some(Contents { prefixes, keys, controllers, .. }) = &mut etcd.contents {
+            for row in prefixes.iter_mut().chain(keys).chain(controllers) {
+                self.hide_pair(&mut row.who, &mut row.what);
+            }
+        }
+
+        etcd.remarks.iter_mut().for_each(|remark| hide_text(&mut remark.quote));
+        etcd.sides.iter_mut().for_each(|side| self.hide_member(&mut side.name));
+        for setup in etcd.setups.values_mut() {
+            *setup = Setup { id: setup.id, ..Setup::default() };
+        }
+    }
+
     fn hide_event(&mut self, event: &mut Event) {
         match event {
             Event::Stopped { failure }
@@ -160,11 +175,8 @@ impl Evidence {
                 aliases.hide_key(&mut limit.prefix);
             }
         }
-        for contents in self.etcd.iter_mut().flat_map(|etcd| &mut etcd.contents) {
-            let Contents { prefixes, keys, controllers, .. } = contents;
-            for row in prefixes.iter_mut().chain(keys).chain(controllers) {
-                aliases.hide_pair(&mut row.who, &mut row.what);
-            }
+        if let Some(etcd) = &mut self.etcd {
+            aliases.hide_etcd(etcd);
         }
         aliases
     }

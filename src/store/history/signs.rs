@@ -46,7 +46,7 @@ pub enum Sign {
 
 /// The first phrase that a text contains decides. Members of all versions refuse each other with
 /// the phrases of a split, so those must not change.
-const PHRASES: [(&str, Sign); 34] = [
+const PHRASES: [(&str, Sign); 35] = [
     ("called one of cluster", Sign::Split),
     ("has separated these", Sign::Split),
     ("started from different states", Sign::Split),
@@ -77,6 +77,7 @@ const PHRASES: [(&str, Sign); 34] = [
     ("no such host", Sign::Dns),
     ("no free inode", Sign::NoInode),
     ("No space left", Sign::NoSpace),
+    ("no space left", Sign::NoSpace),
     ("quota exceeded", Sign::NoSpace),
     ("reached member", Sign::WrongMember),
     ("refused", Sign::Misdirected),

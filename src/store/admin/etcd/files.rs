@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use laconic_mvcc::etcd_file::is_database;
 use laconic_server::Failure;
 use laconic_server::for_admin::has_store;
+use laconic_sources::{LogSource, is_zip_of_logs};
 use laconic_util::text_file::{Stream, open_text};
 use rustix::fs::{FlockOperation, flock};
 
@@ -17,21 +18,15 @@ const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
 /// How zip, gzip, xz, zstd and bzip2 begin. One layer of gzip is gone by then.
 const PACKED: [&[u8]; 5] = [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
 
-/// A log, and its text.
-pub struct LogFile {
-    pub(super) path: PathBuf,
-    pub(super) text: Stream,
-}
-
 /// A file or folder that was given to the doctor.
 pub enum Input {
     /// A database of etcd, which may be packed.
     Snapshot(PathBuf),
-    /// Text that may be a log of etcd.
-    Log(LogFile),
+    /// A text or an archive that may have logs of etcd.
+    Log(LogSource),
     /// The content of a file that may be saved evidence.
     Saved(Stream),
-    /// A folder or a history of Laconic, or nothing that the doctor reads.
+    /// Any other folder, or a history of Laconic.
     Other,
 }
 
@@ -71,7 +66,7 @@ impl Input {
             Failure::input(path.display(), format!("cannot be read to its end: {error}"))
         })?;
         let is_snapshot = is_database(&start)
-            || PACKED.iter().any(|magic| start.starts_with(magic))
+            || (PACKED.iter().any(|magic| start.starts_with(magic)) && !is_zip_of_logs(path))
             || path.extension().is_some_and(|ending| ending == "db");
         if is_snapshot && !path.is_file() {
             return Err(Failure::input(path.display(), "a snapshot must be a file, and no pipe"));
@@ -79,14 +74,13 @@ impl Input {
         if is_snapshot {
             return stopped(path.to_owned());
         }
-        let has_log_field = ["\"msg\"", "\"log\"", "\"__CURSOR\"", "\"MESSAGE\""];
-        let is_saved = contains(&start, "\"laconic_evidence\"")
-            || (start.starts_with(b"{") && !has_log_field.iter().any(|it| contains(&start, it)));
+        // The second key comes first if a program has sorted the keys.
+        let is_saved = contains(&start, "\"laconic_evidence\"") || contains(&start, "\"absent\":");
         let text: Stream = Box::new(Cursor::new(start).chain(text));
         Ok(if is_saved {
             Input::Saved(text)
         } else {
-            Input::Log(LogFile { path: path.into(), text })
+            Input::Log(LogSource::File(path.into(), text))
         })
     }
 }

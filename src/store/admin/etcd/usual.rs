@@ -1,12 +1,13 @@
-//! Finds the certificates with which kubeadm, k3s and RKE2 reach their etcd.
+//! Finds the certificates with which kubeadm, minikube, k3s and RKE2 reach their etcd.
 
 use std::path::Path;
 
 use crate::connection::Credentials;
 
 /// Each has a name, a folder, and the stems of the CA's file and of the client's two files.
-const PLACES: [(&str, &str, &str, &str); 3] = [
+const PLACES: [(&str, &str, &str, &str); 4] = [
     ("kubeadm", "/etc/kubernetes/pki/etcd", "ca", "healthcheck-client"),
+    ("minikube", "/var/lib/minikube/certs/etcd", "ca", "healthcheck-client"),
     ("k3s", "/var/lib/rancher/k3s/server/tls/etcd", "server-ca", "client"),
     ("RKE2", "/var/lib/rancher/rke2/server/tls/etcd", "server-ca", "client"),
 ];

@@ -13,6 +13,9 @@ use crate::phrases::{list, time};
 use crate::suspect::{Occurrence, Severity, Suspect, span};
 use crate::thresholds::{BACKLOG_ENTRIES, BACKLOG_SECONDS};
 
+/// etcd gives up on a probe after this time.
+const LONGEST_PROBE_US: u64 = 5_000_000;
+
 /// The steps for members whose data differ. `odd` is the one that differs from all others.
 pub fn divergence_advice(context: &Context, odd: Option<u8>) -> Advice {
     let compare = "Compare the members with `etcdctl endpoint hashkv --cluster`.";
@@ -29,10 +32,11 @@ pub fn divergence_advice(context: &Context, odd: Option<u8>) -> Advice {
         format!("Take {name} out of the clients' endpoints."),
         format!("{compare} Keep a copy of the data folder of {name}."),
         format!(
-            "If {name} has the wrong data, run `etcdctl member remove {:x}`, and add it again with \
-             an empty data folder.",
+            "If the others agree and are a majority, run `etcdctl member remove {:x}`. If the \
+             alarm CORRUPT is active, end it with `etcdctl alarm disarm`.",
             peer.id
         ),
+        format!("Add {name} again, with an empty data folder."),
     ])
 }
 
@@ -92,7 +96,7 @@ fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) 
     Some(suspect)
 }
 
-fn clock_drift(context: &Context) -> Option<Suspect> {
+fn clock_drift(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     let mut pairs = BTreeMap::<(u8, u8), u64>::new();
     let mut occurrences = Vec::new();
     for member in context.members() {
@@ -115,8 +119,9 @@ fn clock_drift(context: &Context) -> Option<Suspect> {
         occurrences,
     );
     // A single late probe looks like a drift too.
-    suspect.severity =
-        Some(if suspect.occurrences.len() > 2 { Severity::Warning } else { Severity::Note });
+    let is_certain =
+        suspect.occurrences.len() > 2 || drift_us > LONGEST_PROBE_US || etcd.is_inconclusive;
+    suspect.severity = Some(if is_certain { Severity::Warning } else { Severity::Note });
     suspect.words = format!(
         "The clocks of {} differ by {}. Certificates and tokens depend on them.",
         list([one, other].map(|rank| context.name(rank))),
@@ -131,6 +136,6 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     let mut found =
         Vec::from_iter(context.members().filter_map(|it| backlog(context, it, suspects)));
     found.extend(divergence(context, etcd).filter(|it| it.was_seen_in(context.period)));
-    found.extend(clock_drift(context));
+    found.extend(clock_drift(context, etcd));
     suspects.extend(found);
 }

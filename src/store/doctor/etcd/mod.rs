@@ -1,20 +1,37 @@
 //! What differs if the cluster is etcd. All other rules judge its evidence as they judge Laconic's.
 //!
 //! etcd has free pages and needs a defragmentation, so `quota` has other steps. `members` has the
-//! faults that only its sources show. `timeline`, `contents` and `unseen` complete the answer.
+//! faults that only its sources show. `contents` and `unseen` complete the answer.
+//!
+//! `messages` is the table of what etcd logs, and `procedures` has the steps that its rows share.
+//! `remarks`, `majority` and `delays` make suspects of the logged lines.
 
 pub mod contents;
+pub mod delays;
+mod majority;
 pub mod members;
+pub mod messages;
+pub mod procedures;
 pub mod quota;
-pub mod timeline;
+pub mod remarks;
 pub mod unseen;
 
 use laconic_budget::words::{count, counted};
-use laconic_history::{Etcd, Period};
+use laconic_history::{Ending, Etcd, Period};
 use laconic_raft::Micros;
 
 use crate::context::Context;
-use crate::phrases::{about, size, time, time_of_day};
+use crate::phrases::{about, list, size, time, time_of_day};
+use crate::restarts::last_words;
+use crate::suspect::Suspect;
+
+/// Adds the suspects that only the sources of etcd show.
+pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
+    members::add_suspects(context, etcd, suspects);
+    remarks::add_causes(context, etcd, suspects);
+    majority::add_suspects(context, etcd, suspects);
+    delays::add_slow_spells(context, etcd, suspects);
+}
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
 pub fn calm_lead(context: &Context, etcd: &Etcd) -> &'static str {
@@ -29,7 +46,12 @@ pub fn calm_lead(context: &Context, etcd: &Etcd) -> &'static str {
              the logs, because only the logs show rejected connections."
         }
         (true, ..) => "The cluster is healthy.",
-        (false, true, _) => "The snapshot shows no trouble.",
+        (false, true, false) => "The metrics show no trouble.",
+        (false, true, true) if etcd.has_unread_wal => {
+            "The database is intact, but the WAL beside it was not read. If etcd does not start, \
+             give the doctor its log."
+        }
+        (false, true, true) => "The snapshot shows no trouble.",
         (false, false, false) => "The logs show no trouble.",
         (false, false, true) => "The logs and the snapshot show no trouble.",
     }
@@ -66,6 +88,18 @@ pub fn figures(context: &Context, etcd: &Etcd) -> String {
             about(covered.seconds()),
             time_of_day(covered.from),
         );
+    }
+    let was_stopped = |rank: &&u8| matches!(last_words(context, **rank), Some((_, Ending::Stop)));
+    let stopped = list(etcd.logged.iter().filter(was_stopped).map(|rank| context.name(*rank)));
+    if !stopped.is_empty() && etcd.sampled.is_none() {
+        words += &format!(
+            " In the end, a signal stopped {stopped}. If nobody meant that, look in the log of \
+             kubelet or systemd."
+        );
+    }
+    if etcd.sampled.is_none() && !etcd.totals.is_empty() {
+        let members = counted(etcd.totals.len() as u64, "member", "members");
+        words += &format!(" The metrics of {members} count from the last start.");
     }
     if let Some(contents) = &etcd.contents {
         words += &format!(

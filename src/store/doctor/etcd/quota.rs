@@ -7,7 +7,7 @@ use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
 use laconic_raft::Micros;
 
-use crate::advice::{Advice, DISARM, REVISION, argument};
+use crate::advice::{Advice, DISARM, REVISION, argument, quoted};
 use crate::context::Context;
 use crate::culprits::Culprits;
 use crate::kind::Kind;
@@ -21,8 +21,8 @@ const NOTABLE: Percent = Percent(10);
 /// With this part of the file, one thing is the cause.
 const MAIN_PART: Percent = Percent(50);
 const MAIN_WRITER: Percent = Percent(30);
-const DEFRAGMENT: &str = "Give the free pages back with `etcdctl defrag --cluster \
-                          --command-timeout=10m`. Each member serves nothing during its turn.";
+/// With fewer revisions than this for its keys, a compaction frees little.
+const LONG_HISTORY: Percent = Percent(120);
 
 /// Whether something has compacted the history lately, as Kubernetes does.
 pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
@@ -90,29 +90,80 @@ fn history_words(context: &Context, etcd: &Etcd, revisions: u64, keys: u64) -> S
     )
 }
 
-/// The steps that keep the quota from filling again.
+/// The client URLs of the members that answer now.
+fn answering(context: &Context) -> Vec<String> {
+    let answers = |rank: u8| {
+        let is_absent = context.evidence.absent.iter().any(|absent| absent.rank == rank);
+        context.is_now() && !is_absent && !context.during(rank, context.end()).is_empty()
+    };
+    let peers = context.peers().filter(|(rank, peer)| answers(*rank) && !peer.is_learner);
+    peers.filter_map(|(_, peer)| peer.client_urls.first().cloned()).collect()
+}
+
+/// The start of a command for these `urls`. etcdctl refuses the flag if the variable is set too.
+fn etcdctl_at(urls: &[String]) -> String {
+    format!("ETCDCTL_ENDPOINTS={} etcdctl", quoted(urls.join(",").as_bytes()))
+}
+
+/// What must hold before a database of `file_bytes` is changed. That is 0 if it is unknown.
+fn preconditions(context: &Context, file_bytes: u64) -> Advice {
+    let amount =
+        if file_bytes > 0 { format!(", up to {}", size(file_bytes)) } else { String::new() };
+    let room = format!(
+        "Check with `df -h` that each member's disk has free space for a second copy of the \
+         database{amount}. If not, first make room outside the data folder: a defragmentation on \
+         a full disk fails, and can crash etcd."
+    );
+    let etcdctl = match &answering(context)[..] {
+        urls @ [_, ..] if context.peers().count() > 1 => etcdctl_at(&urls[..1]),
+        _ => "etcdctl".to_owned(),
+    };
+    let backup =
+        format!("On another disk, save a backup with `{etcdctl} snapshot save backup.db`.");
+    Advice::from([room, backup])
+}
+
+/// The step that defragments. `--cluster` would wait for a member that is down.
+fn defragmentation(context: &Context) -> String {
+    let urls = answering(context);
+    let (command, place) = match urls.len() {
+        0 => ("etcdctl defrag".to_owned(), ", at each member that answers"),
+        all if all == context.peers().count() => ("etcdctl defrag --cluster".to_owned(), ""),
+        _ => (format!("{} defrag", etcdctl_at(&urls)), ", and later at the other members"),
+    };
+    format!(
+        "Give the free pages back with `{command} --command-timeout=10m`{place}. Each member \
+         serves nothing during its turn."
+    )
+}
+
+/// How to raise this `quota`, which is 0 if it is unknown.
+fn raising(quota: u64) -> String {
+    let change = match quota {
+        0 => "raise --quota-backend-bytes".to_owned(),
+        _ => format!("set `--quota-backend-bytes={}`", quota.saturating_mul(2)),
+    };
+    format!("{change}, and restart one member at a time while the others are healthy")
+}
+
+/// The step for a store whose current values fill the `quota`.
+fn step_for_live_data(etcd: &Etcd, quota: u64) -> String {
+    let largest = etcd.contents.as_ref().and_then(|contents| contents.prefixes.first());
+    let prefix = argument(largest.map_or("", |row| &row.what));
+    format!(
+        "A compaction alone may free little, so {}. Or delete what is not needed, beginning with \
+         the keys that `etcdctl get --prefix --keys-only --limit=20 {prefix}` shows.",
+        raising(quota)
+    )
+}
+
+/// The steps that keep old versions from filling the quota again.
 fn add_lasting_steps(context: &Context, etcd: &Etcd, suspect: &mut Suspect, quota: u64) {
-    if let [culprit] = suspect.culprit.names() {
-        suspect
-            .advice
-            .then(format!("The quota fills up again unless the writes of {culprit} slow down."));
-    }
-    let raise = format!("set `--quota-backend-bytes={}` on all members", 2 * quota);
-    let is_live_data = |it: &Contents| it.total.live_bytes > it.total.old_bytes;
-    match &etcd.contents {
-        Some(contents) if is_live_data(contents) => {
-            let prefix = contents.prefixes.first().map_or("", |row| &row.what);
-            let list = format!("etcdctl get --prefix --keys-only --limit=20 {}", argument(prefix));
-            suspect.advice.first(format!(
-                "Delete what is not needed, beginning with the keys that `{list}` shows. If all \
-                 is needed, {raise}."
-            ));
-            return;
-        }
-        Some(_) => {}
-        None => suspect.advice.then(format!(
-            "If the file is still large, delete keys and repeat these steps, or {raise}."
-        )),
+    if etcd.contents.is_none() {
+        suspect.advice.then(format!(
+            "If the file is still large, delete keys and repeat these steps. Or {}.",
+            raising(quota)
+        ));
     }
     suspect.advice.then(if is_compacted_regularly(context, etcd) {
         "If the job that compacts has stopped, start it again. Otherwise compact more often."
@@ -146,20 +197,33 @@ pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspe
             add_contents(suspect, contents);
         }
     }
+
+    let quota = level(Stock::Quota).map_or(0, |level| level.limit);
+    let is_live_data = match (&etcd.contents, value(Stock::History).zip(value(Stock::Keys))) {
+        (Some(contents), _) => contents.total.live_bytes > contents.total.old_bytes,
+        (None, Some((revisions, keys))) => !LONG_HISTORY.is_reached(revisions, keys),
+        (None, None) => false,
+    };
     let is_full = suspect.kind == Kind::QuotaFull;
-    suspect.advice = Advice::default();
+    suspect.advice = preconditions(context, file);
+    if is_live_data && !is_mostly_free {
+        suspect.advice.then(step_for_live_data(etcd, quota));
+    }
     // A second compaction of the same revision fails.
     if value(Stock::History) != Some(0) && (is_full || !is_mostly_free) {
         let compact = format!("etcdctl compact --physical --command-timeout=10m {REVISION}");
         suspect.advice.then(format!("Drop the old versions with `{compact}`."));
     }
-    suspect.advice.then(DEFRAGMENT);
+    suspect.advice.then(defragmentation(context));
     if is_full {
         suspect.advice.then(format!("Allow puts again with {DISARM}."));
     }
-    if !is_mostly_free {
-        let quota =
-            level(Stock::Quota).map(|level| level.limit).filter(|it| *it > 0).unwrap_or(file);
+
+    if let [culprit] = suspect.culprit.names() {
+        let step = format!("The quota fills up again unless the writes of {culprit} slow down.");
+        suspect.advice.then(step);
+    }
+    if !is_mostly_free && !is_live_data {
         add_lasting_steps(context, etcd, suspect, quota);
     }
 }

@@ -67,6 +67,12 @@ fn of_sampling(context: &Context, etcd: &Etcd) -> Vec<String> {
 fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
     let url = quoted(context.endpoint().unwrap_or("127.0.0.1:2379").as_bytes());
     let sample = format!("`laconic doctor --endpoints={url}`");
+    if etcd.logged.is_empty() && etcd.contents.is_none() {
+        return vec![format!(
+            "One page of metrics shows no alarm, and not when something happened. Run {sample} on \
+             the running cluster. {SAVE_LOG}"
+        )];
+    }
     if etcd.logged.is_empty() {
         return vec![
             format!(
@@ -97,5 +103,10 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
 
 /// What the doctor could not see, each with the way to see it.
 pub fn unseen(context: &Context, etcd: &Etcd) -> Vec<String> {
-    if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) }
+    let mut lines =
+        if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) };
+    if etcd.has_assumed_times {
+        lines.push("Some input has no time or no year, so those above are assumed.".to_owned());
+    }
+    lines
 }

@@ -3,6 +3,7 @@
 use laconic_history::{ErrorKind, Period};
 use strum::IntoEnumIterator;
 
+use super::etcd::*;
 use super::members::*;
 use super::requests::*;
 use super::world::{CLIENT, World, diagnose, time, verdicts};
@@ -109,6 +110,10 @@ fn example(kind: Kind) -> Example {
         LateWatchEvents => of(late_watch_events, [400_000, 399_000], Hurt),
         SlowReader => of(slow_reader, [499_000, 500_000], Hurt),
         Unexplained => of(unexplained, [2, 3], Hurt),
+        FailedStart => of(failed_start, [9, 10], Warning),
+        SlowDisk => of(slow_disk, [29_000, 30_000], Warning),
+        SlowRequests => of(slow_requests, [999_000, 1_000_000], Hurt),
+        UnknownMessages => of(unknown_messages, [4, 5], Warning),
         FutureRevision => errors(ErrorKind::FutureRevision, 3, ""),
         PrefixLimited => Example { severity: Warning, ..errors(ErrorKind::Limited, 1, "") },
         RequestTooLarge => errors(ErrorKind::TooLarge, 1, ""),
@@ -181,7 +186,7 @@ fn the_advice_for_etcd_names_nothing_that_only_laconic_has() {
     for kind in Kind::iter().filter(|kind| !unmeasured.contains(kind)) {
         let (example, mut world) = (example(kind), World::new());
         (example.cause)(&mut world, example.strengths[1]);
-        world.evidence.etcd = Some(Default::default());
+        world.evidence.etcd.get_or_insert_default();
         for trouble in world.diagnose().troubles {
             assert!(!own.iter().any(|word| trouble.advice.contains(word)), "{kind}: {trouble:?}");
         }

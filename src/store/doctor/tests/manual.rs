@@ -1,13 +1,16 @@
-//! Generates the manual's table of troubles. `UPDATE=1` writes it.
+//! Generates the manual's tables of troubles and of etcd's messages. `UPDATE=1` writes them.
 
 use std::fs;
 
+use laconic_history::Setup;
 use strum::IntoEnumIterator;
 
+use crate::etcd::messages::Row;
+use crate::etcd::procedures::{Procedure, fill};
 use crate::kind::Kind::{self, *};
 use crate::thresholds::*;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/troubles.md");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference");
 const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";
 
 fn threshold(kind: Kind) -> String {
@@ -25,6 +28,14 @@ fn threshold(kind: Kind) -> String {
         SlowLeaderDisk | SlowFollowerDisk => {
             format!("{SLOW_SYNC} on average, or one of {LONG_SYNC}")
         }
+        SlowDisk => format!(
+            "the same, if the role is unknown; also {LONG_SYNC_SHARE} long syncs since etcd's start"
+        ),
+        SlowRequests => {
+            let limits = LOGGED_DELAYS.map(|(seconds, delay)| format!("{delay} in {seconds}"));
+            format!("a note; hurt with {} of the seconds of one spell", limits.join(", or "))
+        }
+        UnknownMessages => format!("a note; a warning for an error or {UNKNOWN_WARNINGS} warnings"),
         Partition => format!("{LONG_SILENCE}"),
         FlappingLink => format!("{MANY_CLOSES} times"),
         MtuMismatch => format!("{STUCK_CONNECTIONS} times"),
@@ -102,15 +113,48 @@ fn threshold(kind: Kind) -> String {
     }
 }
 
-#[test]
-fn the_manual_lists_each_kind_with_its_threshold() {
-    let row = |kind: Kind| format!("| `{kind}` | {} | {} |\n", kind.headline(), threshold(kind));
-    let page = fs::read_to_string(PAGE).unwrap();
-    let (before, _) = page.split_once(HEAD).expect("the page ends with the table");
-    let wanted = format!("{before}{HEAD}{}", String::from_iter(Kind::iter().map(row)));
+/// Compares what follows `head` on the page `name` with `body`.
+fn check(name: &str, head: &str, body: &str) {
+    let path = format!("{FOLDER}/{name}");
+    let page = fs::read_to_string(&path).unwrap();
+    let (before, _) = page.split_once(head).expect("the page ends with the table");
+
+    let wanted = format!("{before}{head}{body}");
     if std::env::var_os("UPDATE").is_some() {
-        fs::write(PAGE, wanted).unwrap();
+        fs::write(path, wanted).unwrap();
     } else {
         assert!(page == wanted, "run `UPDATE=1 cargo test -p laconic-doctor manual`");
     }
+}
+
+#[test]
+fn the_manual_lists_each_kind_with_its_threshold() {
+    let row = |kind: Kind| format!("| `{kind}` | {} | {} |\n", kind.headline(), threshold(kind));
+    check("troubles.md", HEAD, &String::from_iter(Kind::iter().map(row)));
+}
+
+#[test]
+fn the_manual_lists_each_message_of_etcd_with_its_steps() {
+    let filled = |text: &str| fill(text, "MEMBER", None, &Setup::default());
+    let link = |it: Procedure| format!("Follow [{it}](#{}).", it.to_string().to_lowercase());
+
+    let mut body = String::new();
+    for row in Row::all() {
+        let patterns = Vec::from_iter(row.patterns.iter().map(|it| format!("`{it}`"))).join(", ");
+        let mut effect = row.effect.to_string();
+        effect.extend((row.min_lines > 1).then(|| format!(" from {} lines", row.min_lines)));
+        effect.extend(row.trouble.map(|kind| format!(": `{kind}`")));
+        let steps =
+            Vec::from_iter(row.steps.iter().map(|it| filled(it)).chain(row.procedure.map(link)));
+
+        let cells = [patterns, row.versions.clone(), effect, filled(&row.cause), steps.join(" ")];
+        body += &format!("| {} |\n", cells.join(" | "));
+    }
+    for procedure in Procedure::iter() {
+        body += &format!("\n## {procedure}\n\n");
+        for (number, step) in (1..).zip(procedure.steps()) {
+            body += &format!("{number}. {}\n", filled(step));
+        }
+    }
+    check("etcd-messages.md", "| --- | --- | --- | --- | --- |\n", &body);
 }

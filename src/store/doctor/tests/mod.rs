@@ -1,6 +1,7 @@
 //! Diagnoses of evidence that was made up or saved. `tests/serve` checks the sensors that make it.
 
 mod changes;
+mod etcd;
 mod incidents;
 mod judging;
 mod kinds;

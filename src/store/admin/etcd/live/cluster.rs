@@ -3,15 +3,19 @@
 use std::io::Write;
 use std::time::Duration;
 
-use laconic_mvcc::api::{Member, MemberListRequest, MembersResponse, SnapshotResponse};
+use laconic_history::Side;
+use laconic_history::counts::member_name;
+use laconic_mvcc::api::{
+    Member, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
+};
 use laconic_server::Failure;
 use laconic_server::for_admin::Url;
+use laconic_sources::Metrics;
 use tokio::task::JoinSet;
 
 use crate::calls::status;
 use crate::client::Client;
 use crate::connection::{self, Access, Connection, Credentials, Error};
-use crate::etcd::metrics::Metrics;
 use crate::etcd::snapshot::{Snapshot, check_room};
 
 const FIND_TIMEOUT: Duration = Duration::from_secs(8);
@@ -31,6 +35,8 @@ pub struct Cluster {
     pub(super) failed: Vec<(Url, String)>,
     /// The given endpoints of other clusters.
     pub(super) foreign: Vec<String>,
+    /// The members at those endpoints.
+    pub(super) foreign_sides: Vec<Side>,
     /// Further URLs that may serve the metrics of some member.
     pub(super) metrics_urls: Vec<Url>,
 }
@@ -50,6 +56,17 @@ async fn ask(access: Access, url: Url) -> Result<(MembersResponse, Option<String
     let connection = access.connect(&url, None).await?;
     let listed = list_members(&connection).await?;
     Ok((listed, connection.token()))
+}
+
+/// The side of the member at `url`, which has listed these `members`.
+async fn side_at(access: &Access, url: &Url, members: &[Member]) -> Result<Side, Error> {
+    let connection = access.connect(url, None).await?;
+    let status: StatusResponse = connection.call("Maintenance/Status", &()).await?;
+
+    let header = status.header.unwrap_or_default();
+    let own = members.iter().find(|member| member.id == header.member_id);
+    let name = member_name(own.map_or("", |own| &own.name), header.member_id);
+    Ok(Side { cluster: header.cluster_id, name, revision: header.revision })
 }
 
 impl Cluster {
@@ -74,6 +91,7 @@ impl Cluster {
             endpoints: Vec::new(),
             failed: Vec::new(),
             foreign: Vec::new(),
+            foreign_sides: Vec::new(),
             metrics_urls: metrics_urls
                 .iter()
                 .map(|it| metrics_url(it))
@@ -99,19 +117,25 @@ impl Cluster {
         }
         let mut answers = tasks.join_all().await;
         answers.sort_by_key(|(place, ..)| *place);
+
+        // A wiped member founds a cluster of its own, so the side with more members comes first.
+        let lists = answers.iter().filter_map(|(.., answer)| Some(&answer.as_ref().ok()?.0));
+        if let Some(longest) = lists.rev().max_by_key(|listed| listed.members.len()) {
+            self.id = longest.header.as_ref().map_or(0, |header| header.cluster_id);
+            self.members.clone_from(&longest.members);
+        }
+
         for (_, url, answer) in answers {
             match answer {
                 Ok((MembersResponse { header, members }, token)) => {
                     let header = header.unwrap_or_default();
-                    if self.endpoints.is_empty() {
-                        self.id = header.cluster_id;
-                        self.members = members;
-                    }
                     if header.cluster_id == self.id {
                         self.token = self.token.take().or(token);
                         self.endpoints.push((header.member_id, url));
                     } else {
                         self.foreign.push(url.to_string());
+                        let side = within(PAGE_TIMEOUT, side_at(&self.access, &url, &members));
+                        self.foreign_sides.extend(side.await.ok());
                     }
                 }
                 Err(error) => self.failed.push((url, error.to_string())),

@@ -3,14 +3,9 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
-use laconic_history::{Act, ErrorKind, Event, Failures, Level, Link, Operation, Slice, Stock, Use};
+use laconic_history::{Act, ErrorKind, Event, Failures, Link, Operation, Slice, Use};
 use laconic_server::for_admin;
-
-use crate::etcd::metrics::{Metrics, label};
-use crate::etcd::roster::{Roster, parse_id};
-
-/// etcd keeps this many files for itself, and takes no connection beyond that.
-const RESERVED_FILES: u64 = 150;
+use laconic_sources::{Metrics, Roster, label, parse_id};
 
 /// The page at the end of a slice, and the rise of its values in that slice.
 pub struct Pages<'a> {
@@ -193,38 +188,5 @@ impl Pages<'_> {
                 ..Link::default()
             };
         }
-    }
-}
-
-/// Adds the levels on the `page` of a member to `slice`.
-pub fn add_levels(page: &Metrics, slice: &mut Slice) {
-    let difference = |more, less| Some(page.count(more)?.saturating_sub(page.count(less)?));
-    let size = "etcd_mvcc_db_total_size_in_bytes";
-    let files = page.count("process_max_fds").map(|files| files.saturating_sub(RESERVED_FILES));
-    let levels = [
-        (Stock::Quota, page.count(size), page.count("etcd_server_quota_backend_bytes")),
-        (Stock::FreePages, difference(size, "etcd_mvcc_db_total_size_in_use_in_bytes"), None),
-        (
-            Stock::History,
-            difference(
-                "etcd_debugging_mvcc_current_revision",
-                "etcd_debugging_mvcc_compact_revision",
-            ),
-            None,
-        ),
-        (Stock::Keys, page.count("etcd_debugging_mvcc_keys_total"), None),
-        (Stock::Watchers, page.count("etcd_debugging_mvcc_watcher_total"), None),
-        // It lacks the leases from before the member's start.
-        (
-            Stock::Leases,
-            difference("etcd_debugging_lease_granted_total", "etcd_debugging_lease_revoked_total"),
-            None,
-        ),
-        // All but a few dozen of its open files are connections.
-        (Stock::Connections, page.count("process_open_fds"), files),
-        (Stock::Memory, page.count("process_resident_memory_bytes"), None),
-    ];
-    for (stock, value, limit) in levels {
-        slice.levels.extend(value.map(|value| (stock, Level::new(value, limit.unwrap_or(0)))));
     }
 }

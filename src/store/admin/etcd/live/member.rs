@@ -9,12 +9,11 @@ use laconic_mvcc::api::StatusResponse;
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 use laconic_server::for_admin::Url;
+use laconic_sources::{Metrics, Roster, add_levels};
 
-use super::figures::{Pages, add_levels};
+use super::figures::Pages;
 use super::links::IDLE_BYTES;
 use super::probes::{Probes, Recent};
-use crate::etcd::metrics::Metrics;
-use crate::etcd::roster::Roster;
 
 /// Each new watcher is behind for a moment, so only this time of it counts.
 const LATE_WATCHERS: Micros = Micros::from_seconds(5);

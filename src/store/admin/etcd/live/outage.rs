@@ -6,11 +6,10 @@ use std::collections::BTreeSet;
 use laconic_history::counts::Peer;
 use laconic_history::{Etcd, Evidence, Quorum, unix_now};
 use laconic_server::for_admin::Url;
+use laconic_sources::{Metrics, Roster, label, parse_id};
 
 use super::cluster::{PAGE_TIMEOUT, metrics_url, within};
 use crate::connection::{self, Access, Credentials};
-use crate::etcd::metrics::{Metrics, label};
-use crate::etcd::roster::{Roster, parse_id};
 
 const PROBLEM: &str = "A member without a leader cannot check a login, so this answer has only \
                        what /metrics shows to everyone. That page has the members' IDs, but not \

@@ -5,10 +5,13 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
 use laconic_history::counts::{Observation, Peer, member_name};
-use laconic_history::{Absent, Etcd, Evidence, MemberHistory, Packed, Period, unix_now};
+use laconic_history::{
+    Absent, Etcd, Evidence, MemberHistory, Packed, Period, Side, Totals, unix_now,
+};
 use laconic_raft::Micros;
 use laconic_server::Failure;
 use laconic_server::for_admin::Url;
+use laconic_sources::{Metrics, Roster, member_of_alarm, totals};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
@@ -18,8 +21,6 @@ use super::links;
 use super::member::{Round, Sampled};
 use super::probes::{Probes, Recent, Target};
 use crate::connection;
-use crate::etcd::metrics::Metrics;
-use crate::etcd::roster::Roster;
 
 /// The length of a slice.
 const ROUND: Duration = Duration::from_secs(2);
@@ -37,6 +38,8 @@ struct State {
     roster: Roster,
     members: Vec<Sampled>,
     comparison: Comparison,
+    /// What each rank had counted before the first slice.
+    totals: BTreeMap<u8, Totals>,
     /// The time that the slices cover.
     sampled: Period,
     /// The highest committed index at its end.
@@ -158,6 +161,7 @@ impl State {
         self.sampled = Period::new(now, now);
         let pages = self.take_pages(pages);
         for (member, page) in self.members.iter_mut().zip(pages) {
+            self.totals.extend(page.as_ref().map(|page| (member.rank, totals(page, now))));
             member.page = page;
         }
         self.committed = self.members.iter().map(Sampled::committed).max().unwrap_or(0);
@@ -232,6 +236,29 @@ impl State {
         }
     }
 
+    fn corrupt_member(&self) -> Option<u8> {
+        let alarms = self.members.iter().filter_map(Sampled::status).flat_map(|it| it.errors);
+        let id = alarms.filter(|it| it.contains("CORRUPT")).find_map(|it| member_of_alarm(&it))?;
+        self.members.iter().find(|member| member.peer.id == id).map(|member| member.rank)
+    }
+
+    /// The side of each member, if the cluster is split.
+    fn sides(&self) -> Vec<Side> {
+        let mut sides = self.cluster.foreign_sides.clone();
+        sides.extend(self.members.iter().filter_map(|member| {
+            let header = member.status()?.header?;
+            let name = member_name(&member.peer.name, member.peer.id);
+            Some(Side { cluster: header.cluster_id, name, revision: header.revision })
+        }));
+        if sides.iter().all(|side| side.cluster == self.cluster.id) {
+            return Vec::new();
+        }
+
+        sides.sort();
+        sides.dedup_by_key(|side| (side.cluster, side.name.clone()));
+        sides
+    }
+
     fn summary(&self) -> Etcd {
         let pages = || self.members.iter().filter_map(|member| member.page.as_ref());
         let seconds =
@@ -257,6 +284,9 @@ impl State {
             was_never_compacted: compacted.max() == Some(0),
             earlier_elections: elections.max().filter(|(changes, _)| *changes > 0),
             diverged: self.comparison.diverged(),
+            corrupt_member: self.corrupt_member(),
+            sides: self.sides(),
+            totals: self.totals.clone(),
             ..Etcd::default()
         }
     }
@@ -337,6 +367,7 @@ impl Sampler {
             roster: Roster::default(),
             members: Vec::new(),
             comparison: Comparison::default(),
+            totals: BTreeMap::new(),
             sampled: Period::default(),
             committed: 0,
             had_moved_leader: false,

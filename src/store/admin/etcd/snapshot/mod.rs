@@ -44,6 +44,8 @@ pub struct Snapshot {
     /// What is wrong with the file.
     damage: Option<String>,
     name: String,
+    /// Whether it is in a data folder with a WAL.
+    has_wal: bool,
 }
 
 /// The bytes that a copy in `folder` must leave free, and those that are free now.
@@ -90,7 +92,10 @@ impl Snapshot {
         let scratch = std::env::temp_dir();
         // A file that is not packed needs no room, and no such folder.
         let reserve = room(&scratch).map_or(0, |(reserve, _)| reserve);
-        Snapshot::read(&path.display().to_string(), unpack_leaving(path, &scratch, reserve)?)
+        let file = unpack_leaving(path, &scratch, reserve)?;
+
+        let has_wal = path.with_file_name("..").join("wal").is_dir();
+        Ok(Snapshot { has_wal, ..Snapshot::read(&path.display().to_string(), file)? })
     }
 
     /// Reads as much of `file` as is intact. Messages call it `name`.
@@ -125,7 +130,7 @@ impl Snapshot {
         contents.has_times = writes.has_times();
         let slices = writes.into_slices(unix_now().since(Micros(age.as_micros() as u64)));
         let alarms = alarms.iter().map(|active| active.alarm).collect();
-        Ok(Snapshot { contents, slices, alarms, damage, name: name.to_owned() })
+        Ok(Snapshot { contents, slices, alarms, damage, name: name.to_owned(), has_wal: false })
     }
 }
 
@@ -161,7 +166,7 @@ fn count_versions(
 /// Adds `snapshot` to `evidence`. Beside a running cluster or its logs, it only adds who has
 /// written what, because those know the present.
 pub fn add_snapshot(evidence: &mut Evidence, snapshot: Snapshot) {
-    let Snapshot { contents, mut slices, alarms, damage, name } = snapshot;
+    let Snapshot { contents, mut slices, alarms, damage, name, has_wal } = snapshot;
     if evidence.members.is_empty() {
         let last = slices.last_mut().expect("a snapshot has a slice");
         let time_if = |kind| if alarms.contains(&kind) { last.period.length().0 } else { 0 };
@@ -204,5 +209,6 @@ pub fn add_snapshot(evidence: &mut Evidence, snapshot: Snapshot) {
     });
     let etcd = evidence.etcd.get_or_insert_default();
     etcd.was_never_compacted |= etcd.sampled.is_none() && contents.compacted.is_none();
+    etcd.has_unread_wal = has_wal;
     etcd.contents = Some(contents);
 }

@@ -8,7 +8,7 @@ pub struct Roster(Vec<u64>);
 
 impl Roster {
     /// Beyond this many members, all share the last rank.
-    const MAX_MEMBERS: usize = 250;
+    pub(crate) const MAX_MEMBERS: usize = 250;
 
     /// The ranks that `evidence` has given already.
     pub fn of(evidence: &Evidence) -> Roster {
@@ -20,6 +20,7 @@ impl Roster {
         Roster(ids)
     }
 
+    /// The rank of the member with this `id`. A new member gets the next one.
     pub fn rank_of(&mut self, id: u64) -> u8 {
         let known = self.0.iter().position(|known| *known == id);
         if known.is_none() && self.0.len() < Roster::MAX_MEMBERS {
@@ -32,4 +33,10 @@ impl Roster {
 /// A member's ID, as etcd's metrics and logs write it.
 pub fn parse_id(text: &str) -> Option<u64> {
     u64::from_str_radix(text, 16).ok().filter(|id| *id != 0)
+}
+
+/// The member in the `text` of an alarm. Only there does etcd write an ID in decimal digits.
+pub fn member_of_alarm(text: &str) -> Option<u64> {
+    let digits = text.split_once("memberID:")?.1.split_whitespace().next()?;
+    digits.parse().ok().filter(|id| *id != 0)
 }

@@ -3,37 +3,29 @@
 use std::collections::BTreeMap;
 
 use laconic_history::Work;
+use laconic_instruments::metrics::exposition;
 
-use super::roster::parse_id;
+use crate::roster::parse_id;
 
 /// The values on one page, by their name and then by the text of their labels.
 #[derive(Clone, Default)]
 pub struct Metrics(BTreeMap<String, BTreeMap<String, f64>>);
 
-/// The value of the label `name` in `labels`. None of those that are read contains a comma.
+/// The value of the label `name` in `labels`; empty if there is none.
 pub fn label<'a>(labels: &'a str, name: &str) -> &'a str {
-    let value = |pair: &'a str| pair.strip_prefix(name)?.strip_prefix("=\"")?.strip_suffix('"');
-    labels.split(',').find_map(value).unwrap_or_default()
-}
-
-fn parse_line(line: &str) -> Option<(&str, &str, f64)> {
-    let (name, labels, rest) = match line.split_once('{') {
-        Some((name, rest)) => rest.rsplit_once('}').map(|(labels, rest)| (name, labels, rest))?,
-        None => line.split_once(' ').map(|(name, rest)| (name, "", rest))?,
-    };
-    let value: f64 = rest.split_whitespace().next()?.parse().ok()?;
-    value.is_finite().then_some((name, labels, value))
+    exposition::label(labels, name).unwrap_or_default()
 }
 
 impl Metrics {
+    /// The values in the text of a `page`.
     pub fn parse(page: &str) -> Metrics {
-        let mut all = BTreeMap::<String, BTreeMap<String, f64>>::new();
         // Most lines count the errors that gRPC's methods never had.
-        let is_needed = |line: &&str| {
-            !(line.starts_with('#') || (line.starts_with("grpc_") && line.ends_with(" 0")))
-        };
-        for (name, labels, value) in page.lines().filter(is_needed).filter_map(parse_line) {
-            all.entry(name.to_owned()).or_default().insert(labels.to_owned(), value);
+        let lines = page.lines().filter(|it| !(it.starts_with("grpc_") && it.ends_with(" 0")));
+        let samples = lines.flat_map(exposition::samples).filter(|(_, value)| value.is_finite());
+
+        let mut all = BTreeMap::<String, BTreeMap<String, f64>>::new();
+        for (series, value) in samples {
+            all.entry(series.name).or_default().insert(series.labels, value);
         }
         Metrics(all)
     }
@@ -77,6 +69,25 @@ impl Metrics {
         let exceeded = buckets.filter(|(_, count)| (*count as u64) < samples);
         let bounds = exceeded.filter_map(|(labels, _)| label(labels, "le").parse::<f64>().ok());
         bounds.filter(|bound| bound.is_finite()).fold(0.0, f64::max)
+    }
+
+    /// The jobs in the histogram `name` that took longer than `bound_us`. Each counts with the
+    /// lower bound of its bucket.
+    pub fn work_above(&self, name: &str, bound_us: u64) -> Work {
+        let bucket = |(labels, count)| {
+            let seconds: f64 = label(labels, "le").parse().ok()?;
+            Some(((seconds * 1e6).round() as u64, count as u64))
+        };
+        let mut buckets = Vec::from_iter(self.series(&format!("{name}_bucket")).filter_map(bucket));
+        buckets.retain(|(upper_us, _)| *upper_us >= bound_us);
+        buckets.sort_unstable();
+
+        let mut work = Work::default();
+        for pair in buckets.windows(2).filter(|pair| pair[1].1 > pair[0].1) {
+            let (longest_us, count) = (pair[0].0, pair[1].1 - pair[0].1);
+            work.merge(&Work { count, time_us: count.saturating_mul(longest_us), longest_us });
+        }
+        work
     }
 
     /// The jobs in a histogram of seconds. The longest one took at least as long as this says.

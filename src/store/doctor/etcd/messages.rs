@@ -1,0 +1,128 @@
+//! The table of etcd's messages, which is in `messages.toml`.
+
+use std::sync::LazyLock;
+
+use aho_corasick::AhoCorasick;
+use laconic_history::{LogLevel, Remark};
+use serde::Deserialize;
+
+use super::procedures::Procedure;
+use crate::kind::Kind;
+
+/// What a message says about its member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Effect {
+    /// A healthy member logs it too.
+    Harmless,
+    /// It has many causes, so it is a trouble only if no other trouble explains it.
+    Hint,
+    /// It names a cause by itself.
+    Fault,
+    /// The member has no leader.
+    Leaderless,
+    /// The process ends, whatever the level of the line is.
+    Stop,
+    /// It says why a process ends. In a line that is not fatal, these words mean something else.
+    Ending,
+}
+
+/// The messages that have one cause.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Row {
+    /// Saved evidence refers to the row by this name.
+    pub name: String,
+    /// The versions of etcd that write some of these messages.
+    pub versions: String,
+    /// What they say about their member.
+    pub effect: Effect,
+    /// Parts of "message: error". `*` stands for any text.
+    pub(crate) patterns: Vec<String>,
+    /// Whether etcd logs them as mere information.
+    #[serde(default)]
+    is_info: bool,
+    /// Fewer lines in a row are part of normal work.
+    #[serde(default)]
+    pub(crate) min_lines: u64,
+    /// The trouble that they are reported as.
+    pub trouble: Option<Kind>,
+    /// The cause. `procedures::fill` lists the names that may stand in braces.
+    pub(crate) cause: String,
+    /// What to do first.
+    #[serde(default)]
+    pub(crate) steps: Vec<String>,
+    /// The steps that follow, and that several rows share.
+    pub(crate) procedure: Option<Procedure>,
+}
+
+static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
+    #[derive(Deserialize)]
+    struct Table {
+        row: Vec<Row>,
+    }
+    toml::from_str::<Table>(include_str!("messages.toml")).expect("a test reads the table").row
+});
+
+/// Finds all patterns at once.
+struct Finder {
+    /// The part of each pattern before its `*`.
+    starts: AhoCorasick,
+    /// The row and the rest of each pattern.
+    rests: Vec<(&'static Row, &'static str)>,
+}
+
+static FINDER: LazyLock<Finder> = LazyLock::new(|| {
+    let (mut starts, mut rests) = (Vec::new(), Vec::new());
+    for row in Row::all() {
+        for pattern in &row.patterns {
+            let (start, rest) = pattern.split_once('*').unwrap_or((pattern, ""));
+            starts.push(start);
+            rests.push((row, rest));
+        }
+    }
+
+    let starts = AhoCorasick::builder().ascii_case_insensitive(true).build(starts);
+    Finder { starts: starts.expect("the patterns are few"), rests }
+});
+
+impl Row {
+    /// The name of the row for a member without a leader.
+    pub const NO_LEADER: &str = "no_leader";
+    /// The name of the row for a start that does not end. No line says that.
+    pub const NEVER_READY: &str = "never_ready";
+
+    pub(crate) fn all() -> &'static [Row] {
+        &ROWS
+    }
+
+    /// The row of `remark`, if it has one.
+    pub fn of(remark: &Remark) -> Option<&'static Row> {
+        let name = remark.row.as_ref()?;
+        Row::all().iter().find(|row| row.name == *name)
+    }
+
+    /// The first row that fits a line with this `text` and `level`.
+    pub fn find(text: &str, level: LogLevel) -> Option<&'static Row> {
+        let fitting = FINDER.starts.find_overlapping_iter(text).filter(|found| {
+            let (row, rest) = FINDER.rests[found.pattern().as_usize()];
+            row.applies_at(level) && text[found.end()..].contains(rest)
+        });
+        fitting.map(|found| found.pattern().as_usize()).min().map(|first| FINDER.rests[first].0)
+    }
+
+    fn applies_at(&self, level: LogLevel) -> bool {
+        match level {
+            LogLevel::Info => self.is_info,
+            LogLevel::Unstated => true,
+            LogLevel::Warning | LogLevel::Error => self.effect != Effect::Ending,
+            LogLevel::Fatal => matches!(self.effect, Effect::Fault | Effect::Stop | Effect::Ending),
+        }
+    }
+
+    /// Whether the process ends after these messages.
+    pub const fn ends_process(&self) -> bool {
+        matches!(self.effect, Effect::Stop | Effect::Ending)
+    }
+}

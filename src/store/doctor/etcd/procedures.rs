@@ -1,0 +1,121 @@
+//! The steps that several of etcd's troubles share. A step that changes something comes after its
+//! precondition, and a value that the doctor does not know stays a word in capitals.
+
+use laconic_history::Setup;
+use laconic_history::counts::bytes_of;
+use serde::Deserialize;
+
+use crate::advice::{Advice, quoted};
+use crate::context::Context;
+
+/// A series of steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display, strum::EnumIter)]
+#[serde(rename_all = "snake_case")]
+pub enum Procedure {
+    /// Gives a member new data from the others.
+    Replace,
+    /// Gives the only member new data from a backup.
+    Restore,
+    /// Goes on with one survivor of a lost majority.
+    Recover,
+    /// Makes one cluster of two.
+    Reunite,
+    /// Tells the causes of slowness apart.
+    Measure,
+}
+
+pub const TEST_DISK: &str = "Test the disk: `iostat -x 1` should show writes below 10 ms. If they \
+    take longer, give etcd a faster disk of its own.";
+pub const TEST_CPU: &str = "Test the CPU: look with `top` for other load, stolen time and \
+    swapping, and check for a CPU limit on etcd's container.";
+pub const TEST_NETWORK: &str =
+    "Test the network: `ping HOST` between the members should take a few ms, and lose nothing.";
+
+const REPLACE: &[&str] = &[
+    "Point ETCDCTL_ENDPOINTS at the other members, and check with `etcdctl endpoint health` that \
+     they are a healthy majority. If they are not, or there are none, go to the last step.",
+    "Stop {member}. If it has data, keep them as a copy with \
+     `mv {folder}/member {folder}/member.old`, and do the same with a separate --wal-dir.",
+    "If `etcdctl member list` still shows it, run `etcdctl member remove {id}`.",
+    "Run `etcdctl member add {name} --peer-urls={url}`.",
+    "Start {member} with `--initial-cluster-state=existing`, and with the --initial-cluster that \
+     the last command has printed.",
+    "Only without a healthy majority: stop all members, and copy their data folders. Start the \
+     most current intact member once with --force-new-cluster. If none is intact, run \
+     `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER`, which loses all later writes.",
+];
+const RESTORE: &[&str] = &[
+    "Stop {member}, and keep its data folder as it is, because no other member has these data.",
+    "Check your latest backup with `etcdutl snapshot status BACKUP`. Without a backup, try a copy \
+     of member/snap/db, and restore it with --skip-hash-check.",
+    "Run `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER --name={name} \
+     --initial-cluster={name}={url} --initial-advertise-peer-urls={url}`, and start {member} on \
+     that folder. All later writes are lost.",
+];
+const RECOVER: &[&str] = &[
+    "Go on only if a majority is lost for good, and make sure that those members stay off. If \
+     several members survive, stop them all, and take the next steps only at the one with the \
+     highest Raft index.",
+    "Stop {member}. If its disk has room, copy its data with `cp -a {folder} {folder}.copy`, and \
+     otherwise to another disk.",
+    "Start {member} once with `--force-new-cluster`, and then remove that flag. k3s and RKE2 call \
+     it --cluster-reset. Writes that only the lost members had are gone.",
+    "Add new members one at a time, each with an empty data folder.",
+];
+const REUNITE: &[&str] = &[
+    "Compare the revisions and sizes of both sides with `etcdctl endpoint status -w fields`, and \
+     keep clients away from the side with the wrong data.",
+    "Save a backup of each side, with `etcdctl snapshot save FILE`.",
+    "The side with the right data needs a healthy majority. There, replace each other member with \
+     `etcdctl member remove ID` and `etcdctl member add NAME --peer-urls=URL`. Start it with an \
+     empty folder and --initial-cluster-state=existing.",
+];
+
+impl Procedure {
+    pub(crate) const fn steps(self) -> &'static [&'static str] {
+        match self {
+            Procedure::Replace => REPLACE,
+            Procedure::Restore => RESTORE,
+            Procedure::Recover => RECOVER,
+            Procedure::Reunite => REUNITE,
+            Procedure::Measure => &[TEST_DISK, TEST_CPU, TEST_NETWORK],
+        }
+    }
+
+    /// Its steps for the member with this `rank`.
+    pub(crate) fn advice(self, context: &Context, rank: u8) -> Advice {
+        let is_single = context.etcd().is_some_and(|etcd| etcd.is_single);
+        let steps = match self {
+            Procedure::Replace if is_single => RESTORE,
+            Procedure::Measure if is_single => &[TEST_DISK, TEST_CPU],
+            _ => self.steps(),
+        };
+        steps.iter().map(|step| fill_for(context, rank, None, step)).collect()
+    }
+}
+
+/// `text` with values in place of its names in braces. A value is never searched for names.
+pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &Setup) -> String {
+    let word = |value: &Option<String>, unknown: &str| match value {
+        Some(value) if !value.starts_with('-') => quoted(&bytes_of(value)),
+        _ => unknown.to_owned(),
+    };
+    let part = |(place, part): (usize, &str)| match part {
+        _ if place % 2 == 0 => part.to_owned(),
+        "member" => member.to_owned(),
+        "peer" => peer.unwrap_or("another member").to_owned(),
+        "id" => setup.id.map_or("ID".to_owned(), |id| format!("{id:x}")),
+        "name" => word(&setup.name, "NAME"),
+        "folder" => word(&setup.folder, "DATA_FOLDER"),
+        "url" => word(&setup.peer_url, "PEER_URL"),
+        _ => unreachable!("the test of the manual fills in every text"),
+    };
+    text.split(['{', '}']).enumerate().map(part).collect()
+}
+
+/// `text` about the member with this `rank`, and perhaps about a `peer`.
+pub fn fill_for(context: &Context, rank: u8, peer: Option<u8>, text: &str) -> String {
+    let setup = context.etcd().and_then(|etcd| etcd.setups.get(&rank)).cloned();
+    let peer = peer.map(|peer| context.name(peer));
+    fill(text, &context.name(rank), peer.as_deref(), &setup.unwrap_or_default())
+}

@@ -1,0 +1,249 @@
+//! Makes suspects of the warnings and errors in etcd's logs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use laconic_budget::words::counted;
+use laconic_history::{ErrorKind, Etcd, LogLevel, Period, Remark};
+use serde::Serialize;
+
+use super::messages::{Effect, Row};
+use super::procedures::fill_for;
+use crate::advice::Advice;
+use crate::context::{Context, GAP, SECOND};
+use crate::kind::Kind;
+use crate::suspect::{Occurrence, Resource, Severity, Suspect};
+use crate::thresholds::UNKNOWN_WARNINGS;
+
+/// The remarks of the period.
+pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a Remark> {
+    etcd.remarks.iter().filter(|remark| period_of(context, remark).overlaps(context.period))
+}
+
+/// Whether `remark` held at the end of its log, and no sample knows better.
+pub fn goes_on(context: &Context, remark: &Remark) -> bool {
+    let sampled = context.etcd().and_then(|etcd| etcd.sampled);
+    remark.is_open && sampled.is_none_or(|it| context.during(remark.rank, it).is_empty())
+}
+
+/// When `remark` held.
+pub fn period_of(context: &Context, remark: &Remark) -> Period {
+    let mut period = remark.period;
+    if goes_on(context, remark) {
+        period.until = period.until.max(context.period.until);
+    }
+    period
+}
+
+/// Whether another member had a leader after the last line of `remark`.
+pub fn have_others_a_leader(context: &Context, remark: &Remark) -> bool {
+    let moment = Period::new(remark.period.until.since(SECOND), remark.period.until + GAP);
+    let others = context.members().filter(|member| member.state.rank != remark.rank);
+    let mut leaders = others.filter_map(|member| member.during(moment).last()?.standing.leader);
+    leaders.any(|leader| leader != remark.rank)
+}
+
+/// A sentence that quotes `remark`.
+pub fn quotation(context: &Context, remark: &Remark) -> String {
+    let (name, quote) = (context.name(remark.rank), &remark.quote);
+    match remark.count {
+        _ if quote.is_empty() => String::new(),
+        1 => format!("{name} wrote: \"{quote}\"."),
+        count => format!("{name} wrote {} like: \"{quote}\".", counted(count, "line", "lines")),
+    }
+}
+
+fn plain_suspect(context: &Context, kind: Kind, remark: &Remark) -> Suspect {
+    let culprit = remark.peer.unwrap_or(remark.rank);
+    let mut suspect = Suspect::warning(kind, context.name(culprit), period_of(context, remark));
+    suspect.members = vec![culprit];
+    suspect
+}
+
+fn known(context: &Context, remark: &Remark, row: &Row) -> Option<Suspect> {
+    let filled = |text: &String| fill_for(context, remark.rank, remark.peer, text);
+    let mut suspect = plain_suspect(context, row.trouble?, remark);
+    suspect.subject.clone_from(&row.name);
+    suspect.is_shared = remark.level < LogLevel::Fatal;
+    suspect.words = filled(&row.cause);
+    suspect.add(&quotation(context, remark));
+
+    suspect.advice = row.steps.iter().map(filled).collect();
+    if let Some(procedure) = row.procedure {
+        suspect.advice.extend(&procedure.advice(context, remark.rank));
+    }
+    if matches!(suspect.kind, Kind::CertificateExpired | Kind::ClockSkew) {
+        suspect.errors = &[ErrorKind::Tls];
+    }
+
+    // An excerpt has no room for many lines.
+    let is_excerpt = context.etcd().is_some_and(|it| it.is_inconclusive && it.sampled.is_none());
+    (remark.count >= row.min_lines || is_excerpt).then_some(suspect)
+}
+
+fn unknown_ending(context: &Context, remark: &Remark) -> Suspect {
+    let name = context.name(remark.rank);
+    let mut suspect = plain_suspect(context, Kind::Crash, remark);
+    suspect.subject.clone_from(&remark.quote);
+    suspect.words = format!("{name} has ended with an error that the doctor does not know.");
+    suspect.add(&quotation(context, remark));
+    suspect.advice = Advice::from([
+        format!("Copy the data folder of {name}, and delete nothing in it."),
+        "Search etcd's issues for this error. A panic is often a bug that a later patch release \
+         has fixed."
+            .to_owned(),
+    ]);
+    suspect
+}
+
+/// Marks the member of `remark` as one that does not serve.
+fn add_downtime(context: &Context, remark: &Remark, suspect: &mut Suspect) {
+    suspect.resource = Resource::Process(remark.rank);
+    suspect.occurrences[0].delay = Occurrence::ENDLESS;
+    if !goes_on(context, remark) {
+        suspect.add("The member has run again since then.");
+        if Row::of(remark).is_some() {
+            suspect.advice = "Nothing now.".into();
+        }
+        return;
+    }
+
+    suspect.harm = format!("{} serves no client.", context.name(remark.rank));
+    if !have_others_a_leader(context, remark) {
+        suspect.severity = Some(Severity::Hurt);
+    }
+}
+
+/// The suspect of a `remark` that names a cause, or has ended a process.
+fn cause(context: &Context, remark: &Remark) -> Option<Suspect> {
+    let is_fatal = remark.level == LogLevel::Fatal;
+    let mut suspect = match Row::of(remark) {
+        Some(row) if is_fatal || row.effect == Effect::Fault => known(context, remark, row)?,
+        None if is_fatal => unknown_ending(context, remark),
+        _ => return None,
+    };
+
+    if is_fatal || suspect.kind == Kind::FailedStart {
+        add_downtime(context, remark, &mut suspect);
+    }
+    Some(suspect)
+}
+
+/// Whether `other` shows only from outside what `cause` explains.
+fn is_effect(other: &Suspect, cause: &Suspect) -> bool {
+    let is_same_member = other.members.iter().any(|rank| cause.members.contains(rank));
+    let fits = match other.kind {
+        Kind::MissingMember | Kind::PeerUnreachable | Kind::Partition => is_same_member,
+        Kind::Crash | Kind::Restart => other.resource == cause.resource,
+        Kind::MemberRemoved => cause.kind == other.kind && cause.culprit == other.culprit,
+        Kind::CorruptCluster => cause.kind == other.kind,
+        _ => false,
+    };
+    fits && other.was_seen_in(cause.span().widened(SECOND, SECOND))
+}
+
+/// Adds the causes that the logs name. They replace the suspects that only see their effects.
+pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
+    // The lines that name the other member say more, so they become the main suspects.
+    let mut remarks = Vec::from_iter(during(context, etcd));
+    remarks.sort_by_key(|remark| remark.peer.is_none());
+    let mut causes = Vec::<Suspect>::new();
+    for remark in remarks {
+        let Some(cause) = cause(context, remark) else { continue };
+        let says_more = |other: &Suspect| {
+            let is_same = other.subject == cause.subject || other.kind == Kind::CertificateExpired;
+            is_same && other.was_seen_in(cause.span().widened(GAP, GAP))
+        };
+        let is_of_link = matches!(cause.kind, Kind::PeerUnreachable | Kind::SplitCluster);
+        if !(is_of_link && remark.peer.is_none() && causes.iter().any(says_more)) {
+            causes.push(cause);
+        }
+    }
+    if suspects.iter().any(|suspect| suspect.kind == Kind::SplitCluster) {
+        causes.retain(|cause| cause.kind != Kind::SplitCluster);
+    }
+
+    for cause in &mut causes {
+        for effect in Vec::from_iter(suspects.extract_if(.., |other| is_effect(other, cause))) {
+            if cause.resource == Resource::None {
+                cause.resource = effect.resource;
+            }
+            cause.occurrences.extend(effect.occurrences);
+        }
+        cause.occurrences.sort_by_key(|occurrence| occurrence.period);
+    }
+    suspects.extend(causes);
+}
+
+fn unknown(context: &Context, remark: &Remark) -> Suspect {
+    let mut suspect = plain_suspect(context, Kind::UnknownMessages, remark);
+    suspect.subject.clone_from(&remark.quote);
+    suspect.words = quotation(context, remark);
+    suspect.advice = "Read the log around these lines, and search etcd's issues for them.".into();
+    if remark.level < LogLevel::Error && remark.count < UNKNOWN_WARNINGS {
+        suspect.severity = Some(Severity::Note);
+    }
+    suspect
+}
+
+/// The suspects of the hints and unknown messages that none of the `reported` suspects explains.
+pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec<Suspect> {
+    let suspect = |remark: &Remark| {
+        let near = period_of(context, remark).widened(SECOND + SECOND, SECOND + SECOND);
+        let mut causes = reported.iter().filter(|suspect| suspect.was_seen_in(near));
+        let is_serious = |it: &&Suspect| it.concern() != Some(Severity::Note);
+        match Row::of(remark) {
+            // An orderly restart explains only what ends with it.
+            Some(row) if row.effect == Effect::Hint => {
+                let is_restart =
+                    |it: &Suspect| matches!(it.kind, Kind::Restart | Kind::MissingMember);
+                let is_explained =
+                    causes.any(|it| is_serious(it) || (is_restart(it) && !remark.is_open));
+                known(context, remark, row).filter(|_| !is_explained)
+            }
+            Some(_) => None,
+            None => (!causes.any(is_serious)).then(|| unknown(context, remark)),
+        }
+    };
+    during(context, etcd).filter(|it| it.level < LogLevel::Fatal).filter_map(suspect).collect()
+}
+
+/// The lines of one member with one message that names no cause.
+#[derive(Clone, Debug, Serialize)]
+pub struct MessageCount {
+    /// That member.
+    pub member: String,
+    /// One of the lines.
+    pub quote: String,
+    /// How many there are.
+    pub count: u64,
+    /// From the first to the last.
+    pub period: Period,
+}
+
+/// The warnings and errors that name no cause: first the unknown errors, and then the commonest.
+pub fn other_messages(context: &Context, etcd: &Etcd) -> Vec<MessageCount> {
+    let is_other = |it: &&Remark| {
+        let names_no_cause = Row::of(it).is_none_or(|row| row.effect == Effect::Hint);
+        names_no_cause && it.level < LogLevel::Fatal && !it.quote.is_empty()
+    };
+    let mut counts = BTreeMap::new();
+    for remark in during(context, etcd).filter(is_other) {
+        let Remark { rank, row, level, quote, period, .. } = remark;
+        let is_unknown_error = row.is_none() && *level == LogLevel::Error;
+        let new = MessageCount {
+            member: context.name(*rank),
+            quote: quote.clone(),
+            count: 0,
+            period: *period,
+        };
+        let sum =
+            counts.entry((is_unknown_error, rank, row.as_ref().unwrap_or(quote))).or_insert(new);
+        sum.count += remark.count;
+        sum.period = sum.period.joined(*period);
+    }
+
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|((is_unknown_error, ..), sum)| Reverse((*is_unknown_error, sum.count)));
+    counts.into_iter().map(|(_, sum)| sum).collect()
+}

@@ -1,0 +1,203 @@
+//! Finds the texts in files, folders and archives. No path in an archive is ever written to.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::path::{Path, PathBuf};
+
+use flate2::read::MultiGzDecoder;
+use laconic_mvcc::etcd_file::is_database;
+use laconic_util::text_file::{Stream, open_text, printable};
+use tempfile::NamedTempFile;
+use zip::ZipArchive;
+
+/// The layers of gzip, tar and zip around a text, besides the gzip of the file itself.
+const MAX_LAYERS: usize = 6;
+const MAX_FOLDER_DEPTH: usize = 32;
+const MAX_FILES: u64 = 200_000;
+/// The bytes that all layers of all archives may yield.
+const MAX_UNPACKED_BYTES: u64 = 16 << 30;
+/// A zip or a text in UTF-16 needs a temporary file if it is inside an archive.
+const MAX_COPY_BYTES: u64 = 256 << 20;
+/// Enough of a file to tell its kind.
+const START_BYTES: u64 = 4_096;
+
+/// Something that was given to the doctor, and may have logs of etcd.
+pub enum LogSource {
+    /// A file or a pipe, as `open_text` has opened it.
+    File(PathBuf, Stream),
+    /// A folder.
+    Folder(PathBuf),
+}
+
+/// One text that was found.
+pub struct Text<'a> {
+    /// Its path, which leads through the archives around it.
+    pub path: &'a Path,
+    /// Whether it was given by itself.
+    pub is_given: bool,
+    pub content: &'a mut dyn BufRead,
+}
+
+fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    content.take(START_BYTES).read_to_end(&mut start)?;
+    Ok(start)
+}
+
+/// Whether `path` is an intact zip that holds more than a snapshot.
+pub fn is_zip_of_logs(path: &Path) -> bool {
+    // Opening a pipe again could wait for ever.
+    let file = path.is_file().then(|| File::open(path).ok()).flatten();
+    let Some(mut archive) = file.and_then(|file| ZipArchive::new(file).ok()) else { return false };
+    (0..archive.len()).any(|index| {
+        let start = archive.by_index(index).ok().and_then(|mut entry| start_of(&mut entry).ok());
+        start.is_some_and(|start| !start.is_empty() && !is_database(&start))
+    })
+}
+
+fn temporary_copy(content: &mut dyn Read) -> io::Result<NamedTempFile> {
+    let mut copy = NamedTempFile::new()?;
+    if io::copy(&mut content.take(MAX_COPY_BYTES), &mut copy)? == MAX_COPY_BYTES {
+        return Err(io::Error::other("it has over 256 MB, so unpack the archive around it first"));
+    }
+    Ok(copy)
+}
+
+/// Visits each text of one source.
+pub struct Search<'a> {
+    visit: &'a mut dyn FnMut(Text) -> io::Result<()>,
+    given: PathBuf,
+    /// Kubernetes has several links to each log.
+    seen: BTreeSet<PathBuf>,
+    files: u64,
+    unpacked_bytes: u64,
+    problems: Vec<String>,
+}
+
+impl Search<'_> {
+    /// Calls `visit` for each text in `source`. Returns a line for each part that cannot be read.
+    pub fn run(source: LogSource, visit: &mut dyn FnMut(Text) -> io::Result<()>) -> Vec<String> {
+        let (LogSource::File(path, _) | LogSource::Folder(path)) = &source;
+        let path = path.clone();
+        let mut search = Search {
+            visit,
+            given: path.clone(),
+            seen: BTreeSet::new(),
+            files: 0,
+            unpacked_bytes: 0,
+            problems: Vec::new(),
+        };
+
+        let result = match source {
+            LogSource::File(_, mut content) => search.file(&path, &mut content),
+            LogSource::Folder(_) => search.folder(&path, 0),
+        };
+        search.note(&path, result);
+        search.problems
+    }
+
+    fn note(&mut self, path: &Path, result: io::Result<()>) {
+        if let Err(error) = result {
+            self.problems.push(printable(&format!("{}: {error}", path.display())));
+        }
+    }
+
+    fn check_limits(&self) -> io::Result<()> {
+        if self.files >= MAX_FILES || self.unpacked_bytes >= MAX_UNPACKED_BYTES {
+            return Err(io::Error::other("the doctor stops after 200,000 files or 16 GB unpacked"));
+        }
+        Ok(())
+    }
+
+    fn folder(&mut self, folder: &Path, depth: usize) -> io::Result<()> {
+        if depth > MAX_FOLDER_DEPTH {
+            return Err(io::Error::other(format!("it is over {MAX_FOLDER_DEPTH} folders deep")));
+        }
+        let paths = fs::read_dir(folder)?.map(|entry| entry.map(|entry| entry.path()));
+        for path in paths.collect::<io::Result<BTreeSet<_>>>()? {
+            self.check_limits()?;
+            self.files += 1;
+            let result = if path.is_dir() && !path.is_symlink() {
+                self.folder(&path, depth + 1)
+            } else if path.is_file() && self.seen.insert(path.canonicalize()?) {
+                open_text(&path).and_then(|mut content| self.file(&path, &mut content))
+            } else {
+                continue;
+            };
+            self.note(&path, result);
+        }
+        Ok(())
+    }
+
+    fn file(&mut self, path: &Path, content: &mut dyn Read) -> io::Result<()> {
+        let is_zip = path.is_file() && start_of(&mut File::open(path)?)?.starts_with(b"PK\x03\x04");
+        if is_zip { self.zip(path, &File::open(path)?, 0) } else { self.content(path, content, 0) }
+    }
+
+    /// Reads `content`, which is inside this many `layers`.
+    fn content(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
+        let start = start_of(content)?;
+        let mut all = Cursor::new(&start).chain(content);
+        let is_given = path == self.given;
+        // A log can begin with zeros after it was truncated.
+        let is_binary = start.iter().skip_while(|byte| **byte == 0).any(|byte| *byte == 0);
+
+        match start[..] {
+            [0x1f, 0x8b, ..] => self.unpack(path, &mut MultiGzDecoder::new(all), layers),
+            [b'P', b'K', 3, 4, ..] => self.zip(path, temporary_copy(&mut all)?.as_file(), layers),
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+                let copy = temporary_copy(&mut all)?;
+                self.unpack(path, &mut open_text(copy.path())?, layers)
+            }
+            [0xfd, b'7', b'z', ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'B', b'Z', b'h', ..] => {
+                Err(io::Error::other("only gzip, tar and zip are read, so unpack it first"))
+            }
+            _ if start.get(257..262) == Some(b"ustar") => self.tar(path, &mut all, layers),
+            _ if is_binary && !is_given => Ok(()),
+            _ => (self.visit)(Text { path, is_given, content: &mut BufReader::new(all) }),
+        }
+    }
+
+    /// Reads what is inside one more layer.
+    fn unpack(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
+        if layers >= MAX_LAYERS {
+            return Err(io::Error::other(format!("it is packed more than {MAX_LAYERS} times")));
+        }
+        let allowed = MAX_UNPACKED_BYTES.saturating_sub(self.unpacked_bytes);
+        let mut limited = content.take(allowed);
+        let result = self.content(path, &mut limited, layers + 1);
+
+        self.files += 1;
+        self.unpacked_bytes += allowed - limited.limit();
+        result.and(self.check_limits())
+    }
+
+    fn tar(&mut self, path: &Path, content: &mut dyn Read, layers: usize) -> io::Result<()> {
+        for entry in tar::Archive::new(content.take(MAX_UNPACKED_BYTES)).entries()? {
+            self.check_limits()?;
+            let mut entry = entry?;
+            let inner = inside(path, &entry.path_bytes());
+            let result = self.unpack(&inner, &mut entry, layers);
+            self.note(&inner, result);
+        }
+        Ok(())
+    }
+
+    fn zip(&mut self, path: &Path, file: &File, layers: usize) -> io::Result<()> {
+        let mut archive = ZipArchive::new(file)?;
+        for index in 0..archive.len() {
+            self.check_limits()?;
+            let mut entry = archive.by_index(index)?;
+            let inner = inside(path, entry.name_raw());
+            let result = self.unpack(&inner, &mut entry, layers);
+            self.note(&inner, result);
+        }
+        Ok(())
+    }
+}
+
+/// What messages call the entry `name` of the `archive`.
+fn inside(archive: &Path, name: &[u8]) -> PathBuf {
+    archive.join(String::from_utf8_lossy(name).trim_start_matches('/'))
+}

@@ -1,0 +1,33 @@
+//! One line of etcd's log, whichever format it had.
+
+use std::borrow::Cow;
+
+use laconic_history::LogLevel;
+use laconic_raft::Micros;
+
+use super::fields::Fields;
+
+/// One line of etcd's log.
+pub struct Line<'a> {
+    /// The time that etcd has given it.
+    pub at: Option<Micros>,
+    pub level: LogLevel,
+    pub message: Cow<'a, str>,
+    pub fields: Fields<'a>,
+}
+
+impl Line<'_> {
+    /// A line without fields.
+    pub fn plain(at: Option<Micros>, level: LogLevel, message: &str) -> Line<'_> {
+        Line { at, level, message: message.into(), fields: Fields::default() }
+    }
+
+    /// Whether it is a function, a file or a heading in the stack that Go prints after a panic.
+    pub fn is_part_of_stack(&self) -> bool {
+        let is_frame = |word: &str| {
+            let is_call = word.contains('(') && (word.contains('.') || word.starts_with("panic("));
+            is_call || word.contains(".go:") || ["goroutine", "[signal", "created"].contains(&word)
+        };
+        self.level == LogLevel::Unstated && self.message.split(' ').next().is_some_and(is_frame)
+    }
+}

@@ -1,0 +1,62 @@
+//! Cuts a text into lines. An element of a JSON array is a line, and so is an indented object.
+
+use std::fmt;
+use std::io::{self, BufRead};
+
+use laconic_util::text_file::read_line;
+use serde::Deserializer;
+use serde::de::{SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+const MAX_LINE_BYTES: usize = 1 << 20;
+
+/// Hands on the elements of an array, so that only one is in memory.
+struct Elements<'a>(&'a mut dyn FnMut(&str));
+
+impl<'de> Visitor<'de> for Elements<'_> {
+    type Value = ();
+
+    fn expecting(&self, out: &mut fmt::Formatter) -> fmt::Result {
+        out.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut array: A) -> Result<(), A::Error> {
+        while let Some(element) = array.next_element::<Box<RawValue>>()? {
+            let joined = |_| element.get().lines().map(str::trim).collect();
+            self.0(&serde_json::from_str::<String>(element.get()).unwrap_or_else(joined));
+        }
+        Ok(())
+    }
+}
+
+/// Calls `visit` for each line of `text` that is not empty.
+pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
+    let mut marks = text.fill_buf()?.iter().filter(|byte| !byte.is_ascii_whitespace());
+    if let (Some(b'['), Some(b'{' | b'"')) = (marks.next(), marks.next()) {
+        serde_json::Deserializer::from_reader(&mut text).deserialize_seq(Elements(visit))?;
+    }
+
+    let (mut bytes, mut object) = (Vec::new(), String::new());
+    let broken = |error| io::Error::other(format!("it breaks off: {error}"));
+    while read_line(&mut text, &mut bytes, MAX_LINE_BYTES).map_err(broken)? {
+        // The strict check is several times as fast.
+        let line =
+            str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
+        // A paste can have the marks of Markdown.
+        let line = line.trim_start_matches(['\0', '\u{feff}', '*', '>', '`']).trim();
+
+        // jq puts each field on a line of its own.
+        if object.is_empty() && line.starts_with("\"level\": ") {
+            object.extend(["{", line]);
+        } else if !object.is_empty() {
+            object += line;
+            if line.starts_with('}') || object.len() > MAX_LINE_BYTES {
+                visit(&std::mem::take(&mut object));
+            }
+        } else if !line.is_empty() {
+            visit(line);
+        }
+        bytes.clear();
+    }
+    Ok(())
+}

@@ -1,0 +1,272 @@
+//! What a line of etcd's log says about its member's state and figures.
+
+use laconic_history::counts::{printable, printable_in_full};
+use laconic_history::{Act, ErrorKind, Failures, LogLevel, Operation, Setup, Sign, Step, Work};
+
+use super::message::{Message, host, quote};
+use super::request::{Request, main_step, operation_of};
+use crate::lines::Line;
+use crate::roster::{member_of_alarm, parse_id};
+
+/// A line that matters for a diagnosis.
+#[derive(Clone)]
+pub enum Entry {
+    Start {
+        quota: Option<u64>,
+        setup: Box<Setup>,
+    },
+    Setting(Box<Setup>),
+    /// The last start was the first with this data folder.
+    Founded,
+    Ready,
+    /// A check of its health has passed, so it has a leader.
+    Healthy,
+    /// The member was asked to stop.
+    Stop,
+    /// The leader's ID and its term; `None` if the member has lost its leader.
+    Leader(Option<(u64, u64)>),
+    /// A leader has asked a follower to take over.
+    Transfer,
+    PeerUp(u64),
+    PeerDown {
+        id: u64,
+        error: String,
+    },
+    /// A probe of that peer has failed. etcd repeats that every five seconds.
+    PeerUnhealthy {
+        id: u64,
+        error: String,
+    },
+    Added(u64),
+    Removed(u64),
+    SnapshotSent(u64),
+    Acted(Act),
+    Defragmented {
+        took_us: u64,
+        size: Option<(u64, u64)>,
+    },
+    /// The size of the database after a compaction, and the part that is in use.
+    Compacted(Option<(u64, u64)>),
+    /// The alarm NOSPACE is raised, perhaps with the size of the quota.
+    QuotaExceeded(Option<u64>),
+    /// That alarm is still active.
+    NoSpace,
+    NoSpaceDisarmed,
+    /// The alarm CORRUPT is active, perhaps with the member whose data differ.
+    Corrupt(Option<u64>),
+    CorruptDisarmed,
+    SlowSyncs(Work),
+    LateHeartbeat(u64),
+    ClockDrift {
+        id: u64,
+        drift_us: u64,
+    },
+    Slow(Box<Request>),
+    /// The longest step of a slow request, and its time.
+    Traced(Step, u64),
+    Failed(Box<Failures>),
+    Said(Message),
+    /// A line about a request, which adds nothing to its other lines.
+    Repeat,
+    /// Any other line. It shows that the process was running, and no more.
+    Other,
+}
+
+/// The text of an error, without the times that Go adds to that of a certificate.
+fn error_text(text: &str) -> String {
+    if text.contains("has expired or is not yet valid") {
+        let is_early = text.contains(" is before ");
+        return if is_early { "certificate not valid yet" } else { "certificate expired" }
+            .to_owned();
+    }
+    quote(text)
+}
+
+/// The kind of an error that a request has ended with, if the cluster has caused it.
+fn kind_of(error: &str) -> Option<ErrorKind> {
+    let kinds = [
+        ("etcdserver: no space", ErrorKind::NoSpace),
+        ("space exceeded", ErrorKind::NoSpace),
+        ("corrupt cluster", ErrorKind::Corrupt),
+        ("deadline exceeded", ErrorKind::TimedOut),
+        ("timed out", ErrorKind::TimedOut),
+        ("leader changed", ErrorKind::Unavailable),
+        ("no leader", ErrorKind::Unavailable),
+    ];
+    kinds.into_iter().find(|(phrase, _)| error.contains(phrase)).map(|(_, kind)| kind)
+}
+
+/// The request in `line`, if it has failed through the cluster's fault.
+fn failure(line: &Line) -> Option<Entry> {
+    let (response, error) = (line.fields.text("response"), line.fields.text("error"));
+    let error =
+        Some(response.strip_prefix("error:").unwrap_or(&error)).filter(|it| !it.is_empty())?;
+    let (kind, text, operation) = (kind_of(error)?, error_text(error), operation_of(line));
+    Some(Entry::Failed(Failures { kind, text, operation, ..Failures::default() }.into()))
+}
+
+/// A client's connection that has failed in its handshake. One that just closes is a probe.
+fn rejection(line: &Line) -> Option<Entry> {
+    let text = error_text(&line.fields.text("error"));
+    Sign::of(&text).filter(|it| it.is_about_certificates() || *it == Sign::WrongScheme)?;
+    let who = printable(host(&line.fields.text("remote-addr")).as_bytes());
+    let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
+    Some(Entry::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into()))
+}
+
+/// A line of the Raft library, whose facts are in its message.
+fn of_raft(message: &str) -> Option<Entry> {
+    if message.contains("MsgTimeoutNow") {
+        return Some(Entry::Transfer);
+    }
+    let words = Vec::from_iter(message.strip_prefix("raft.node: ")?.split(' '));
+    match words[..] {
+        [_, "lost", "leader", ..] => Some(Entry::Leader(None)),
+        [_, "elected" | "changed", .., id, "at", "term", term] => {
+            Some(Entry::Leader(Some((parse_id(id)?, term.parse().ok()?))))
+        }
+        _ => None,
+    }
+}
+
+fn setup(Line { fields, .. }: &Line) -> Box<Setup> {
+    let shown = |text: &str| (!text.is_empty()).then(|| printable_in_full(text.as_bytes()));
+    Box::new(Setup {
+        id: None,
+        name: shown(&fields.text("name")),
+        folder: shown(fields.text("data-dir").trim_end_matches('/')),
+        peer_url: fields.first_of("initial-advertise-peer-urls").and_then(shown),
+    })
+}
+
+fn of_alarm(Line { message, fields, .. }: &Line) -> Option<Entry> {
+    let alarm = fields.text("alarm") + fields.text("output");
+    let is_disarmed = message == "alarm disarmed";
+    Some(match (alarm.contains("NOSPACE"), alarm.contains("CORRUPT")) {
+        (true, _) if is_disarmed => Entry::NoSpaceDisarmed,
+        (true, _) if message == "alarm raised" => Entry::QuotaExceeded(None),
+        (true, _) => Entry::NoSpace,
+        (_, true) if is_disarmed => Entry::CorruptDisarmed,
+        (_, true) => Entry::Corrupt(member_of_alarm(&alarm).or(fields.id("from"))),
+        _ => return None,
+    })
+}
+
+/// A line about requests, the disk or the database.
+fn of_work(line: &Line) -> Option<Entry> {
+    let fields = &line.fields;
+    let size = || {
+        fields.number("current-db-size-bytes").zip(fields.number("current-db-size-in-use-bytes"))
+    };
+    let slow = |request: Request| Entry::Slow(request.into());
+    Some(match &*line.message {
+        "apply request took too long" => {
+            failure(line).or_else(|| Request::applied(line).map(slow))?
+        }
+        "failed to apply request" | "retrying of unary invoker failed" => failure(line)?,
+        // At the level `debug`, etcd logs all requests.
+        "request stats" if line.level == LogLevel::Info => Entry::Repeat,
+        "request stats" => Request::of_stats(line).map_or(Entry::Repeat, slow),
+        "slow fdatasync" => {
+            let time_us = fields.micros("took")?;
+            Entry::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
+        }
+        "rejected connection" | "rejected connection on client endpoint" => rejection(line)?,
+        "sending database snapshot to client" => Entry::Acted(Act::Backup),
+        "finished defragmenting directory" | "defragmented" => {
+            Entry::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
+        }
+        "finished scheduled compaction" => Entry::Compacted(size()),
+        "message exceeded backend quota; raising alarm" => {
+            Entry::QuotaExceeded(fields.number("quota-size-bytes"))
+        }
+        "alarm raised"
+        | "alarm disarmed"
+        | "serving /health false due to an alarm"
+        | "/health error" => of_alarm(line)?,
+        "found different hash values from remote peer"
+        | "found hash mismatch"
+        | "same compact revision then hashes must match"
+        | "failed compaction hash check" => Entry::Corrupt(fields.id("follower-peer-id")),
+        message if message.starts_with("Detected compaction hash mismatch") => Entry::Corrupt(None),
+        message if message.starts_with("trace") && line.level == LogLevel::Info => {
+            main_step(line).map_or(Entry::Repeat, |(step, time_us)| Entry::Traced(step, time_us))
+        }
+        message if message.starts_with("leader failed to send out heartbeat on time") => {
+            Entry::LateHeartbeat(
+                fields.micros("exceeded-duration")? + fields.micros("heartbeat-interval")?,
+            )
+        }
+        _ => return None,
+    })
+}
+
+/// A line about the member's process, or about its peers.
+fn of_cluster(line: &Line) -> Option<Entry> {
+    let fields = &line.fields;
+    let error = || error_text(&fields.text("error"));
+    Some(match &*line.message {
+        "starting an etcd server" => Entry::Start {
+            quota: fields.number("quota-backend-bytes").or(fields.number("quota-size-bytes")),
+            setup: setup(line),
+        },
+        "setting" | "closing etcd server" => Entry::Setting(setup(line)),
+        "starting local member" => Entry::Founded,
+        // With zap, etcd 3.4 has only the second.
+        "ready to serve client requests" | "published local member to cluster through raft" => {
+            Entry::Ready
+        }
+        "/health OK" => Entry::Healthy,
+        "received signal; shutting down" => Entry::Stop,
+        "peer became active" => Entry::PeerUp(fields.id("peer-id")?),
+        "peer became inactive (message send to peer failed)" => {
+            Entry::PeerDown { id: fields.id("peer-id")?, error: error() }
+        }
+        "prober detected unhealthy status" => {
+            Entry::PeerUnhealthy { id: fields.id("remote-peer-id")?, error: error() }
+        }
+        "prober found high clock drift" => Entry::ClockDrift {
+            id: fields.id("remote-peer-id")?,
+            drift_us: fields.micros("clock-drift")?,
+        },
+        "added member" => Entry::Added(fields.id("added-peer-id")?),
+        "removed member" => Entry::Removed(fields.id("removed-remote-peer-id")?),
+        "sending merged snapshot" => Entry::SnapshotSent(fields.id("to")?),
+        "leadership transfer starting" => Entry::Acted(Act::LeaderMove),
+        message => of_raft(message)?,
+    })
+}
+
+impl Entry {
+    pub fn of(line: &Line) -> Entry {
+        of_work(line).or_else(|| of_cluster(line)).unwrap_or(Entry::Other)
+    }
+
+    /// Whether the table of messages may know more about its line.
+    pub fn needs_message(&self) -> bool {
+        match self {
+            Entry::Failed(failures) => failures.kind == ErrorKind::Tls,
+            Entry::Other
+            | Entry::PeerDown { .. }
+            | Entry::PeerUnhealthy { .. }
+            | Entry::LateHeartbeat(_) => true,
+            _ => false,
+        }
+    }
+
+    /// The member that it names.
+    pub const fn peer(&self) -> Option<u64> {
+        match *self {
+            Entry::PeerUp(id)
+            | Entry::PeerDown { id, .. }
+            | Entry::PeerUnhealthy { id, .. }
+            | Entry::Added(id)
+            | Entry::Removed(id)
+            | Entry::SnapshotSent(id)
+            | Entry::ClockDrift { id, .. }
+            | Entry::Leader(Some((id, _)))
+            | Entry::Corrupt(Some(id)) => Some(id),
+            _ => None,
+        }
+    }
+}

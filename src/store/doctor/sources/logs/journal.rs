@@ -1,0 +1,140 @@
+//! The entries of one member, in a bounded amount of memory.
+
+use std::mem::{Discriminant, discriminant};
+
+use laconic_raft::Micros;
+use rustc_hash::FxHashMap;
+
+use super::entry::Entry;
+
+pub const SECOND: Micros = Micros::from_seconds(1);
+/// Beyond this many different entries in one interval, requests lose their keys and clients, and
+/// unknown messages count as one.
+const MAX_SUBJECTS: usize = 200;
+
+/// The lines of one interval that mean the same.
+#[derive(Clone)]
+pub struct Record {
+    /// The time of the first line.
+    pub first: Micros,
+    /// The time of the last line.
+    pub at: Micros,
+    /// The length of the interval.
+    pub width: Micros,
+    pub count: u64,
+    pub entry: Entry,
+}
+
+impl Record {
+    pub const fn new(at: Micros, entry: Entry) -> Record {
+        Record { first: at, at, width: SECOND, count: 1, entry }
+    }
+
+    /// Adds an `earlier` record with the same key. Figures add up, and the later state stays.
+    fn absorb(&mut self, earlier: Record) {
+        self.first = self.first.min(earlier.first);
+        self.count += earlier.count;
+        match (&mut self.entry, earlier.entry) {
+            (Entry::Slow(own), Entry::Slow(other)) => {
+                own.tally.add(&other.tally);
+                own.longest_us = own.longest_us.max(other.longest_us);
+            }
+            (Entry::SlowSyncs(own), Entry::SlowSyncs(other)) => own.merge(&other),
+            (Entry::LateHeartbeat(own), Entry::LateHeartbeat(other)) => *own = other.max(*own),
+            (Entry::Traced(_, own), Entry::Traced(_, other)) => *own += other,
+            _ => {}
+        }
+    }
+}
+
+/// Entries with the same key can merge.
+type Key = (Discriminant<Entry>, u64, String);
+
+/// The key of `entry`. In an interval that `is_crowded`, the entry loses its details.
+fn key_of(entry: &mut Entry, is_crowded: bool) -> Key {
+    let (number, text) = match &mut *entry {
+        Entry::Slow(request) => {
+            if is_crowded {
+                request.prefix.clear();
+                request.client.iter_mut().for_each(String::clear);
+            }
+            let client = request.client.as_deref();
+            let text = [request.operation.name(), &request.prefix, client.unwrap_or("")].join(" ");
+            (client.is_some().into(), text)
+        }
+        Entry::Failed(failures) => {
+            if is_crowded {
+                failures.who.clear();
+            }
+            (failures.kind as u64, failures.who.clone())
+        }
+        Entry::Said(it) if is_crowded => {
+            (it.level as u64, it.row.map(|row| row.name.clone()).unwrap_or_default())
+        }
+        Entry::Said(it) => (it.peer.unwrap_or(it.level as u64), it.shape()),
+        Entry::Traced(step, _) => (*step as u64, String::new()),
+        Entry::Acted(act) => (*act as u64, String::new()),
+        other => (other.peer().filter(|_| !is_crowded).unwrap_or(0), String::new()),
+    };
+    (discriminant(entry), number, text)
+}
+
+/// Merges the `records`, which are in order, within each interval of this `width`.
+fn merged(records: Vec<Record>, width: Micros) -> Vec<Record> {
+    let mut kept = Vec::<Record>::new();
+    let mut places = FxHashMap::default();
+    for mut record in records.into_iter().rev() {
+        if kept.last().is_some_and(|later| later.at.0 / width.0 != record.at.0 / width.0) {
+            places.clear();
+        }
+        let mut key = key_of(&mut record.entry, false);
+        if places.len() >= MAX_SUBJECTS && !places.contains_key(&key) {
+            key = key_of(&mut record.entry, true);
+        }
+
+        let place = *places.entry(key).or_insert(kept.len());
+        match kept.get_mut(place) {
+            Some(later) => later.absorb(record),
+            None => kept.push(Record { width: width.max(record.width), ..record }),
+        }
+    }
+    kept.reverse();
+    kept
+}
+
+/// The entries of one member in one stream.
+#[derive(Default)]
+pub struct Journal {
+    pub id: Option<u64>,
+    pub records: Vec<Record>,
+}
+
+impl Journal {
+    pub fn add(&mut self, at: Micros, entry: Entry) {
+        // Of the other lines, one in a second is enough to show that the member ran.
+        match (self.records.last_mut(), &entry) {
+            (Some(last @ Record { entry: Entry::Other, .. }), Entry::Other)
+                if last.at.0 / SECOND.0 == at.0 / SECOND.0 =>
+            {
+                last.at = at;
+                last.count += 1;
+            }
+            _ => self.records.push(Record::new(at, entry)),
+        }
+    }
+
+    /// Makes the times of all but the newest records coarser, until about a quarter is left.
+    pub fn thin(&mut self) {
+        self.records.sort_by_key(|record| record.at.0);
+        let eighth = self.records.len() / 8;
+        let newest = self.records.split_off(self.records.len() - eighth);
+
+        let Some(Record { mut width, .. }) = self.records.first().cloned() else { return };
+        let end = self.records.last().map_or(width, |last| last.at);
+        while self.records.len() > eighth && width <= end {
+            self.records = merged(std::mem::take(&mut self.records), width);
+            width = Micros(4 * width.0);
+        }
+        self.records.extend(newest);
+    }
+}

@@ -1,0 +1,154 @@
+//! Learns the members of the cluster and its main readers from all logs together.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_history::counts::{Peer, printable};
+use laconic_history::{LogLevel, Operation};
+use laconic_raft::Micros;
+
+use super::entry::Entry;
+use super::message::host;
+use crate::lines::Line;
+use crate::roster::{Roster, parse_id};
+
+/// A client is the reader of a prefix if it gets this percentage of the bytes.
+const OWN_PERCENT: u64 = 80;
+
+/// What all logs together say about the cluster.
+#[derive(Default)]
+pub struct Members {
+    pub roster: Roster,
+    /// The members that any line names.
+    pub ids: BTreeSet<u64>,
+    /// Those of them that were not removed, by rank.
+    pub peers: BTreeMap<u8, Peer>,
+    pub removed: BTreeSet<u64>,
+    names: BTreeMap<u64, String>,
+    /// The peer URL of each ID, and the name of each peer URL.
+    urls: BTreeMap<u64, String>,
+    names_of_urls: BTreeMap<String, String>,
+    /// Whether some start has got far enough to list all members.
+    has_whole_start: bool,
+    pub clusters: BTreeSet<u64>,
+    /// When a leader was asked to transfer its role.
+    pub transfers: Vec<Micros>,
+    /// The client that reads nearly all that was slow under each prefix.
+    pub readers: BTreeMap<String, String>,
+}
+
+impl Members {
+    pub fn new(roster: Roster) -> Members {
+        Members { roster, ..Members::default() }
+    }
+
+    pub fn rank_of(&mut self, id: u64) -> u8 {
+        self.roster.rank_of(id)
+    }
+
+    fn name_by_url(&self, id: u64) -> Option<&String> {
+        self.names_of_urls.get(self.urls.get(&id)?)
+    }
+
+    pub fn name_of(&self, id: u64) -> String {
+        self.names.get(&id).or(self.name_by_url(id)).cloned().unwrap_or_else(|| format!("{id:x}"))
+    }
+
+    /// Adds a member with a log. The `label` of that log stands in for an unknown `name`.
+    pub fn add_logged(&mut self, id: u64, name: Option<String>, label: String) {
+        self.ids.insert(id);
+        self.names.insert(id, name.or(self.name_by_url(id).cloned()).unwrap_or(label));
+    }
+
+    /// The current member with this peer `url`.
+    pub fn id_at(&self, url: &str) -> Option<u64> {
+        self.urls
+            .iter()
+            .find(|(id, it)| *it == url && !self.removed.contains(id))
+            .map(|(id, _)| *id)
+    }
+
+    pub fn are_all_known(&self) -> bool {
+        self.has_whole_start && !self.urls.is_empty()
+    }
+
+    /// Whether the connection in a `line` of the member `writer` comes from another member's host.
+    pub fn is_from_peer(&self, line: &Line, writer: Option<u64>) -> bool {
+        let caller = line.fields.text("remote-addr");
+        let is_there = |url: &String| url.rsplit('/').next().map(host) == Some(host(&caller));
+        let own = writer.and_then(|id| self.urls.get(&id));
+        self.urls.values().any(is_there) && !own.is_some_and(is_there)
+    }
+
+    /// Gives ranks in the order of the names. Returns all members, also the removed ones.
+    pub fn rank_all(&mut self) -> BTreeMap<u8, Peer> {
+        let peer = |id: &u64| Peer { id: *id, name: self.name_of(*id), ..Peer::default() };
+        let mut peers = Vec::from_iter(self.ids.iter().map(peer));
+        peers.sort_by(|one, other| one.name.cmp(&other.name));
+        let all = BTreeMap::from_iter(peers.into_iter().map(|peer| (self.rank_of(peer.id), peer)));
+        self.peers = all.clone();
+        self.peers.retain(|_, peer| !self.removed.contains(&peer.id));
+        all
+    }
+
+    /// Learns the members and their names from a `line` of the time `at`.
+    pub fn learn(&mut self, at: Micros, line: &Line, entry: &Entry) {
+        self.ids.extend(entry.peer());
+        match *entry {
+            Entry::Removed(id) => drop(self.removed.insert(id)),
+            Entry::Transfer => self.transfers.push(at),
+            Entry::Ready => self.has_whole_start = true,
+            Entry::Start { .. } | Entry::Setting(_) => {
+                self.learn_names(&line.fields.text("initial-cluster"))
+            }
+            Entry::Added(_) | Entry::Founded | Entry::Other if line.level <= LogLevel::Unstated => {
+                self.learn_peer(line)
+            }
+            _ => {}
+        }
+    }
+
+    fn learn_names(&mut self, initial_cluster: &str) {
+        for (name, url) in initial_cluster.split(',').filter_map(|it| it.split_once('=')) {
+            self.names_of_urls.insert(url.to_owned(), printable(name.as_bytes()));
+        }
+    }
+
+    fn learn_peer(&mut self, Line { message, fields, .. }: &Line) {
+        for (id, urls) in [
+            ("added-peer-id", "added-peer-peer-urls"),
+            ("recovered-remote-peer-id", "recovered-remote-peer-urls"),
+        ] {
+            if let Some(id) = fields.id(id) {
+                self.ids.insert(id);
+                self.urls.extend(fields.first_of(urls).map(|url| (id, url.to_owned())));
+            }
+        }
+
+        // After a restart, only the arguments have the names.
+        if let Some((_, rest)) = fields.text("args").split_once("-initial-cluster=") {
+            self.learn_names(rest.split('"').next().unwrap_or_default());
+        }
+        if let Some((_, voter)) = message.split_once("Vote request to ") {
+            self.ids.extend(voter.split(' ').next().and_then(parse_id));
+        }
+        self.clusters.extend(fields.id("cluster-id"));
+    }
+
+    pub fn find_readers<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) {
+        let mut bytes = BTreeMap::<&str, BTreeMap<&str, u64>>::new();
+        for entry in entries {
+            if let Entry::Slow(request) = entry
+                && let Some(client) =
+                    request.client.as_ref().filter(|_| request.operation == Operation::Range)
+            {
+                *bytes.entry(&request.prefix).or_default().entry(client).or_default() +=
+                    request.tally.bytes_returned;
+            }
+        }
+        for (prefix, clients) in bytes {
+            let all: u64 = clients.values().sum();
+            let main = clients.into_iter().find(|(_, own)| *own >= all / 100 * OWN_PERCENT);
+            self.readers.extend(main.map(|(client, _)| (prefix.to_owned(), client.to_owned())));
+        }
+    }
+}

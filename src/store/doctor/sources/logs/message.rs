@@ -1,0 +1,103 @@
+//! A warning or an error in a log, with its row in the doctor's table.
+
+use laconic_doctor::messages::{Effect, Row};
+use laconic_history::LogLevel;
+use laconic_util::text_file::printable;
+
+use crate::lines::Line;
+
+/// A long text keeps its start and its end, because Go puts the reason of an error last.
+const HEAD_LETTERS: usize = 90;
+const TAIL_LETTERS: usize = 150;
+/// A request, a value or a secret can follow these.
+const PRIVATE: [&str; 9] = [
+    "value:",
+    "value\":",
+    "val:",
+    "key:\"",
+    "key:\\",
+    "password:",
+    "password=",
+    "token: ",
+    "data:",
+];
+const PEER_FIELDS: [&str; 3] = ["remote-peer-id", "peer-id", "remote-member-id"];
+
+/// One line that is not known to be harmless.
+#[derive(Clone)]
+pub struct Message {
+    pub row: Option<&'static Row>,
+    pub level: LogLevel,
+    pub quote: String,
+    /// The ID of the other member that it is about.
+    pub peer: Option<u64>,
+}
+
+/// `text` as the doctor may show it: short, without values, and never like a command.
+pub fn quote(text: &str) -> String {
+    let lowercase = text.to_ascii_lowercase();
+    let text = match PRIVATE.iter().filter_map(|mark| lowercase.find(mark)).min() {
+        Some(end) => format!("{}...", &text[..end]),
+        None => text.trim().to_owned(),
+    };
+
+    let head = text.char_indices().nth(HEAD_LETTERS);
+    let short = match head.zip(text.char_indices().nth_back(TAIL_LETTERS)) {
+        Some(((end, _), (start, _))) if end < start => [&text[..end], &text[start..]].join(" ... "),
+        _ => text,
+    };
+    printable(&short).replace('`', "'")
+}
+
+/// The address in `remote`, without its port.
+pub fn host(remote: &str) -> &str {
+    remote.rsplit_once(':').map_or(remote, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+impl Message {
+    /// The message in `line`, unless that is harmless or mere information.
+    pub fn of(line: &Line) -> Option<Message> {
+        let mut text = line.message.to_string();
+        if line.level != LogLevel::Info {
+            let caller = line.fields.text("remote-addr");
+            if !caller.is_empty() {
+                text.extend([" from ", host(&caller)]);
+            }
+            let details = ["environment-variable", "error", "reason", "output"]
+                .map(|it| line.fields.text(it));
+            for detail in details.iter().filter(|detail| !detail.is_empty()) {
+                text.extend([": ", detail]);
+            }
+        }
+
+        let row = Row::find(&text, line.level);
+        let level = match row {
+            Some(row) if row.effect == Effect::Harmless => return None,
+            Some(row) if row.ends_process() => LogLevel::Fatal,
+            None if line.level == LogLevel::Unstated && sounds_bad(&text) => LogLevel::Warning,
+            None if line.level <= LogLevel::Unstated => return None,
+            _ => line.level,
+        };
+        let peer = PEER_FIELDS.iter().find_map(|name| line.fields.id(name));
+        Some(Message {
+            row,
+            level,
+            quote: quote(&text),
+            peer: peer.filter(|_| level < LogLevel::Fatal),
+        })
+    }
+
+    /// What its repetitions have in common. Their IDs, times and addresses differ.
+    pub fn shape(&self) -> String {
+        let words =
+            self.quote.split(' ').filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
+        self.row.map_or_else(|| words.collect(), |row| row.name.clone())
+    }
+}
+
+/// Whether a line without a level is worded like etcd's errors.
+fn sounds_bad(text: &str) -> bool {
+    ["failed ", "cannot ", "could not ", "error ", "unexpected "]
+        .iter()
+        .any(|it| text.starts_with(it))
+}

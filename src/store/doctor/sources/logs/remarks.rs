@@ -1,0 +1,134 @@
+//! Follows the warnings and errors of one member: when each began, and what has ended it.
+
+use std::collections::BTreeMap;
+
+use laconic_doctor::Kind;
+use laconic_doctor::messages::{Effect, Row};
+use laconic_history::{LogLevel, Period, Remark};
+use laconic_raft::Micros;
+
+use super::journal::Record;
+use super::message::Message;
+
+/// While a fault lasts, etcd repeats its message within this time.
+const REPETITION: Micros = Micros::from_seconds(35);
+/// Names and peers may take this long to appear when members start.
+const SETTLING: Micros = Micros::from_seconds(60);
+/// The last member of a cluster that is shut down has no leader for a shorter time.
+const SHUTDOWN: Micros = Micros::from_seconds(15);
+/// A member without a leader asks for votes again within this time.
+const LONGEST_ELECTION: Micros = Micros::from_seconds(10);
+/// Beyond this many runs of one message, its shortest run is added to the count of the first.
+const MAX_RUNS: usize = 32;
+/// Beyond this many different messages, the unknown ones of each level count as one.
+const MAX_MESSAGES: usize = 200;
+
+/// The runs of one message, in order. Only the last can be open.
+struct Runs {
+    row: Option<&'static Row>,
+    all: Vec<Remark>,
+}
+
+/// The runs of each message, by its shape, its peer, and whether it is fatal.
+#[derive(Default)]
+pub struct Remarks(BTreeMap<(String, Option<u8>, bool), Runs>);
+
+fn is_leaderless(row: Option<&Row>) -> bool {
+    row.is_some_and(|row| row.effect == Effect::Leaderless)
+}
+
+fn is_about(row: Option<&Row>, kind: Kind) -> bool {
+    row.is_some_and(|row| row.trouble == Some(kind))
+}
+
+/// Whether the member serves nothing after `remark`, until a line shows the opposite.
+fn is_downtime(row: Option<&Row>, remark: &Remark) -> bool {
+    remark.level == LogLevel::Fatal || is_about(row, Kind::FailedStart)
+}
+
+impl Remarks {
+    /// Adds the `message` in `record`, which the member `rank` has written about a `peer`.
+    pub fn add(&mut self, rank: u8, peer: Option<u8>, record: &Record, message: &Message) {
+        let Message { row, level, quote, .. } = message.clone();
+        let mut key = (message.shape(), peer, level == LogLevel::Fatal);
+        if row.is_none() && self.0.len() >= MAX_MESSAGES && !self.0.contains_key(&key) {
+            key.0 = format!("{level:?}");
+        }
+        let runs = &mut self.0.entry(key).or_insert(Runs { row, all: Vec::new() }).all;
+
+        let period = Period::new(record.first, record.at + Micros(1));
+        if let Some(last) = runs.last_mut().filter(|last| last.is_open) {
+            if is_downtime(row, last) || last.period.until + REPETITION >= period.from {
+                last.period = last.period.joined(period);
+                last.count += record.count;
+                last.level = last.level.max(level);
+                return;
+            }
+            last.is_open = false;
+        }
+        let row = row.map(|row| row.name.clone());
+        runs.push(Remark {
+            rank,
+            row,
+            level,
+            quote,
+            peer,
+            period,
+            count: record.count,
+            is_open: true,
+        });
+
+        if runs.len() > MAX_RUNS {
+            // The first and the last run stay, because the answer has their times.
+            let shortest = (1..MAX_RUNS).min_by_key(|place| runs[*place].count).unwrap_or(1);
+            runs[0].count += runs.remove(shortest).count;
+        }
+    }
+
+    /// Ends each open run that `is_over`. It is forgotten if it was shorter than `normal`.
+    fn close(&mut self, normal: Micros, is_over: impl Fn(Option<&Row>, &Remark) -> bool) {
+        for Runs { row, all } in self.0.values_mut() {
+            if let Some(last) = all.pop_if(|last| last.is_open && is_over(*row, last))
+                && (last.level == LogLevel::Fatal || last.period.length() >= normal)
+            {
+                all.push(Remark { is_open: false, ..last });
+            }
+        }
+    }
+
+    /// The member has a leader. A cluster that `is_forming` has lost nothing by waiting for it.
+    pub fn on_leader(&mut self, is_forming: bool) {
+        self.close(if is_forming { Micros::NEVER } else { SHUTDOWN }, |row, _| is_leaderless(row));
+    }
+
+    /// The member serves clients.
+    pub fn on_service(&mut self) {
+        self.close(SETTLING, is_downtime);
+    }
+
+    /// The member has finished its start. Until then, health checks and new names may fail.
+    pub fn on_ready(&mut self) {
+        let kinds = [Kind::PeerUnreachable, Kind::FailingRequests];
+        self.close(SETTLING, |row, it| {
+            it.peer.is_none() && kinds.iter().any(|it| is_about(row, *it))
+        });
+    }
+
+    /// The member reaches this `peer`.
+    pub fn on_reached(&mut self, peer: u8) {
+        self.close(SETTLING, |row, it| {
+            is_about(row, Kind::PeerUnreachable) && it.peer == Some(peer)
+        });
+    }
+
+    /// All remarks of a log that ends at `end`, perhaps because the member `has_stopped`.
+    pub fn finish(mut self, end: Micros, has_stopped: bool) -> Vec<Remark> {
+        self.close(Micros(0), |row, remark| {
+            let is_brief = is_leaderless(row) && remark.period.length() < SHUTDOWN;
+            let silence = end.since(remark.period.until);
+            (is_brief && (has_stopped || silence > LONGEST_ELECTION))
+                || (silence > REPETITION && !is_downtime(row, remark))
+        });
+        self.0.into_values().flat_map(|runs| runs.all).collect()
+    }
+}

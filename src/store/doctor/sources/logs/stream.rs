@@ -1,0 +1,204 @@
+//! The lines of one origin: their times, and the members that have written them.
+
+use laconic_doctor::messages::{Effect, Row};
+use laconic_history::{LogLevel, unix_now};
+use laconic_raft::Micros;
+
+use super::entry::Entry;
+use super::journal::{Journal, SECOND};
+use super::members::Members;
+use super::message::Message;
+use super::naming::Origin;
+use crate::lines::{Decoded, Line, Prefix};
+use crate::roster::{Roster, parse_id};
+
+/// So many lines after a panic show where it has happened.
+const TOP_FRAMES: u32 = 12;
+/// Time zones differ by multiples of this.
+const ZONE_STEP_US: i64 = 900_000_000;
+
+/// The best that the lines so far have said of their times.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Dating {
+    #[default]
+    None,
+    WithoutYear,
+    Full,
+}
+
+/// The lines of one origin.
+#[derive(Default)]
+pub struct Stream {
+    pub origin: Origin,
+    /// Whether the form of some line shows that etcd has written it.
+    pub is_of_etcd: bool,
+    /// Whether some line is a panic, or names one of etcd's faults.
+    pub has_fault: bool,
+    /// The journal of the last line, and those of other members. A paste can have several.
+    current: Journal,
+    others: Vec<Journal>,
+    /// The place of a start or of a jump in time, if no line has named its writer since.
+    unclaimed: Option<usize>,
+    dating: Dating,
+    last: Micros,
+    /// How far etcd's own times are ahead of the journal's, which have no year and no zone.
+    journal_offset_us: Option<i64>,
+    frames_left: u32,
+}
+
+/// The ID of the member that has written `line`, if the line has it.
+fn writer_of(line: &Line) -> Option<u64> {
+    let of_raft = || {
+        let (id, _) = line.message.trim_start_matches("raft.node: ").split_once(' ')?;
+        parse_id(id).filter(|_| id.len() >= 12)
+    };
+    let of_error = || {
+        let text = line.message.clone() + line.fields.text("error");
+        parse_id(text.strip_suffix(" has already been bootstrapped")?.rsplit(' ').next()?)
+    };
+    let named = line.fields.id("local-member-id").or_else(of_raft);
+    if line.level == LogLevel::Fatal { named.or_else(of_error) } else { named }
+}
+
+impl Stream {
+    pub fn new(origin: Origin) -> Stream {
+        Stream { origin, last: unix_now(), ..Stream::default() }
+    }
+
+    pub fn has_assumed_times(&self) -> bool {
+        self.dating < Dating::Full
+    }
+
+    pub fn records(&self) -> usize {
+        self.others.iter().chain([&self.current]).map(|journal| journal.records.len()).sum()
+    }
+
+    pub fn thin(&mut self) {
+        self.others.iter_mut().chain([&mut self.current]).for_each(Journal::thin);
+        self.unclaimed = None;
+    }
+
+    pub fn into_journals(self) -> impl Iterator<Item = Journal> {
+        self.others.into_iter().chain([self.current]).filter(|it| !it.records.is_empty())
+    }
+
+    /// Moves the lines so far, because a later line has shown their real times.
+    fn shift(&mut self, shift_us: i64) {
+        let journals = self.others.iter_mut().chain([&mut self.current]);
+        let times =
+            journals.flat_map(|it| &mut it.records).flat_map(|it| [&mut it.first, &mut it.at]);
+        for time in times.chain([&mut self.last]) {
+            time.0 = time.0.saturating_add_signed(shift_us);
+        }
+    }
+
+    /// The time of a line: its `own`, that of its `prefix`, or that of the line before it.
+    fn time_of(&mut self, own: Option<Micros>, prefix: Prefix) -> Micros {
+        let full = own.or_else(|| prefix.time());
+        if self.journal_offset_us.is_none()
+            && let Some((full, short)) = full.zip(prefix.time_without_year())
+        {
+            let steps =
+                (full.0 as i64 - short.0 as i64 + ZONE_STEP_US / 2).div_euclid(ZONE_STEP_US);
+            self.journal_offset_us = Some(steps * ZONE_STEP_US);
+            if self.dating == Dating::WithoutYear {
+                self.shift(steps * ZONE_STEP_US);
+            }
+        }
+        let offset_us = self.journal_offset_us.unwrap_or(0);
+        let short = || Some(Micros(prefix.time_without_year()?.0.saturating_add_signed(offset_us)));
+        let Some(at) = full.or_else(short) else { return self.last };
+
+        if self.dating == Dating::None {
+            self.shift(at.0 as i64 - self.last.0 as i64);
+        }
+        self.dating =
+            self.dating.max(if full.is_some() { Dating::Full } else { Dating::WithoutYear });
+
+        // A time in whole seconds must not put its line before the previous line.
+        let is_rounded = at.0 % SECOND.0 == 0 && at + SECOND >= self.last;
+        if is_rounded { at.max(self.last) } else { at }
+    }
+
+    /// Makes the journal of the member with this `id` the current one.
+    fn claim(&mut self, id: u64) {
+        let unclaimed = self.unclaimed.take().unwrap_or(self.current.records.len());
+        if *self.current.id.get_or_insert(id) == id || self.others.len() >= Roster::MAX_MEMBERS {
+            return;
+        }
+
+        let known = self.others.iter().position(|journal| journal.id == Some(id));
+        let mut next = known.map(|place| self.others.swap_remove(place)).unwrap_or_default();
+        next.id = Some(id);
+        next.records.extend(self.current.records.drain(unclaimed..));
+        self.others.push(std::mem::replace(&mut self.current, next));
+    }
+
+    /// Gives the last panic the cause that a `frame` of its stack shows, unless it has a cause.
+    fn add_frame(&mut self, frame: &str) {
+        if self.frames_left > 0
+            && let Some(Entry::Said(panic)) =
+                self.current.records.last_mut().map(|it| &mut it.entry)
+        {
+            self.frames_left -= 1;
+            panic.row = panic.row.or_else(|| Row::find(frame, LogLevel::Fatal));
+        }
+    }
+
+    /// Adds a line. The `members` learn what it says about the cluster.
+    pub fn add(
+        &mut self,
+        Decoded { prefix, mut line, is_of_etcd }: Decoded,
+        members: &mut Members,
+    ) {
+        if line.is_part_of_stack() {
+            self.is_of_etcd |= self.has_fault && line.message.contains("/etcdmain");
+            return self.add_frame(&line.message);
+        }
+        // Before 3.5.15, this message does not say which port was called.
+        if line.message == "rejected connection" && members.is_from_peer(&line, self.current.id) {
+            line.message = "rejected connection on peer endpoint".into();
+        }
+
+        let entry = Entry::of(&line);
+        let message = entry.needs_message().then(|| Message::of(&line)).flatten();
+        let row = message.as_ref().and_then(|message| message.row);
+        if line.level == LogLevel::Unstated && !is_of_etcd {
+            // Such a line can be of any program, so it must be one that only etcd has.
+            let is_telling = |row: &Row| {
+                row.effect == Effect::Stop || (row.effect == Effect::Leaderless && self.is_of_etcd)
+            };
+            if !row.is_some_and(is_telling)
+                || prefix.program().is_some_and(|_| !line.message.contains("etcd"))
+            {
+                return;
+            }
+        }
+        self.is_of_etcd |= is_of_etcd
+            || !matches!(
+                entry,
+                Entry::Other | Entry::Repeat | Entry::Failed(_) | Entry::Setting(_)
+            );
+        self.has_fault |=
+            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, Entry::Failed(_));
+        self.frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
+
+        let at = self.time_of(line.at, prefix);
+        if matches!(entry, Entry::Start { .. }) || at + SECOND < self.last {
+            self.unclaimed = Some(self.current.records.len());
+        }
+        self.last = at;
+        if let Some(id) = writer_of(&line) {
+            self.claim(id);
+        }
+
+        members.learn(at, &line, &entry);
+        if message.is_none() || !matches!(entry, Entry::Other) {
+            self.current.add(at, entry);
+        }
+        if let Some(message) = message {
+            members.ids.extend(message.peer);
+            self.current.add(at, Entry::Said(message));
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Reads one page of metrics: its levels, and its totals since the member's start.
+
+use laconic_doctor::messages::Row;
+use laconic_history::counts::{Observation, Peer};
+use laconic_history::{Evidence, Level, MemberHistory, Period, Remark, Slice, Stock, Totals};
+use laconic_instruments::metrics::exposition::samples;
+use laconic_raft::Micros;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::metrics::Metrics;
+use crate::roster::Roster;
+
+const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
+const HAS_LEADER: &str = "etcd_server_has_leader";
+/// The lines of a real page that are kept take a tenth of this.
+const MAX_PAGE_BYTES: usize = 1 << 20;
+/// etcd keeps this many files for itself, and takes no connection beyond that.
+const RESERVED_FILES: u64 = 150;
+
+/// Adds the levels on the `page` of a member to `slice`.
+pub fn add_levels(page: &Metrics, slice: &mut Slice) {
+    let difference = |more, less| Some(page.count(more)?.saturating_sub(page.count(less)?));
+    let size = "etcd_mvcc_db_total_size_in_bytes";
+    let files = page.count("process_max_fds").map(|files| files.saturating_sub(RESERVED_FILES));
+    let levels = [
+        (Stock::Quota, page.count(size), page.count("etcd_server_quota_backend_bytes")),
+        (Stock::FreePages, difference(size, "etcd_mvcc_db_total_size_in_use_in_bytes"), None),
+        (
+            Stock::History,
+            difference(
+                "etcd_debugging_mvcc_current_revision",
+                "etcd_debugging_mvcc_compact_revision",
+            ),
+            None,
+        ),
+        (Stock::Keys, page.count("etcd_debugging_mvcc_keys_total"), None),
+        (Stock::Watchers, page.count("etcd_debugging_mvcc_watcher_total"), None),
+        // It lacks the leases from before the member's start.
+        (
+            Stock::Leases,
+            difference("etcd_debugging_lease_granted_total", "etcd_debugging_lease_revoked_total"),
+            None,
+        ),
+        // All but a few dozen of its open files are connections.
+        (Stock::Connections, page.count("process_open_fds"), files),
+        (Stock::Memory, page.count("process_resident_memory_bytes"), None),
+    ];
+    for (stock, value, limit) in levels {
+        slice.levels.extend(value.map(|value| (stock, Level::new(value, limit.unwrap_or(0)))));
+    }
+}
+
+/// What `page` had counted when it was read `at` that time.
+pub fn totals(page: &Metrics, at: Micros) -> Totals {
+    Totals {
+        at,
+        syncs: page.work(SYNCS),
+        long_syncs: page.work_above(SYNCS, Totals::LONG_SYNC_US),
+        commits: page.work("etcd_disk_backend_commit_duration_seconds"),
+    }
+}
+
+/// Collects the pages among the lines of one text.
+#[derive(Default)]
+pub struct PageLines(Vec<String>);
+
+impl PageLines {
+    /// Keeps `line` if it is a sample of etcd's metrics, and says whether it is.
+    pub fn take(&mut self, line: &str) -> bool {
+        if !line.starts_with("etcd_") && !line.starts_with("process_") {
+            return false;
+        }
+        // Compose has prefixes such as `etcd_1 |`.
+        let Some(sample) = samples(line).next() else {
+            return false;
+        };
+
+        // The next page begins where the first series comes again.
+        let series = line.get(..sample.0.name.len() + sample.0.labels.len() + 1).unwrap_or(line);
+        if self.0.last().is_none_or(|page| page.starts_with(series)) {
+            self.0.truncate(Roster::MAX_MEMBERS);
+            self.0.push(String::new());
+        }
+        if let Some(page) = self.0.last_mut().filter(|page| page.len() < MAX_PAGE_BYTES) {
+            page.extend([line, "\n"]);
+        }
+        true
+    }
+
+    /// The pages of etcd's server. The API server has metrics whose names begin like them.
+    pub fn into_pages(self) -> impl Iterator<Item = Metrics> {
+        let is_of_server = |page: &String| {
+            ["etcd_server_", "etcd_disk_", "etcd_mvcc_"].iter().any(|it| page.contains(it))
+        };
+        self.0.into_iter().filter(is_of_server).map(|page| Metrics::parse(&page))
+    }
+}
+
+/// Adds a saved `page` to `evidence`, as the state of the member `name` in this `moment`.
+pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: Period) {
+    let id = page.member_id().unwrap_or_else(|| xxh3_64(name.as_bytes()));
+    let rank = Roster::of(evidence).rank_of(id);
+    if evidence.member(rank).is_none() {
+        let mut members =
+            evidence.authority().map(|it| it.state.members.clone()).unwrap_or_default();
+        members.entry(rank).or_insert(Peer { id, name, ..Peer::default() });
+        evidence.members.push(MemberHistory {
+            state: Observation { rank, members, is_leaderless: true, ..Observation::default() },
+            now: moment.until,
+            slices: vec![Slice { period: moment, ..Slice::default() }],
+            ..MemberHistory::default()
+        });
+    }
+
+    // A running member knows its levels better than an old page does.
+    let member = evidence.members.iter_mut().find(|it| it.state.rank == rank && !evidence.is_live);
+    if let Some(slice) = member.and_then(|member| member.slices.last_mut()) {
+        add_levels(page, slice);
+        if slice.levels.get(&Stock::Quota).is_some_and(|it| it.limit > 0 && it.value >= it.limit) {
+            slice.standing.no_space_us = slice.period.length().0;
+        }
+    }
+
+    let etcd = evidence.etcd.get_or_insert_default();
+    etcd.totals.insert(rank, totals(page, moment.from));
+    etcd.has_assumed_times = true;
+    match page.count(HAS_LEADER) {
+        None => etcd.is_inconclusive |= etcd.logged.is_empty(),
+        Some(0) => etcd.remarks.push(Remark {
+            rank,
+            row: Some(Row::NO_LEADER.to_owned()),
+            quote: format!("{HAS_LEADER} 0"),
+            period: moment,
+            count: 1,
+            is_open: true,
+            ..Remark::default()
+        }),
+        Some(_) => {}
+    }
+}

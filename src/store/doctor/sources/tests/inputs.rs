@@ -1,0 +1,154 @@
+//! The forms in which people have logs.
+
+use std::fs;
+use std::io::{Cursor, Write};
+
+use laconic_doctor::Diagnosis;
+use laconic_history::{Evidence, Period};
+
+use super::logs::*;
+use crate::{LogSource, add_logs};
+
+/// One slow sync in each format and wrapping.
+fn forms() -> Vec<String> {
+    let json = slow_sync(0).trim().to_owned();
+    let quoted = format!("{json:?}");
+    let sentence = "sync duration of 2.5s, expected less than 1s";
+    vec![
+        json.replace("T22:13:20Z", "T23:13:20+0100"),
+        json.replace("\"2.5s\"", "2.5"),
+        json.replace('}', r#","expected-dur>"#),
+        json.replace("\":", "\": ").replace(',', ",\n").replace('{', "{\n").replace('}', "\n}"),
+        format!("Nov 14 22:13:20 etcd k3s[7]: {json}\r"),
+        format!("[pod/etcd/etcd] 2023-11-14T22:13:20.5Z stderr F {json}"),
+        format!("\u{1b}[36metcd |\u{1b}[0m {json}"),
+        format!(r#"{{"log":{quoted},"stream":"stderr"}}"#),
+        format!(r#"{{"__CURSOR":"s","MESSAGE":{quoted}}}"#),
+        format!(r#"time="2023-11-14 22:13:20" level=info msg={quoted} component=etcd"#),
+        format!("> 11月 14 22:13:20 etcd k3s[7]: {json}"),
+        format!("[{quoted}]"),
+        format!("[\n {json}\n]"),
+        format!("7,\"{}\"", json.replace('"', "\"\"")),
+        "2023-11-14T22:13:20Z\twarn\twal/wal.go:8\tslow fdatasync\t{\"took\": \"2.5s\"}".to_owned(),
+        format!("2023-11-14 22:13:20.000001 W | wal: {sentence}"),
+        format!(
+            "Nov 14 23:13:20 etcd etcd[7]: {sentence}\n\
+             Nov 14 23:13:20 etcd etcd[7]: raft2023/11/14 22:13:20 INFO: a"
+        ),
+    ]
+}
+
+#[test]
+fn a_line_means_the_same_in_each_form() {
+    let plain = diagnose(slow_sync(0));
+    for form in forms() {
+        let diagnosis = diagnose(form.clone());
+        assert_eq!(accused(&diagnosis), ["slow_disk etcd"], "{form}");
+        assert_eq!(diagnosis.timeline, plain.timeline, "{form}");
+    }
+}
+
+#[test]
+fn a_line_may_be_cut_anywhere() {
+    for form in forms() {
+        for place in form.char_indices().map(|(place, _)| place) {
+            match read(format!("{}é\né{}", &form[..place], &form[place..])) {
+                Ok(evidence) => assert!(!evidence.members.is_empty()),
+                Err(cause) => assert!(cause.starts_with("-: ") && !cause.contains('\n')),
+            }
+        }
+    }
+}
+
+#[test]
+fn members_in_one_file_stay_apart() {
+    for (prefix, name) in [
+        ("etcd_#  | ", "etcd_2"),
+        ("10.0.0.#: ", "10.0.0.2"),
+        ("Nov 14 22:13:2# host# etcd[7#]: ", "host2"),
+        ("==== START logs for container etcd of pod kube-system/cp# ====\n", "cp2"),
+    ] {
+        let lines = [("1", ready(0)), ("2", slow_sync(1)), ("3", ready(2)), ("1", ready(3))];
+        let diagnosis = diagnose(lines.map(|(it, line)| prefix.replace('#', it) + &line).concat());
+        assert_eq!(accused(&diagnosis), [format!("slow_disk {name}")]);
+        assert_eq!(diagnosis.member_states.len(), 3);
+    }
+
+    let other = start(0).replace("a1", "b2").replace("one", "two") + &ready(1);
+    assert_eq!(
+        accused(&diagnose(start(0) + &ready(1) + &slow_sync(9) + &other)),
+        ["slow_disk one"]
+    );
+}
+
+fn gzip(content: &[u8]) -> Vec<u8> {
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    packed.write_all(content).unwrap();
+    packed.finish().unwrap()
+}
+
+#[test]
+fn folders_and_archives_are_searched_and_other_programs_are_left_out() {
+    let files = [
+        ("pods/cp1/logs/current.log", ready(9).into_bytes()),
+        ("pods/cp2/logs/current.log", ready(9).into_bytes()),
+        ("pods/cp2/logs/previous.log.gz", gzip(slow_sync(0).as_bytes())),
+        ("pods/shop/logs/current.log", b"panic: no space left on device".to_vec()),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = tar::Builder::new(Vec::new());
+    let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, content) in files {
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, &content).unwrap();
+        tar.append_path_with_name(path, name).unwrap();
+        zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+        zip.write_all(&content).unwrap();
+    }
+    std::os::unix::fs::symlink(folder.path(), folder.path().join("loop")).unwrap();
+
+    let mut of_folder = Evidence::default();
+    add_logs(&mut of_folder, vec![LogSource::Folder(folder.path().into())]).unwrap();
+    let of_tar = read(gzip(&tar.into_inner().unwrap())).unwrap();
+    for evidence in [of_folder, of_tar, read(zip.finish().unwrap().into_inner()).unwrap()] {
+        assert_eq!((evidence.members.len(), evidence.problems.len()), (2, 0));
+        assert_eq!(accused(&Diagnosis::of(&evidence, Period::ALWAYS)), ["slow_disk cp2"]);
+    }
+}
+
+#[test]
+fn what_is_not_etcds_or_is_packed_too_often_is_refused() {
+    let packed = |times| (0..times).fold(ready(0).into_bytes(), |content, _| gzip(&content));
+    assert!(read(packed(6)).is_ok());
+    assert_eq!(read(packed(7)).unwrap_err(), "-: it is packed more than 6 times");
+
+    let foreign = line(0, "error", "no stock", "").replace("etcdserver", "shop");
+    for text in ["", "Dear diary", "{}", &foreign] {
+        assert!(read(text).unwrap_err().starts_with("-: not a file of"), "{text}");
+    }
+}
+
+#[test]
+fn a_page_of_metrics_gives_the_totals_since_the_start() {
+    let page = |leader: u8, seconds: u32| {
+        let syncs = "etcd_disk_wal_fsync_duration_seconds";
+        let state =
+            format!("etcd_server_has_leader {leader}\netcd_server_id{{server_id=\"a1\"}} 1");
+        accused(&diagnose(format!("{syncs}_sum {seconds}\n{syncs}_count 1000\n{state}")))
+    };
+    assert!(page(1, 6).is_empty());
+    assert_eq!(page(1, 160), ["slow_disk a1"]);
+    assert_eq!(page(0, 6), ["lost_majority "]);
+}
+
+#[test]
+fn a_long_log_in_any_order_gets_coarser_and_keeps_its_counts() {
+    let lines = (0..33_000).rev().map(|it| slow_sync(it) + &line(it, "error", "odd", ""));
+    let evidence = read(String::from_iter(lines)).unwrap();
+
+    let slices = &evidence.members[0].slices;
+    assert_eq!(slices.iter().map(|slice| slice.syncs.count).sum::<u64>(), 33_000);
+    assert!(slices.len() <= 2_000 && Evidence::decode(&evidence.encode()[..]).is_ok());
+    assert_eq!(evidence.etcd.unwrap().remarks.iter().map(|it| it.count).sum::<u64>(), 33_000);
+}

@@ -1,0 +1,137 @@
+//! What the doctor says about logs.
+
+use laconic_doctor::{Diagnosis, Status};
+use laconic_history::Period;
+
+use super::logs::*;
+
+fn elections(seconds: std::ops::Range<u64>) -> String {
+    let message = format!("{OWN_ID} is starting a new election at term 2");
+    seconds.map(|second| line(second, "info", &message, "")).collect()
+}
+
+#[test]
+fn health_needs_evidence() {
+    let healthy = start(0) + &elections(1..6) + &ready(6);
+    let probe = failure(9, "warn", "rejected connection", "EOF");
+    for (log, status) in [
+        (healthy.clone() + &probe + &slow_put(20, "150ms"), Status::Healthy),
+        (healthy.clone() + &line(9, "error", "something new", ""), Status::Warning),
+        (healthy + "panic: something new", Status::Hurt),
+        (line(0, "warn", "an odd flag", "") + &start(1) + &ready(2), Status::Healthy),
+        (slow_put(0, "400ms"), Status::Warning),
+        (probe, Status::Unknown),
+        (start(0), Status::Unknown),
+        (start(0) + &line(60, "info", "something new", ""), Status::Warning),
+    ] {
+        assert_eq!(diagnose(log.clone()).verdict.status, status, "{log}");
+    }
+}
+
+#[test]
+fn a_failed_start_is_one_trouble_with_steps_of_its_own() {
+    let fatal = |error: &str| failure(1, "fatal", "discovery failed", error);
+    let remove = format!("`etcdctl member remove {OWN_ID}`");
+    for (ending, kind, step) in [
+        (fatal("walpb: crc mismatch"), "damaged_files", "`mv '/my data'/member "),
+        (fatal("write db: no space left on device"), "disk_full", "`df -h '/my data'`"),
+        (fatal(&("x".repeat(999) + " member count is unequal")), "failed_start", "add one --peer"),
+        ("panic: odd\ngo.etcd.io/bbolt.(*DB).page(0x1)\n".to_owned(), "damaged_files", &remove),
+        ("flag provided but not defined: -x\n".to_owned(), "failed_start", "Remove that flag"),
+        (line(10, "info", "db file is flocked by another process", ""), "failed_start", "fuser"),
+    ] {
+        let diagnosis = diagnose(start(0) + &ending);
+        assert_eq!(accused(&diagnosis), [format!("{kind} one")]);
+        assert!(diagnosis.verdict.is_ongoing && diagnosis.troubles[0].advice.contains(step));
+
+        for next in [start(60), start(60).replace("a1", "c3")] {
+            let repaired = diagnose(start(0) + &ending + &next + &ready(61) + &ready(999));
+            assert!(repaired.troubles.iter().all(|it| !it.is_ongoing && !it.advice.contains(step)));
+        }
+    }
+
+    let excerpt = diagnose("panic: tocommit(9) is out of range [lastIndex(0)]");
+    assert!(excerpt.troubles[0].advice.contains("`etcdctl member add NAME --peer-urls=PEER_URL`"));
+}
+
+#[test]
+fn a_new_cluster_is_advised_only_after_a_copy_and_without_a_milder_cause() {
+    let stuck = start(0) + &elections(1..9);
+    let diagnosis = diagnose(stuck.clone());
+    assert_eq!(accused(&diagnosis), ["lost_majority "]);
+    let (before, _) = diagnosis.troubles[0].advice.split_once("--force-new-cluster").unwrap();
+    assert!(before.contains("`cp -a ") && diagnosis.verdict.is_ongoing);
+
+    let error = format!(r#"{PEER},"error":"x509: certificate has expired""#);
+    let diagnosis = diagnose(stuck + &line(8, "warn", "prober detected unhealthy status", &error));
+    assert_eq!(accused(&diagnosis)[1], "certificate_expired b2b2b2b2b2b2b2b2");
+    assert!(diagnosis.troubles.iter().all(|trouble| !trouble.advice.contains("--force")));
+}
+
+#[test]
+fn one_line_can_blame_a_peer() {
+    for (message, field, kind) in [
+        ("prober found high clock drift", r#","clock-drift":"8m1s""#, "clock_skew"),
+        ("request sent was ignored due to cluster ID mismatch", "", "split_cluster"),
+        ("prober detected unhealthy status", r#","error":"bad certificate""#, "peer_unreachable"),
+    ] {
+        let found = accused(&diagnose(line(0, "warn", message, &[PEER, field].concat())));
+        assert!(found[0].starts_with(&format!("{kind} b2b2")), "{found:?}");
+    }
+}
+
+#[test]
+fn an_alarm_lasts_until_a_line_shows_its_end() {
+    for (alarm, trouble) in [("NOSPACE", "quota_full "), ("CORRUPT", "corrupt_cluster ff")] {
+        let field = format!(r#","alarm":"memberID:255 alarm:{alarm}""#);
+        let log = line(0, "warn", "serving /health false due to an alarm", &field) + &ready(999);
+        let diagnosis = diagnose(log.clone());
+        assert_eq!(accused(&diagnosis), [trouble]);
+        assert!(diagnosis.verdict.is_ongoing && !diagnosis.troubles[0].advice.contains("bytes=0"));
+
+        for end in [line(9, "warn", "alarm disarmed", &field), slow_put(9, "101ms")] {
+            assert!(!diagnose(log.clone() + &end).verdict.is_ongoing);
+        }
+    }
+}
+
+#[test]
+fn a_trace_says_where_the_time_went() {
+    for (step, advice) in [("process raft request", "iostat"), ("range keys from bolt db", "pages")]
+    {
+        let steps = format!(r#","steps":["'compare' (duration: 9ms)","'{step}' (duration: 2s)"]"#);
+        let trouble = &diagnose(slow_put(0, "2s") + &line(0, "info", "trace", &steps)).troubles[0];
+        assert!(trouble.words.contains(step) && trouble.steps[0].contains(advice), "{trouble:?}");
+    }
+}
+
+#[test]
+fn a_quote_has_no_value_and_no_command_and_can_be_hidden() {
+    let odd = |second| failure(second, "error", r"shop \u001b[2J `x` {id}", "put value:\"secret\"");
+    let mut evidence = read(start(0) + &ready(1) + &odd(5) + &odd(500)).unwrap();
+    let shown = Diagnosis::of(&evidence, Period::ALWAYS);
+    let message = &shown.other_messages[0];
+    assert_eq!((&*message.quote, message.count), (r"shop \u{1b}[2J 'x' {id}: put ...", 2));
+
+    evidence.hide_names();
+    assert!(["shop", "my data", "http://a"].iter().all(|it| !format!("{evidence:?}").contains(it)));
+    assert_eq!(Diagnosis::of(&evidence, Period::ALWAYS).verdict.status, shown.verdict.status);
+}
+
+#[test]
+fn a_peer_is_accused_only_if_it_stays_away() {
+    let peer = PEER.replace("remote-", "");
+    let down = line(9, "warn", "peer became inactive (message send to peer failed)", &peer);
+    let log = start(0) + &ready(1) + &down + &ready(99);
+    assert_eq!(accused(&diagnose(log.clone())), ["missing_member b2b2b2b2b2b2b2b2"]);
+    assert!(accused(&diagnose(log + &line(14, "info", "peer became active", &peer))).is_empty());
+}
+
+#[test]
+fn systemd_can_report_the_end() {
+    for how in ["killed, status=9/KILL", "exited, status=1/FAILURE"] {
+        let end = "Nov 14 22:15:00 a systemd[1]: etcd.service: Main process exited, code=";
+        let log = format!("Nov 14 22:13:20 a etcd[7]: {}{end}{how}", ready(0));
+        assert_eq!(accused(&diagnose(log)), ["crash a"]);
+    }
+}

@@ -1,0 +1,47 @@
+//! The troubles that only the sources of etcd show. The crate in `sources` tests whole logs.
+
+use laconic_history::{LogLevel, Period, Remark, Totals, Wait, Work};
+
+use super::world::{World, slow, time};
+use crate::messages::{Effect, Row};
+
+fn log(world: &mut World, second: u64, remark: Remark) {
+    let period = Period::new(time(second), time(second + 1));
+    world.evidence.etcd.get_or_insert_default().remarks.push(Remark { period, ..remark });
+}
+
+pub fn failed_start(world: &mut World, second: u64) {
+    let row = Some("port_in_use".to_owned());
+    log(world, second, Remark { row, level: LogLevel::Fatal, ..Remark::default() });
+}
+
+pub fn unknown_messages(world: &mut World, count: u64) {
+    let quote = "something new".to_owned();
+    log(world, 80, Remark { quote, count, level: LogLevel::Warning, ..Remark::default() });
+}
+
+pub fn slow_disk(world: &mut World, mean_us: u64) {
+    let syncs = Work { count: 1_000, time_us: 1_000 * mean_us, longest_us: mean_us };
+    let totals = Totals { at: time(80), syncs, ..Totals::default() };
+    world.evidence.etcd.get_or_insert_default().totals.insert(0, totals);
+}
+
+pub fn slow_requests(world: &mut World, longest_us: u64) {
+    world.evidence.etcd.get_or_insert_default().logged.push(0);
+    slow(&mut world.evidence.members[0].slices[80], Wait::Leader, longest_us);
+}
+
+#[test]
+fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
+    for row in Row::all() {
+        let needs_advice = !matches!(row.effect, Effect::Harmless | Effect::Leaderless);
+        let has_advice = !row.steps.is_empty() || row.procedure.is_some();
+        assert_eq!([has_advice, row.trouble.is_some()], [needs_advice; 2], "{}", row.name);
+
+        let level = if row.ends_process() { LogLevel::Fatal } else { LogLevel::Warning };
+        for pattern in &row.patterns {
+            let found = Row::find(&pattern.replace('*', " and "), level);
+            assert_eq!(found.map(|found| &found.name), Some(&row.name), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What etcd's logs say beyond the figures in the slices.
+
+use serde::{Deserialize, Serialize};
+
+use crate::period::Period;
+
+/// How serious etcd calls a line.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LogLevel {
+    /// Information, or details for debugging.
+    Info,
+    /// The line has no level, like the text of etcd 3.4 under systemd.
+    #[default]
+    Unstated,
+    /// A warning.
+    Warning,
+    /// An error.
+    Error,
+    /// The process ends with this line.
+    Fatal,
+}
+
+/// A message that one member has logged, once or several times in a row.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Remark {
+    /// That member's rank.
+    pub rank: u8,
+    /// The name of its row in the doctor's table of messages, if it has a row.
+    pub row: Option<String>,
+    /// The highest level of its lines.
+    pub level: LogLevel,
+    /// The message and the error of one such line. It has no value of a key.
+    pub quote: String,
+    /// The rank of the other member that it is about.
+    pub peer: Option<u8>,
+    /// From its first line to its last.
+    pub period: Period,
+    /// The number of its lines.
+    pub count: u64,
+    /// Whether it still held at the end of the member's log.
+    pub is_open: bool,
+}
+
+/// A part of a request's work, as etcd's traces show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Step {
+    /// A write waits for its commit.
+    Commit,
+    /// A read waits for the leader and for earlier writes.
+    Agreement,
+    /// A request waits for the store's lock, and looks up keys in memory.
+    Index,
+    /// A read fetches, sorts and encodes values.
+    Read,
+}
+
+/// The time that the slow requests of one member have spent in one step.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StepTime {
+    /// That member's rank.
+    pub rank: u8,
+    /// That step.
+    pub step: Step,
+    /// When the requests ended.
+    pub period: Period,
+    /// The sum of their times.
+    pub time_us: u64,
+}
+
+/// What a member has logged of its own setup, for the commands in the advice.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Setup {
+    /// Its ID.
+    pub id: Option<u64>,
+    /// Its `--name`.
+    pub name: Option<String>,
+    /// Its `--data-dir`.
+    pub folder: Option<String>,
+    /// Its first peer URL.
+    pub peer_url: Option<String>,
+}
