@@ -70,7 +70,7 @@ class Operator:
 
     def follow(self, advice: str) -> None:
         """Runs all of etcdctl's commands in the advice, in their order."""
-        self.shell("\n".join(quoted(advice, "etcdctl")))
+        self.shell("\n".join(quoted(advice, ("etcdctl", "ETCDCTL_ENDPOINTS="))))
 
     def sees_it_end(self, work: Work, rounds: int = CALM_ROUNDS) -> None:
         """Waits until nothing is wrong. From then on, `work` must succeed and cause no trouble."""
@@ -95,7 +95,7 @@ class Operator:
         new.wait_until_ready()
 
 
-def quoted(advice: str, start: str) -> list[str]:
+def quoted(advice: str, start: str | tuple[str, ...]) -> list[str]:
     """The texts in backticks that start like this. There must be one."""
     texts = [text for text in advice.split("`")[1::2] if text.startswith(start)]
     assert texts, f"no `{start}` in: {advice}"

@@ -17,7 +17,7 @@ import grpc
 from rpc import PATIENCE, Client
 
 T = TypeVar("T")
-Store = Literal["laconic", "etcd", "etcd-3.6", "etcd-3.4"]
+Store = Literal["laconic", "etcd", "etcd-3.6", "etcd-3.5", "etcd-3.4"]
 """`etcd` is 3.7, the version that Laconic reports."""
 
 HERE = Path(__file__).resolve().parent
@@ -29,6 +29,7 @@ COMMANDS: dict[Store, list[str]] = {
     "laconic": [LACONIC, "serve"],
     "etcd": [f"{TOOLS}/etcd-3.7/etcd"],
     "etcd-3.6": [f"{TOOLS}/etcd-3.6/etcd"],
+    "etcd-3.5": [f"{TOOLS}/etcd-3.5/etcd"],
     "etcd-3.4": ["etcd"],
 }
 ETCD_VERSIONS: list[Store] = ["etcd-3.4", "etcd-3.6", "etcd"]

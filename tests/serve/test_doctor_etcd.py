@@ -136,6 +136,7 @@ def test_a_snapshot_is_counted_exactly_in_each_form(lab: Lab) -> None:
     before = {it: it.stat().st_mtime_ns for it in member.folder.rglob("*")}
     for form in packed, zipped, member.folder:
         assert doctor(form)["contents"]["total"] == total
+    assert "WAL beside it was not read" in doctor(member.folder)["verdict"]["words"]
     assert before == {it: it.stat().st_mtime_ns for it in member.folder.rglob("*")}
 
     hidden = run(
@@ -224,13 +225,40 @@ def test_the_logs_give_one_timeline_however_they_were_saved(lab: Lab) -> None:
         member.folder.with_suffix(".txt").write_bytes(form(member.process.log()))
     wrapped = doctor(*(member.folder.with_suffix(".txt") for member in members))
     assert wrapped["timeline"] == plain["timeline"]
-    assert [it.partition(": ")[2] for it in wrapped["problems"]] == ["line 1 is not etcd's JSON"]
+    assert wrapped["problems"] == []
+
+    with zipfile.ZipFile(zipped := lab.folder / "bundle.zip", "w") as archive:
+        for member in members:
+            archive.write(member.process.path, f"{member.name}/current.log")
+        archive.extractall(unpacked := lab.folder / "bundle")
+    assert doctor(zipped)["timeline"] == doctor(unpacked)["timeline"] == plain["timeline"]
 
 
 @extended
-def test_the_text_log_of_etcd_3_4_is_named(lab: Lab) -> None:
-    log = lab.single(store="etcd-3.4").process.path
-    assert "--logger=zap" in run(LACONIC, "doctor", log, status=2)
+def test_the_text_log_of_etcd_3_4_shows_a_full_quota(lab: Lab) -> None:
+    member = fill_quota(lab, "etcd-3.4")
+    member.process.wait_for("NOSPACE")
+    assert ("quota_full", "") in accused(doctor(member.process.path))
+
+
+@extended
+def test_a_slow_spell_is_found_after_its_end(lab: Lab) -> None:
+    member = lab.single(store="etcd")
+    trace_syncs(lab, member, "-e", "inject=fdatasync:delay_exit=300ms")
+    for _ in range(20):
+        member.client.put(b"a")
+    # An idle member makes no sync, so only its totals show the slow ones.
+    until(lambda: ("slow_disk", member.name) in accused(doctor(endpoints(member), BRIEFLY)))
+
+
+@extended
+def test_the_advice_for_a_quota_full_of_current_values_raises_it_first(lab: Lab) -> None:
+    member = lab.single("--quota-backend-bytes=8000000", store="etcd")
+    with fails("RESOURCE_EXHAUSTED", "space exceeded"):
+        for number in range(10_000):
+            member.client.put(b"%d" % number, bytes(100_000))
+    advice = doctor(endpoints(member), BRIEFLY)["troubles"][0]["advice"]
+    assert advice.index("df -h") < advice.index("bytes=16000000") < advice.index("etcdctl defrag")
 
 
 @extended
@@ -275,6 +303,12 @@ def test_a_member_that_has_founded_its_own_cluster_is_no_partition(lab: Lab) -> 
     with running(writer(leader)):
         answer = doctor(endpoints(leader), "--for=8s")
     assert [name for name, _ in accused(answer)] == ["split_cluster"]
+
+    troubles = doctor(endpoints(stray, leader), "--for=4s")["troubles"]
+    (split,) = [it for it in troubles if it["name"] == "split_cluster"]
+    assert (
+        split["members"] == [stray.name] and f"has {stray.name}, at revision 1." in split["words"]
+    )
 
 
 @extended
