@@ -121,7 +121,7 @@ pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
         |count: &usize| text(&screen(verdict, current, *count)).lines().count() <= SCREEN_LINES;
     // A single trouble needs no list of headlines, however long it is.
     let least = usize::from(current.len() == 1);
-    let count = (0..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
+    let count = (least..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
     let mut blocks = screen(verdict, current, count);
     blocks.extend(entries(&current[count..], verdict));
     blocks.extend(entries(others, verdict));
