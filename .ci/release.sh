@@ -28,7 +28,7 @@ all_seeds() {
 
 step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto, Grafana's SDK and Compose"
 more_tools() {
-    tests/tools etcd-3.6 rust-client bench-client perfetto grafana-sdk compose
+    tests/tools etcd-3.6 etcd-3.5 rust-client bench-client perfetto grafana-sdk compose
 }
 
 step extended "more_tools program" "the server's long tests, and those with further tools"
