@@ -69,7 +69,8 @@ impl Input {
             || (PACKED.iter().any(|magic| start.starts_with(magic)) && !is_zip_of_logs(path))
             || path.extension().is_some_and(|ending| ending == "db");
         if is_snapshot && !path.is_file() {
-            return Err(Failure::input(path.display(), "a snapshot must be a file, and no pipe"));
+            let cause = "a snapshot must be a file, and no pipe; if this is a log, unpack it first";
+            return Err(Failure::input(path.display(), cause));
         }
         if is_snapshot {
             return stopped(path.to_owned());

@@ -33,16 +33,19 @@ pub const TEST_NETWORK: &str =
 
 const REPLACE: &[&str] = &[
     "Point ETCDCTL_ENDPOINTS at the other members, and check with `etcdctl endpoint health` that \
-     they are a healthy majority. If they are not, or there are none, go to the last step.",
+     they are a healthy majority. If that fails, first check etcdctl's certificates, and start \
+     the members that are only stopped. If no majority can come back, go to the last step.",
     "Stop {member}. If it has data, keep them as a copy with \
      `mv {folder}/member {folder}/member.old`, and do the same with a separate --wal-dir.",
     "If `etcdctl member list` still shows it, run `etcdctl member remove {id}`.",
     "Run `etcdctl member add {name} --peer-urls={url}`.",
     "Start {member} with `--initial-cluster-state=existing`, and with the --initial-cluster that \
      the last command has printed.",
-    "Only without a healthy majority: stop all members, and copy their data folders. Start the \
-     most current intact member once with --force-new-cluster. If none is intact, run \
-     `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER`, which loses all later writes.",
+    "Only without a healthy majority, and if none can come back: stop all members, and copy their \
+     data folders. Start the most current intact member once with --force-new-cluster, and then \
+     remove that flag. If none is intact, run \
+     `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER`, which loses all later writes. Never \
+     start the others on their old data: add them one at a time, each with an empty folder.",
 ];
 const RESTORE: &[&str] = &[
     "Stop {member}, and keep its data folder as it is, because no other member has these data.",

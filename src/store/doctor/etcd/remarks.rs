@@ -72,6 +72,10 @@ fn known(context: &Context, remark: &Remark, row: &Row) -> Option<Suspect> {
     if let Some(procedure) = row.procedure {
         suspect.advice.extend(&procedure.advice(context, remark.rank));
     }
+    // A member checks a certificate by its own clock, so the peer's clock plays no part.
+    if suspect.kind == Kind::ClockSkew {
+        suspect.culprit = context.name(remark.rank).into();
+    }
     if matches!(suspect.kind, Kind::CertificateExpired | Kind::ClockSkew) {
         suspect.errors = &[ErrorKind::Tls];
     }

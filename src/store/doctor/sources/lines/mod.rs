@@ -1,11 +1,13 @@
 //! Gets etcd's lines out of a text.
 //!
-//! `split` cuts the text into lines, and `wrapping` takes off the quotes that other programs have
-//! put around each. `decode` then makes a `line` of JSON, of the console format, or of the `text`
-//! of etcd 3.4. What stands before it is its `prefix`. They all read `fields` and `times`.
+//! `split` cuts the text into lines, `folding` joins the broken ones, and `wrapping` takes off the
+//! quotes that other programs have put around each. `decode` then makes a `line` of JSON, of the
+//! console format, or of the `text` of etcd 3.4. What stands before it is its `prefix`. They all
+//! read `fields` and `times`.
 
 mod decode;
 mod fields;
+mod folding;
 mod line;
 mod prefix;
 mod split;

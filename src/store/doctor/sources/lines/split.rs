@@ -8,6 +8,8 @@ use serde::Deserializer;
 use serde::de::{SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
+use super::folding::Pieces;
+
 const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// Hands on the elements of an array, so that only one is in memory.
@@ -29,6 +31,24 @@ impl<'de> Visitor<'de> for Elements<'_> {
     }
 }
 
+fn each_unfolded(mut text: &mut dyn BufRead, visit: &mut impl FnMut(&str)) -> io::Result<()> {
+    let (mut bytes, mut pieces) = (Vec::new(), Pieces::default());
+    loop {
+        let has_line = read_line(&mut text, &mut bytes, MAX_LINE_BYTES);
+        if !matches!(has_line, Ok(true)) {
+            pieces.flush(visit);
+            let broken = |error| io::Error::other(format!("it breaks off: {error}"));
+            return has_line.map(drop).map_err(broken);
+        }
+
+        // The strict check is several times as fast.
+        let line =
+            str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
+        pieces.add(&line, visit);
+        bytes.clear();
+    }
+}
+
 /// Calls `visit` for each line of `text` that is not empty.
 pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
     let mut marks = text.fill_buf()?.iter().filter(|byte| !byte.is_ascii_whitespace());
@@ -36,12 +56,8 @@ pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io:
         serde_json::Deserializer::from_reader(&mut text).deserialize_seq(Elements(visit))?;
     }
 
-    let (mut bytes, mut object) = (Vec::new(), String::new());
-    let broken = |error| io::Error::other(format!("it breaks off: {error}"));
-    while read_line(&mut text, &mut bytes, MAX_LINE_BYTES).map_err(broken)? {
-        // The strict check is several times as fast.
-        let line =
-            str::from_utf8(&bytes).map_or_else(|_| String::from_utf8_lossy(&bytes), Into::into);
+    let mut object = String::new();
+    each_unfolded(text, &mut |line| {
         // A paste can have the marks of Markdown.
         let line = line.trim_start_matches(['\0', '\u{feff}', '*', '>', '`']).trim();
 
@@ -56,7 +72,5 @@ pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io:
         } else if !line.is_empty() {
             visit(line);
         }
-        bytes.clear();
-    }
-    Ok(())
+    })
 }

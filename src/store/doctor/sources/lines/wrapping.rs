@@ -39,6 +39,13 @@ fn out_of_object(text: &str) -> Option<String> {
     Some(format!("{before} {origin} {end} {}", unquote(line).trim()))
 }
 
+/// The line in one field of a collector's indented JSON.
+fn out_of_field(text: &str) -> Option<String> {
+    let (name, rest) = text.strip_prefix('"')?.split_once('"')?;
+    let value = rest.trim_start().strip_prefix(':')?.trim_start();
+    LINE_FIELDS.contains(&name).then(|| unquote(value).trim().to_owned())
+}
+
 /// The line that k0s, a string of JSON or a cell of CSV has put between quotes.
 fn out_of_quotes(text: &str) -> Option<String> {
     if text.contains("component=etcd")
@@ -65,7 +72,8 @@ pub fn unwrap(text: &str) -> Cow<'_, str> {
         if text.find('{').is_some_and(|start| text[start..].starts_with("{\"level\":")) {
             break;
         }
-        let Some(inner) = out_of_object(&text).or_else(|| out_of_quotes(&text)) else { break };
+        let layers = [out_of_field, out_of_object, out_of_quotes];
+        let Some(inner) = layers.iter().find_map(|layer| layer(&text)) else { break };
         text = inner.into();
     }
     text

@@ -26,6 +26,9 @@ fn forms() -> Vec<String> {
         format!(r#"{{"__CURSOR":"s","MESSAGE":{quoted}}}"#),
         format!(r#"time="2023-11-14 22:13:20" level=info msg={quoted} component=etcd"#),
         format!("> 11月 14 22:13:20 etcd k3s[7]: {json}"),
+        format!("{{\n  \"message\" : {quoted},\n}}"),
+        json.replace(',', ",\n"),
+        json.replace("slow fdata", "slow \r\nfdata\r\n"),
         format!("[{quoted}]"),
         format!("[\n {json}\n]"),
         format!("7,\"{}\"", json.replace('"', "\"\"")),
@@ -46,6 +49,13 @@ fn a_line_means_the_same_in_each_form() {
         assert_eq!(accused(&diagnosis), ["slow_disk etcd"], "{form}");
         assert_eq!(diagnosis.timeline, plain.timeline, "{form}");
     }
+}
+
+#[test]
+fn a_cut_line_does_not_swallow_the_next() {
+    let cut = ready(0).replace('}', r#","cluster-id":"ab>"#);
+    assert_eq!(accused(&diagnose(cut.clone() + "panic: odd {1}")), ["crash etcd"]);
+    assert_eq!(accused(&diagnose(cut + &slow_sync(1))), ["slow_disk etcd"]);
 }
 
 #[test]

@@ -135,3 +135,34 @@ fn systemd_can_report_the_end() {
         assert_eq!(accused(&diagnose(log)), ["crash a"]);
     }
 }
+
+#[test]
+fn a_failed_check_of_health_does_not_lead_straight_to_a_new_cluster() {
+    let diagnosis = diagnose(failure(0, "fatal", "discovery failed", "walpb: crc mismatch"));
+    let (before, after) = diagnosis.troubles[0].advice.split_once("--force-new-cluster").unwrap();
+    assert!(before.contains("etcdctl's certificates") && before.contains("only stopped"));
+    assert!(after.contains("remove that flag") && after.contains("Never start the others"));
+}
+
+#[test]
+fn an_early_certificate_does_not_blame_the_clock_of_the_peer() {
+    let error = format!(r#"{PEER},"error":"has expired or is not yet valid: 1 is before 2""#);
+    let log = line(0, "warn", "prober detected unhealthy status", &error);
+    assert_eq!(accused(&diagnose(log)), ["clock_skew etcd"]);
+}
+
+#[test]
+fn the_advice_fits_the_reason_of_a_refusal() {
+    for (message, error, advice) in [
+        ("rejected connection", "does not look like a TLS handshake", "https://"),
+        ("rejected connection", "x509: incompatible key usage", "clientAuth"),
+        ("rejected connection", "remote error: tls: bad certificate", "the caller trusts"),
+        ("rejected connection", "x509: signed by unknown authority", "Give the caller"),
+        ("ignored streaming request; ID mismatch", "", "lacks its ID"),
+        ("failed to verify flags", "error converting YAML to JSON", "EnvironmentFile"),
+        ("invalid auth token", "", "JWT"),
+    ] {
+        let trouble = &diagnose(failure(0, "warn", message, error)).troubles[0];
+        assert!(trouble.advice.contains(advice), "{trouble:?}");
+    }
+}
