@@ -40,7 +40,7 @@ def test_a_budget_is_kept_and_each_view_shows_it(lab: Lab) -> None:
     assert shown("Bytes a day and their budget")["spent"] == pytest.approx(
         written["spent"], rel=0.2
     )
-    assert set(shown("Messages and their budget")) == {"spent"}
+    assert set(shown("Messages and their budget")) == {"spent", "spare, after late answers"}
     assert 0.02 < shown("Batch wait")["longest wait"] <= 0.05
     assert shown("Decisions for the budget", 60)["syncs_per_second"] >= 1
 
