@@ -83,8 +83,9 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     let around =
         occurrence.period.widened(before, if link.closes > 0 { SECOND } else { Micros(0) });
     let is_away = |rank| !was_running(context, rank, around);
-    // A peer without a history may still be far, but it is not known to have run.
-    let is_judged = context.evidence.member(to).is_some() || is_broken || is_silent(context, link);
+    // A peer whose history begins later may still be far, but it is not known to have run.
+    let has_history = !context.during(to, Period::new(Micros(0), around.until + REDIAL)).is_empty();
+    let is_judged = has_history || is_broken || is_silent(context, link);
     if is_excused(from) || is_excused(to) || (is_judged && (is_away(from) || is_away(to))) {
         return None;
     }
@@ -370,8 +371,10 @@ fn suspect(context: &Context, mut all: Vec<Faulty>) -> Suspect {
         },
         ..Suspect::new(kind, culprits, occurrences)
     };
-    let leads_now = |rank: &u8| context.leaders(context.end()) == [*rank];
-    if common.is_some_and(|it| leads_now(&it)) && worst.fault >= Fault::Flapping {
+    let still_leads = |rank: u8| {
+        context.leaders(context.end()) == [rank] && context.leaders(suspect.span()).contains(&rank)
+    };
+    if common.is_some_and(still_leads) && worst.fault >= Fault::Flapping {
         suspect.add("It is the leader, so every request depends on that.");
         let mut others =
             context.peers().filter(|(rank, it)| Some(*rank) != common && !it.is_learner);

@@ -55,6 +55,9 @@ pub struct Trouble {
     pub failed: u64,
     /// Those that were answered slowly.
     pub slow: u64,
+    /// Whether it has hurt clients only through a leader, and the lead has left that member.
+    #[serde(skip)]
+    pub is_bypassed: bool,
     /// What it blames.
     #[serde(skip)]
     pub resources: Vec<Resource>,
@@ -107,6 +110,21 @@ fn advice(group: &Group, is_over: bool) -> Advice {
     advice
 }
 
+/// See [`Trouble::is_bypassed`]. Only distance and a slow disk make the lead move (rule R92).
+fn is_bypassed(context: &Context, group: &Group) -> bool {
+    let leaders = context.leaders(context.end());
+    let is_former_leader = |suspect: &Suspect| {
+        let [rank] = suspect.members[..] else { return false };
+        let came_through_it = |it: &Symptom| it.member != rank && it.leaders.contains(&rank);
+        !leaders.contains(&rank) && group.symptoms.iter().all(came_through_it)
+    };
+
+    let kind = group.suspects[0].kind;
+    matches!(kind, Kind::DistantMember | Kind::SlowLeaderDisk)
+        && !group.symptoms.is_empty()
+        && group.suspects.iter().all(is_former_leader)
+}
+
 impl Trouble {
     pub(crate) fn of(context: &Context, group: &Group) -> Trouble {
         let Group { suspects, symptoms, .. } = group;
@@ -117,8 +135,9 @@ impl Trouble {
         let lasts = if group.is_maintenance() { is_present } else { goes_on };
         let is_ongoing = lasts(context, &seen);
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
-        let is_suffered = is_present(context, &suffered)
-            || (is_ongoing && (suffered.is_empty() || lasts(context, &suffered)));
+        let is_bypassed = is_ongoing && is_bypassed(context, group);
+        let recurs = !is_bypassed && (suffered.is_empty() || lasts(context, &suffered));
+        let is_suffered = is_present(context, &suffered) || (is_ongoing && recurs);
         let severity = group.severity();
 
         let mut by_rank = Vec::from_iter(suspects);
@@ -158,6 +177,7 @@ impl Trouble {
             is_hurting: severity == Severity::Hurt && is_suffered,
             failed: symptoms.iter().map(Symptom::failed).sum(),
             slow: symptoms.iter().map(|symptom| symptom.slow).sum(),
+            is_bypassed,
             resources: suspects.iter().map(|suspect| suspect.resource.clone()).collect(),
         }
     }

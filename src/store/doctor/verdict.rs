@@ -69,7 +69,9 @@ pub fn served<'a>(context: &Context, member: &'a MemberHistory) -> impl Iterator
 fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) -> &'static str {
     let is_hurting = troubles.iter().any(|trouble| trouble.is_hurting);
     let is_present = troubles.iter().any(|it| it.is_hurting && is_present(context, &it.periods));
-    let has_cause = troubles.iter().any(|it| it.severity == Severity::Hurt && it.is_ongoing);
+    let mut causes = troubles.iter().filter(|it| it.severity == Severity::Hurt && it.is_ongoing);
+    let has_cause = causes.clone().next().is_some();
+    let is_bypassed = has_cause && !is_hurting && causes.all(|it| it.is_bypassed);
     let is_wrong_now = troubles.iter().any(Trouble::is_current);
     let is_silent = troubles.iter().any(|it| it.kind == Kind::SilentClients && it.is_ongoing);
     let has = |kind| troubles.iter().any(|trouble| trouble.kind == kind);
@@ -83,6 +85,7 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
             "Clients are hurt again and again."
         }
         Status::Hurt if is_hurting && context.is_now() => "Clients are hurt.",
+        Status::Hurt if is_bypassed => "Clients were hurt, until the lead moved to another member.",
         Status::Hurt if has_cause && context.is_now() => {
             "Clients were hurt, and the cause is still there."
         }

@@ -185,6 +185,40 @@ pub fn distant_member(world: &mut World, us: u64) {
     );
 }
 
+/// m0 is 80 ms from the others, and leads until the second 60. The clients are at m1.
+fn distant_first_leader() -> World {
+    let mut world = World::new();
+    let far =
+        Link { probes: 1, fastest_probe_us: 80_000, longest_probe_us: 80_000, ..Link::default() };
+    world.each(LEADER, 0..100, |_, it| it.links.values_mut().for_each(|link| link.merge(&far)));
+    world.each(1..2, 10..59, |_, slice| slow(slice, Wait::Follower(2), 170_000));
+    world.each(ALL, 60..100, |_, slice| slice.standing.leader = Some(1));
+    world
+}
+
+#[test]
+fn a_move_of_the_lead_ends_the_harm_of_a_distant_member() {
+    let mut world = distant_first_leader();
+    let verdict = world.diagnose().verdict;
+    assert!(verdict.words.starts_with("Clients were hurt, until the lead moved"), "{verdict:?}");
+
+    // The member's own clients are still far from the leader.
+    world.each(LEADER, 70..80, |_, slice| slow(slice, Wait::Follower(2), 170_000));
+    assert!(!world.diagnose().verdict.words.contains("until the lead moved"));
+}
+
+#[test]
+fn a_lost_history_does_not_make_another_member_distant() {
+    let mut world = distant_first_leader();
+    world.each(LEADER, 60..100, |_, it| it.links.values_mut().for_each(|it| *it = Link::default()));
+    world.evidence.members[2].slices.drain(..90);
+
+    let troubles = world.diagnose().troubles;
+    let distant = troubles.iter().find(|it| it.kind == crate::Kind::DistantMember).unwrap();
+    assert_eq!(distant.culprit.names(), ["m0"]);
+    assert!(!distant.advice.contains("move-leader"));
+}
+
 pub fn lagging_member(world: &mut World, snapshots: u64) {
     for turn in 1..=snapshots {
         world.event(LEADER, 20 * turn, &Event::SnapshotSent { to: 2, failure: String::new() });
