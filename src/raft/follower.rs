@@ -73,7 +73,9 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 /// Notes the leader, its timeout and its commit index. An old round does not show that the leader
 /// is alive, because the network may duplicate messages (rule R21).
 fn hear(context: &mut Context<'_>, append: &Append) {
-    if context.core.leader != Some(append.leader) {
+    // Another member may have named this leader already. The store still needs the event.
+    let is_first = context.core.heard_round == 0 && context.core.policies.has_streams();
+    if is_first || context.core.leader != Some(append.leader) {
         context.core.leader = Some(append.leader);
         context.emit(Event::LeaderHeard { leader: append.leader, term: append.term });
     }

@@ -4,9 +4,11 @@ import itertools
 import signal
 import time
 
+import grpc
 import pytest
 
 from budget import observed
+from disks import frozen, mount_own_disk
 from members import Lab, Member, found, leader_first, until
 from network import Network
 from rpc import Watch
@@ -54,6 +56,22 @@ def test_r93_all_that_needs_the_newest_state_waits_for_a_follower_that_is_ahead(
 
     revision = put_ahead(leader, follower)
     assert next(leader.client.method("Snapshot")(iter([{}]))).header.revision == revision
+
+
+@pytest.mark.extended
+def test_r93_a_backup_has_the_announced_entries_that_no_follower_can_store(lab: Lab) -> None:
+    network = Network(lab)
+    for member in network.members:
+        mount_own_disk(member)
+    leader, follower, other = found(network.members)
+    network.spread(0.2)
+    revision = put_ahead(leader, follower)
+
+    with frozen(follower), frozen(other):
+        with pytest.raises(grpc.RpcError):
+            follower.client.put(b"a", timeout=1)
+        assert next(leader.client.method("Snapshot")(iter([{}]))).header.revision == revision + 1
+    assert "a backup without a quorum" in leader.process.log()
 
 
 def test_r90_the_report_shows_the_messages_of_spare_followers(lab: Lab) -> None:

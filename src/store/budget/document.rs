@@ -12,6 +12,7 @@ use laconic_history::counts::part;
 
 use super::findings::{Finding, Verified};
 use super::keeping::{self, Resource};
+use super::minimum::SPARES;
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
 
@@ -154,6 +155,8 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     let counts = by_type_and_cause(report).into_iter().map(|(count, _)| count);
     blocks.push(heading(BY_TYPE_AND_CAUSE));
     blocks.push(message_table(counts.collect(), report.commits, room));
+    let spares = report.trade_offs.iter().find(|it| it.purpose == SPARES.name);
+    blocks.extend(spares.map(trade_off).map(Block::Paragraph));
     blocks.extend(all_costs(report));
     blocks.extend(limits(report));
     blocks.extend(report.budget.latest_decision().map(Block::Paragraph));
@@ -267,6 +270,10 @@ fn all_costs(report: &Report) -> [Block; 3] {
     [heading("Costs"), costs("cost", &report.costs.all(), report.commits), Block::Paragraph(words)]
 }
 
+fn trade_off(TradeOff { purpose, messages, buys }: &TradeOff) -> String {
+    format!("{} for {purpose}: {buys}", count(*messages))
+}
+
 fn spending(report: &Report) -> Vec<Block> {
     let row = |(MessageCount { kind, cause, messages }, size)| {
         vec![kind, cause, count(messages), bytes(size)]
@@ -280,9 +287,7 @@ fn spending(report: &Report) -> Vec<Block> {
     if report.members.len() > 2 {
         blocks.push(Block::Paragraph(FEWER_COPIES.to_owned()));
     }
-    let trade_offs = report.trade_offs.iter().map(|TradeOff { purpose, messages, buys }| {
-        format!("{} for {purpose}: {buys}", count(*messages))
-    });
+    let trade_offs = report.trade_offs.iter().map(trade_off);
     blocks.extend(list("What the messages above the minimum buy", trade_offs.collect()));
     blocks
 }

@@ -87,6 +87,22 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
 }
 
 #[test]
+fn the_short_report_says_why_spare_followers_were_asked() {
+    let sent = vec![Sent {
+        purpose: Purpose::Write,
+        kind: "append".into(),
+        cause: String::new(),
+        messages: 40,
+        bytes: 0,
+    }];
+    let spent = Spent { spare_messages: 20, ..Spent::default() };
+    let report = Report::of(&[Observation { sent, spent, ..Observation::default() }], Vec::new());
+
+    let text = laconic_budget::text(&crate::document::brief(&report, &[]));
+    assert!(text.contains("20 for spare followers: Some answers were late"), "{text}");
+}
+
+#[test]
 fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
     let name = |member: Member| format!("m{}", member.0 + 1);
     let tally = Tally { busy_us: 500_000, ..Tally::default() };

@@ -132,7 +132,8 @@ impl Evidence {
                 (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
             None if self.views.iter().any(|view| view.was_announced) => {
-                (ChangeCause::Transfer, "transferred its role")
+                // A leader that has lost its majority announces its end in the same way.
+                (ChangeCause::Transfer, "gave up its role")
             }
             None if self.views.iter().any(|view| view.has_closed) => {
                 (ChangeCause::Crash, "crashed (its connections closed)")

@@ -8,6 +8,8 @@ use super::parts::Announced;
 
 /// An announcement can make a follower wait for a sync, so it must save this much beyond that.
 const MIN_SAVING: Micros = Micros::from_millis(5);
+/// A sync is negligible if a round trip takes this many times as long.
+const NEGLIGIBLE_SYNC_FACTOR: u64 = 20;
 
 impl Node {
     /// The last index that any member may have served, as far as this member knows. At a leader,
@@ -41,11 +43,23 @@ impl Node {
         if !self.leadership.announcements.are_allowed || origin == self.origin.member {
             return;
         }
-        // The other follower still gets a turn now and then, or its failure would go unnoticed.
         let mut others = self.other_voters().iter().filter(|member| *member != origin);
-        if !others.any(|member| self.timers.is_stale(self.now, member)) {
+        if !others.any(|other| self.keeps_turn(other, origin)) {
             self.raft.prefer(origin);
         }
+    }
+
+    /// Whether `other` keeps its turn to get a batch, although a client waits at `origin`. The
+    /// entries then reach `origin` with the announcement, which is one sync later.
+    fn keeps_turn(&self, other: Member, origin: Member) -> bool {
+        // Without a turn now and then, its failure would go unnoticed.
+        if self.timers.is_stale(self.now, other) {
+            return true;
+        }
+
+        let saves_notice = self.raft.lacks_commit().contains(other);
+        let long_trip = Micros(NEGLIGIBLE_SYNC_FACTOR * self.timers.sync().0);
+        saves_notice && self.timers.round_trip(origin) >= Some(long_trip)
     }
 
     /// Announces the synced entries that the followers' clients wait for.

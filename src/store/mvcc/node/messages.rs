@@ -126,7 +126,7 @@ impl Node {
             if annex.announced.is_none_or(|index| index <= self.raft.commit()) {
                 self.measures.on_notice(self.raft.commit());
             }
-            self.announcer.on_notice(now);
+            self.subscription.on_notice(now);
         }
 
         let Some(Handled::Message(disposition)) = handled else { return Disposition::Accepted };
@@ -145,7 +145,7 @@ impl Node {
         self.leadership.spares.forget_round(member);
         self.ask_again(member);
         if self.raft.leader() == Some(member) {
-            self.announcer.repeat();
+            self.subscription.repeat();
         }
         self.drive(|raft, out| raft.probe(now, member, out));
     }

@@ -64,8 +64,8 @@ use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announced, Announcer, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs,
-    Requests, Saver, Scrub, Transfers,
+    Announced, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs, Requests,
+    Saver, Scrub, Subscription, Transfers,
 };
 
 /// One member of the store.
@@ -83,7 +83,7 @@ pub struct Node {
 
     outbox: Outbox,
     requests: Requests,
-    announcer: Announcer,
+    subscription: Subscription,
     writer: LogWriter,
     pace: Pace,
     applier: Applier,
@@ -149,7 +149,7 @@ impl Node {
             same_users_through: 0,
             outbox,
             requests,
-            announcer: Announcer::default(),
+            subscription: Subscription::default(),
             writer: LogWriter::new(term),
             pace: Pace::default(),
             applier: Applier::default(),

@@ -17,7 +17,7 @@ impl Node {
     /// a watcher is created.
     pub fn set_audience(&mut self, audience: Audience) {
         self.measures.on_watchers_woken(audience.woken_at);
-        self.announcer.set_wanted(self.now, audience.topics);
+        self.subscription.set_wanted(self.now, audience.topics);
     }
 
     /// A client asks for a progress notification. Returns whether this member hears of every change
@@ -28,8 +28,8 @@ impl Node {
         if self.announced_by_leader().is_some() {
             return false;
         }
-        self.announcer.on_progress_request(now, self.raft.commit());
-        self.announcer.gets_all(self.raft.term())
+        self.subscription.on_progress_request(now, self.raft.commit());
+        self.subscription.gets_all(self.raft.term())
     }
 
     /// Sends a follower's topics to its leader, if that does not know them.
@@ -37,7 +37,7 @@ impl Node {
         // A learner gets each commit anyway.
         let follows = !self.raft.is_leader() && self.raft.may_vote();
         let Some(leader) = self.raft.trusted_leader().filter(|_| follows) else { return };
-        if let Some(topics) = self.announcer.take_due(self.now, self.raft.term()) {
+        if let Some(topics) = self.subscription.take_due(self.now, self.raft.term()) {
             self.send(leader, Body::Watching(topics));
         }
     }

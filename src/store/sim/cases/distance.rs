@@ -160,6 +160,18 @@ fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_four_messages() {
 }
 
 #[test]
+fn r93_steady_puts_at_one_follower_need_no_notices_for_the_other() {
+    let (mut cluster, [_, follower, _]) = apart(0, 60);
+    cluster.counts.clear();
+    let first = cluster.judge.commit();
+    let longest = cluster.longest_wait(follower, put, 25, 8);
+    assert!(longest <= 66, "{longest} ms");
+
+    let per_put = cluster.counted("messages") as f64 / (cluster.judge.commit() - first) as f64;
+    assert!(per_put < 4.15, "{per_put} messages");
+}
+
+#[test]
 fn r93_a_mixed_load_takes_one_round_trip_at_every_member() {
     let (mut cluster, hosts) = apart::<3>(0, 60);
     cluster.reads_back_until = Micros::NEVER;

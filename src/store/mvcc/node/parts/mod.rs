@@ -1,7 +1,6 @@
 //! The parts of a member. Each owns one piece of its state, and keeps the rules about that piece.
 //! None of them sends a message, changes the core or starts a job: the node does that.
 
-mod announcer;
 mod applier;
 mod confirmations;
 mod early_commits;
@@ -18,9 +17,9 @@ mod repairs;
 mod requests;
 mod saver;
 mod scrub;
+mod subscription;
 mod transfers;
 
-pub use announcer::Announcer;
 pub use applier::Applier;
 pub use confirmations::{Confirmed, LeaderWork, Question};
 pub use early_commits::Announced;
@@ -37,4 +36,5 @@ pub use repairs::{Repairs, Round};
 pub use requests::{Dispatch, Requests, Work};
 pub use saver::Saver;
 pub use scrub::Scrub;
+pub use subscription::Subscription;
 pub use transfers::{Transfer, Transfers};

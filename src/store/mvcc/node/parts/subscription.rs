@@ -19,7 +19,7 @@ const READ_MESSAGES: u64 = 2;
 
 /// The topics of this member's watchers, and those that its leader knows.
 #[derive(Debug, Default)]
-pub struct Announcer {
+pub struct Subscription {
     wanted: Arc<Topics>,
     /// What the leader of that term was sent last.
     sent: Option<(Term, Arc<Topics>)>,
@@ -32,7 +32,7 @@ pub struct Announcer {
     wants_all_until: Micros,
 }
 
-impl Announcer {
+impl Subscription {
     /// The watchers have these `topics` now.
     pub fn set_wanted(&mut self, now: Micros, topics: Arc<Topics>) {
         let wants_all = now < self.wants_all_until;

@@ -88,8 +88,8 @@ async fn take(api: &Api) -> Result<Snapshot, Error> {
         return Err(Error::NoLeader);
     }
     tracing::warn!(
-        "a backup without a quorum has this member's whole log, up to index {} of term {}; another \
-         member may have more",
+        "a backup without a quorum's confirmation has this member's whole log, up to index {} of \
+         term {}; another member may have more",
         last.index,
         last.term
     );
