@@ -151,6 +151,7 @@ impl Trouble {
             Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
             Kind::CorruptCluster if !members.is_empty() => "The members' data differ",
             Kind::BusyMember if context.etcd().is_some() => "The leader's heartbeats are late",
+            Kind::LostFolder if context.etcd().is_some() => "A member has lost its data",
             _ => kind.headline(),
         };
         let is_over = !is_ongoing && !is_suffered;

@@ -21,6 +21,10 @@ pub struct Etcd {
     pub measured: Vec<u8>,
     /// The ranks of the members whose logs were read.
     pub logged: Vec<u8>,
+    /// The rank in `logged` that is no member. It has the lines whose writer is not known.
+    pub unknown_writer: Option<u8>,
+    /// Whether some log lacks the kind of line that would show the end of an outage.
+    pub hides_recovery: bool,
     /// What a snapshot holds.
     pub contents: Option<Contents>,
     /// When a member last compacted the history, if one has done so since its start.

@@ -7,12 +7,10 @@ use std::path::{Path, PathBuf};
 use laconic_mvcc::etcd_file::is_database;
 use laconic_server::Failure;
 use laconic_server::for_admin::has_store;
-use laconic_sources::{LogSource, is_zip_of_logs};
+use laconic_sources::{LogSource, is_zip_of_logs, start_of};
 use laconic_util::text_file::{Stream, open_text};
 use rustix::fs::{FlockOperation, flock};
 
-/// Enough of a file to tell its kind.
-const START_BYTES: u64 = 4_096;
 /// Where the database is, below a data folder or one of its parts.
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
 /// How zip, gzip, xz, zstd and bzip2 begin. One layer of gzip is gone by then.
@@ -60,9 +58,7 @@ impl Input {
         }
         let wrong = |error| Failure::input(path.display(), error);
         let mut text = open_text(path).map_err(wrong)?;
-        let mut start = Vec::new();
-        let read = text.by_ref().take(START_BYTES).read_to_end(&mut start);
-        read.map_err(|error| {
+        let start = start_of(&mut text).map_err(|error| {
             Failure::input(path.display(), format!("cannot be read to its end: {error}"))
         })?;
         let is_snapshot = is_database(&start)

@@ -78,6 +78,13 @@ fn outage(context: &Context, run: &[&Remark], causes: &[&Suspect]) -> Suspect {
         ]);
         suspect.advice.extend(&Procedure::Recover.advice(context, last.rank));
     }
+
+    if goes_on(context, last) && context.etcd().is_some_and(|etcd| etcd.hides_recovery) {
+        suspect.advice.first(
+            "Check with `etcdctl endpoint health` that the outage goes on. Only lines of the level \
+             info would show its end.",
+        );
+    }
     suspect
 }
 

@@ -82,9 +82,10 @@ pub fn figures(context: &Context, etcd: &Etcd) -> String {
     let logs = context.members().filter(|member| etcd.logged.contains(&member.state.rank));
     let covered = logs.flat_map(|member| member.during(context.period)).map(|slice| slice.period);
     if let Some(covered) = covered.reduce(Period::joined) {
+        let members = etcd.logged.iter().filter(|rank| Some(**rank) != etcd.unknown_writer);
         words += &format!(
             " The logs of {} cover {} from {}.",
-            counted(etcd.logged.len() as u64, "member", "members"),
+            counted(members.count() as u64, "member", "members"),
             about(covered.seconds()),
             time_of_day(covered.from),
         );

@@ -105,6 +105,13 @@ fn of_files(context: &Context, etcd: &Etcd) -> Vec<String> {
 pub fn unseen(context: &Context, etcd: &Etcd) -> Vec<String> {
     let mut lines =
         if etcd.sampled.is_some() { of_sampling(context, etcd) } else { of_files(context, etcd) };
+    if etcd.unknown_writer.is_some() {
+        lines.push(
+            "The lines of several members are mixed, and those without an ID count for \"some \
+             member\". To learn which member, give the doctor one log for each."
+                .to_owned(),
+        );
+    }
     if etcd.has_assumed_times {
         lines.push("Some input has no time or no year, so those above are assumed.".to_owned());
     }

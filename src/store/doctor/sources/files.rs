@@ -19,7 +19,6 @@ const MAX_FILES: u64 = 200_000;
 const MAX_UNPACKED_BYTES: u64 = 16 << 30;
 /// A zip or a text in UTF-16 needs a temporary file if it is inside an archive.
 const MAX_COPY_BYTES: u64 = 256 << 20;
-/// Enough of a file to tell its kind.
 const START_BYTES: u64 = 4_096;
 
 /// Something that was given to the doctor, and may have logs of etcd.
@@ -39,10 +38,15 @@ pub struct Text<'a> {
     pub content: &'a mut dyn BufRead,
 }
 
-fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
+/// Enough of `content` to tell its kind. If the content breaks off, the next read fails again.
+pub fn start_of(content: &mut dyn Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
-    content.take(START_BYTES).read_to_end(&mut start)?;
-    Ok(start)
+    match content.take(START_BYTES).read_to_end(&mut start) {
+        Err(error) if start.is_empty() || error.kind() != io::ErrorKind::UnexpectedEof => {
+            Err(error)
+        }
+        _ => Ok(start),
+    }
 }
 
 /// Whether `path` is an intact zip that holds more than a snapshot.

@@ -17,7 +17,7 @@ mod roster;
 #[cfg(test)]
 mod tests;
 
-pub use files::{LogSource, is_zip_of_logs};
+pub use files::{LogSource, is_zip_of_logs, start_of};
 pub use metrics::{Metrics, label};
 pub use pages::{add_levels, totals};
 pub use reader::add_logs;

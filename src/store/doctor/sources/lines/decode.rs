@@ -96,7 +96,11 @@ fn json(text: &str) -> Option<Decoded<'_>> {
     let in_seconds = || Some(Micros((time.parse::<f64>().ok()?.min(1e11) * 1e6) as u64));
     let at = parse_time(&time).or_else(in_seconds);
     let caller = fields.text("caller");
-    Some(structured(prefix, Line { at, level, message: fields.text("msg"), fields }, &caller))
+    Some(structured(
+        prefix,
+        Line { at, level, message: fields.text("msg"), fields, sentence: None },
+        &caller,
+    ))
 }
 
 /// A line of `--log-format=console`. A paste may have spaces in place of its tabs.
@@ -124,7 +128,7 @@ fn sentence(at: Option<Micros>, level: LogLevel, text: &str) -> Option<Line<'_>>
         LogLevel::Unstated if fields.raw("remote-peer-id").is_none() => LogLevel::Info,
         stated => stated,
     };
-    Some(Line { at, level, message: message.into(), fields })
+    Some(Line { at, level, message: message.into(), fields, sentence: Some(text) })
 }
 
 /// A line such as `2026-01-31 09:41:07.123456 W | wal: ...`.

@@ -14,12 +14,14 @@ pub struct Line<'a> {
     pub level: LogLevel,
     pub message: Cow<'a, str>,
     pub fields: Fields<'a>,
+    /// What etcd 3.4 has written, if the message and the fields are translated from that.
+    pub sentence: Option<&'a str>,
 }
 
 impl Line<'_> {
     /// A line without fields.
     pub fn plain(at: Option<Micros>, level: LogLevel, message: &str) -> Line<'_> {
-        Line { at, level, message: message.into(), fields: Fields::default() }
+        Line { at, level, message: message.into(), fields: Fields::default(), sentence: None }
     }
 
     /// Whether it is a function, a file or a heading in the stack that Go prints after a panic.

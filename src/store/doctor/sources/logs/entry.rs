@@ -254,6 +254,19 @@ impl Entry {
         }
     }
 
+    /// Whether it only makes sense as a step in the life of one known member.
+    pub const fn needs_writer(&self) -> bool {
+        matches!(
+            self,
+            Entry::Start { .. }
+                | Entry::Setting(_)
+                | Entry::Founded
+                | Entry::Ready
+                | Entry::Healthy
+                | Entry::Stop
+        )
+    }
+
     /// The member that it names.
     pub const fn peer(&self) -> Option<u64> {
         match *self {

@@ -90,6 +90,7 @@ fn logs_by_member(streams: Vec<Stream>, members: &mut Members) -> BTreeMap<u64, 
         let id = log.setup.id.unwrap_or_else(|| xxh3_64(&place.to_le_bytes()));
         let is_shared = logs.iter().filter(|other| other.label == log.label).count() > 1;
         let label = match log.setup.id {
+            Some(Journal::UNKNOWN_WRITER) => "some member".to_owned(),
             _ if !is_shared => log.label.clone(),
             Some(id) => format!("{id:x}"),
             None => format!("{}-{}", log.label, place + 1),
@@ -139,7 +140,7 @@ pub fn add_histories(
     let replaced = Vec::from_iter(replaced.map(|(id, _)| members.rank_of(*id)));
 
     let mut proofs = Vec::new();
-    for (id, Log { setup, mut records, .. }) in logs {
+    for (id, Log { mut setup, mut records, .. }) in logs {
         records.retain(|record| record.at < end);
         records.sort_by_key(|record| record.at);
         let rank = members.rank_of(id);
@@ -152,6 +153,10 @@ pub fn add_histories(
         let state =
             Observation { rank, members: known, is_leaderless: true, ..Observation::default() };
         add_history(evidence, MemberHistory { state, now, slices, ..MemberHistory::default() });
+        if id == Journal::UNKNOWN_WRITER {
+            etcd.unknown_writer = Some(rank);
+            setup.id = None;
+        }
         etcd.logged.push(rank);
         etcd.setups.insert(rank, setup);
         if !replaced.contains(&rank) {

@@ -23,17 +23,20 @@ pub struct Record {
     pub width: Micros,
     pub count: u64,
     pub entry: Entry,
+    /// Whether the lines have the ID of the member that has written them.
+    pub names_writer: bool,
 }
 
 impl Record {
-    pub const fn new(at: Micros, entry: Entry) -> Record {
-        Record { first: at, at, width: SECOND, count: 1, entry }
+    pub const fn new(at: Micros, entry: Entry, names_writer: bool) -> Record {
+        Record { first: at, at, width: SECOND, count: 1, entry, names_writer }
     }
 
     /// Adds an `earlier` record with the same key. Figures add up, and the later state stays.
     fn absorb(&mut self, earlier: Record) {
         self.first = self.first.min(earlier.first);
         self.count += earlier.count;
+        self.names_writer &= earlier.names_writer;
         match (&mut self.entry, earlier.entry) {
             (Entry::Slow(own), Entry::Slow(other)) => {
                 own.tally.add(&other.tally);
@@ -110,16 +113,20 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub fn add(&mut self, at: Micros, entry: Entry) {
+    /// The ID of the journal for the lines that any of several members may have written.
+    pub const UNKNOWN_WRITER: u64 = u64::MAX;
+
+    pub fn add(&mut self, record: Record) {
         // Of the other lines, one in a second is enough to show that the member ran.
-        match (self.records.last_mut(), &entry) {
+        match (self.records.last_mut(), &record.entry) {
             (Some(last @ Record { entry: Entry::Other, .. }), Entry::Other)
-                if last.at.0 / SECOND.0 == at.0 / SECOND.0 =>
+                if last.at.0 / SECOND.0 == record.at.0 / SECOND.0 =>
             {
-                last.at = at;
+                last.at = record.at;
+                last.names_writer |= record.names_writer;
                 last.count += 1;
             }
-            _ => self.records.push(Record::new(at, entry)),
+            _ => self.records.push(record),
         }
     }
 

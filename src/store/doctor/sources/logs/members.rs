@@ -7,6 +7,7 @@ use laconic_history::{LogLevel, Operation};
 use laconic_raft::Micros;
 
 use super::entry::Entry;
+use super::journal::Journal;
 use super::message::host;
 use crate::lines::Line;
 use crate::roster::{Roster, parse_id};
@@ -87,6 +88,7 @@ impl Members {
         let all = BTreeMap::from_iter(peers.into_iter().map(|peer| (self.rank_of(peer.id), peer)));
         self.peers = all.clone();
         self.peers.retain(|_, peer| !self.removed.contains(&peer.id));
+        self.peers.retain(|_, peer| peer.id != Journal::UNKNOWN_WRITER);
         all
     }
 

@@ -82,7 +82,7 @@ impl Message {
         Some(Message {
             row,
             level,
-            quote: quote(&text),
+            quote: quote(line.sentence.unwrap_or(&text)),
             peer: peer.filter(|_| level < LogLevel::Fatal),
         })
     }

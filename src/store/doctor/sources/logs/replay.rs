@@ -99,6 +99,7 @@ impl Replay<'_> {
             down: BTreeMap::new(),
             store: Store::default(),
         };
+        replay.etcd.hides_recovery |= !replay.has_information;
         for record in without_noise(records) {
             if replay.enter(&record) {
                 replay.last = record.at;

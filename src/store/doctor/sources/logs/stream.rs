@@ -5,7 +5,7 @@ use laconic_history::{LogLevel, unix_now};
 use laconic_raft::Micros;
 
 use super::entry::Entry;
-use super::journal::{Journal, SECOND};
+use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
 use super::naming::Origin;
@@ -26,6 +26,17 @@ enum Dating {
     Full,
 }
 
+/// A sign that the following lines may be another member's. The later variants are the surer signs.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Boundary {
+    #[default]
+    None,
+    /// A start, or a pause between two lines.
+    Break,
+    /// The time has gone back.
+    Jump,
+}
+
 /// The lines of one origin.
 #[derive(Default)]
 pub struct Stream {
@@ -39,6 +50,10 @@ pub struct Stream {
     others: Vec<Journal>,
     /// The place of a start or of a jump in time, if no line has named its writer since.
     unclaimed: Option<usize>,
+    /// The surest sign since the last line that has named its writer.
+    boundary: Boundary,
+    /// Whether several members have written at the same time, so that a line's place says nothing.
+    is_interleaved: bool,
     dating: Dating,
     last: Micros,
     /// How far etcd's own times are ahead of the journal's, which have no year and no zone.
@@ -79,7 +94,17 @@ impl Stream {
     }
 
     pub fn into_journals(self) -> impl Iterator<Item = Journal> {
-        self.others.into_iter().chain([self.current]).filter(|it| !it.records.is_empty())
+        let mut journals = self.others;
+        journals.push(self.current);
+
+        if self.is_interleaved {
+            let unnamed = journals
+                .iter_mut()
+                .flat_map(|journal| journal.records.extract_if(.., |it| !it.names_writer));
+            let records = unnamed.filter(|record| !record.entry.needs_writer()).collect();
+            journals.push(Journal { id: Some(Journal::UNKNOWN_WRITER), records });
+        }
+        journals.into_iter().filter(|journal| !journal.records.is_empty())
     }
 
     /// Moves the lines so far, because a later line has shown their real times.
@@ -120,14 +145,35 @@ impl Stream {
         if is_rounded { at.max(self.last) } else { at }
     }
 
+    /// Moves on to a line of the time `at`, and notes whether another log may begin there.
+    fn advance_to(&mut self, at: Micros, entry: &Entry) {
+        let is_start = matches!(entry, Entry::Start { .. });
+        let is_jump = at + SECOND < self.last;
+        if is_start || is_jump {
+            self.unclaimed = Some(self.current.records.len());
+        }
+
+        if is_jump {
+            self.boundary = Boundary::Jump;
+        } else if is_start || at > self.last + SECOND {
+            self.boundary = self.boundary.max(Boundary::Break);
+        }
+        self.last = at;
+    }
+
     /// Makes the journal of the member with this `id` the current one.
     fn claim(&mut self, id: u64) {
         let unclaimed = self.unclaimed.take().unwrap_or(self.current.records.len());
+        let boundary = std::mem::take(&mut self.boundary);
         if *self.current.id.get_or_insert(id) == id || self.others.len() >= Roster::MAX_MEMBERS {
             return;
         }
 
         let known = self.others.iter().position(|journal| journal.id == Some(id));
+        // A new ID after a break can be a replaced member, but an earlier ID cannot.
+        let expected = if known.is_some() { Boundary::Jump } else { Boundary::Break };
+        self.is_interleaved |= boundary < expected;
+
         let mut next = known.map(|place| self.others.swap_remove(place)).unwrap_or_default();
         next.id = Some(id);
         next.records.extend(self.current.records.drain(unclaimed..));
@@ -184,21 +230,19 @@ impl Stream {
         self.frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
 
         let at = self.time_of(line.at, prefix);
-        if matches!(entry, Entry::Start { .. }) || at + SECOND < self.last {
-            self.unclaimed = Some(self.current.records.len());
-        }
-        self.last = at;
-        if let Some(id) = writer_of(&line) {
+        self.advance_to(at, &entry);
+        let writer = writer_of(&line);
+        if let Some(id) = writer {
             self.claim(id);
         }
 
         members.learn(at, &line, &entry);
         if message.is_none() || !matches!(entry, Entry::Other) {
-            self.current.add(at, entry);
+            self.current.add(Record::new(at, entry, writer.is_some()));
         }
         if let Some(message) = message {
             members.ids.extend(message.peer);
-            self.current.add(at, Entry::Said(message));
+            self.current.add(Record::new(at, Entry::Said(message), writer.is_some()));
         }
     }
 }

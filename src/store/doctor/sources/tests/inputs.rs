@@ -91,6 +91,29 @@ fn members_in_one_file_stay_apart() {
     );
 }
 
+#[test]
+fn a_line_without_an_id_among_those_of_several_members_accuses_none_of_them() {
+    let both = |line: String| line.clone() + &line.replace("a1", "b2").replace("one", "two");
+    let named_ready = ready(1).replace('}', &format!(r#","local-member-id":"{OWN_ID}"}}"#));
+    let calm = both(start(0)) + &both(named_ready);
+    assert!(accused(&diagnose(calm.clone())).is_empty());
+    assert_eq!(accused(&diagnose(calm.clone() + &slow_sync(9))), ["slow_disk some member"]);
+
+    let diagnosis = diagnose(calm + &failure(9, "fatal", "failed", "walpb: crc mismatch"));
+    assert_eq!(accused(&diagnosis), ["damaged_files some member"]);
+    assert!(diagnosis.verdict.words.contains("of 2 members"));
+    let advice = &diagnosis.troubles[0].advice;
+    assert!(advice.contains("`etcdctl member remove ID`") && !advice.contains("my data"));
+}
+
+#[test]
+fn a_short_gzip_that_breaks_off_is_read_as_far_as_it_goes() {
+    let packed = gzip((slow_sync(0) + &start(1)).as_bytes());
+    let evidence = read(&packed[..packed.len() - 20]).unwrap();
+    assert!(evidence.problems[0].contains("it breaks off"));
+    assert_eq!(evidence.members[0].slices[0].syncs.count, 1);
+}
+
 fn gzip(content: &[u8]) -> Vec<u8> {
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     packed.write_all(content).unwrap();

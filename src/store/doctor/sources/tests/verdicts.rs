@@ -166,3 +166,16 @@ fn the_advice_fits_the_reason_of_a_refusal() {
         assert!(trouble.advice.contains(advice), "{trouble:?}");
     }
 }
+
+#[test]
+fn a_quote_of_the_text_format_has_the_words_of_the_log() {
+    let sentence = "health check for peer b2b2b2b2b2b2b2b2 could not connect: bad certificate";
+    let diagnosis = diagnose(format!("2023-11-14 22:13:20.000001 W | rafthttp: {sentence}"));
+    assert!(diagnosis.troubles[0].words.contains(sentence));
+}
+
+#[test]
+fn an_outage_in_a_log_of_warnings_is_checked_before_it_is_repaired() {
+    let diagnosis = diagnose(line(0, "warn", "failed to publish local member", ""));
+    assert!(diagnosis.troubles[0].steps[0].contains("that the outage goes on"));
+}
