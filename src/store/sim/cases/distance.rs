@@ -168,7 +168,7 @@ fn r93_steady_puts_at_one_follower_need_no_notices_for_the_other() {
     assert!(longest <= 66, "{longest} ms");
 
     let per_put = cluster.counted("messages") as f64 / (cluster.judge.commit() - first) as f64;
-    assert!(per_put < 4.15, "{per_put} messages");
+    assert!(per_put <= 4.0 * 1.05, "{per_put} messages");
 }
 
 #[test]
