@@ -3,12 +3,14 @@
 
 use std::process::ExitCode;
 
-use laconic_budget::tuning_file::{self, EMBEDDED};
-use laconic_budget::{BudgetReport, Limits, apply};
+use laconic_basis::limits::Limits;
+use laconic_basis::tuning_file;
+use laconic_basis::tuning_file::EMBEDDED;
+use laconic_budget::{BudgetReport, apply};
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
-use laconic_sim::tune::{
+use laconic_tune::{
     AcceptedPrice, Advice, Choice, Effort, Experiment, Harm, Judge, Price, advise, thorough_seeds,
 };
 use serde_json::json;

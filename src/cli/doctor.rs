@@ -79,8 +79,9 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 #[cfg(feature = "serve")]
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
+    use laconic_history::folder;
     use laconic_history::unix_now;
-    use laconic_store_budget::{Report, doctor, doctor_json, folder};
+    use laconic_store_budget::{Report, doctor, doctor_json};
 
     use super::live::{EtcdSampling, Source};
     use super::output::{check_files, complain, print, print_styled};
@@ -126,7 +127,7 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     } else if arguments.json || arguments.format.as_deref() == Some("json") {
         print(&format!("{}\n", doctor_json(&report)))?;
     } else {
-        print_styled(&laconic_budget::text(&doctor(&report, arguments.full)))?;
+        print_styled(&laconic_util::terminal::text(&doctor(&report, arguments.full)))?;
     }
     Ok(match report.diagnosis.verdict.status {
         _ if arguments.exit_zero => ExitStatus::Good,

@@ -49,7 +49,7 @@ pub use served::run;
 mod served {
     use std::time::Duration;
 
-    use laconic_admin::Client;
+    use laconic_client::Client;
     use laconic_history::PrefixLimit;
     use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse};
 
@@ -83,7 +83,7 @@ mod served {
         if text == "0" {
             return Ok(0);
         }
-        laconic_store_budget::parse_size(text)
+        laconic_server::for_admin::parse_size(text)
             .map_err(|rule| Failure::input(format!("--bytes {rule}")))
     }
 
@@ -116,7 +116,7 @@ mod served {
                 None => print("There is no limit.\n")?,
             }
         } else {
-            print_styled(&laconic_budget::text(&[laconic_doctor::limits_table(&limits)]))?;
+            print_styled(&laconic_util::terminal::text(&[laconic_doctor::limits_table(&limits)]))?;
         }
         Ok(ExitStatus::Good)
     }

@@ -1,11 +1,11 @@
 //! `--set KEY=VALUE`: other values for settings and for keys of a scenario, without a file.
 
-use laconic_budget::words::value;
 use laconic_budget::{turn, written};
 use laconic_raft::Tuning;
 use laconic_sim::scenario::{Scenario, Warning};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::{printable, shell_word};
+use laconic_util::words::value;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

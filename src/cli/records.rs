@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use laconic_budget::RunInfo;
+use laconic_basis::run_info::RunInfo;
 use laconic_foreign::log::{self, Line, Request};
 use laconic_foreign::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;

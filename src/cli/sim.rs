@@ -9,11 +9,12 @@ mod size;
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 
-use laconic_budget::blocks::heading;
-use laconic_budget::{self as budget, Block, BudgetReport};
+use laconic_budget::{self as budget, BudgetReport};
 use laconic_sim::folder::{self, Scratch};
 use laconic_sim::report::RunReport;
 use laconic_sim::scenario::COURSE;
+use laconic_util::blocks::{Block, heading};
+use laconic_util::terminal;
 use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
@@ -157,7 +158,7 @@ fn print_result(
     } else {
         print(&RunReport(&done.outcome).to_string())?;
         if let Some(report) = &done.budget {
-            print_styled(&budget::text(&summary(report, advice)))?;
+            print_styled(&terminal::text(&summary(report, advice)))?;
         }
         print(&written(arguments))?;
     }

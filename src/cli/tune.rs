@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
-use laconic_budget::text;
-use laconic_budget::tuning_file;
-use laconic_sim::tune::{
+use laconic_basis::tuning_file;
+use laconic_tune::{
     AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,
     TuneError, Verdict, Weights, budget_table, conclude, document, files_of_a_search, finalists,
     gather, leave_finalists, pick, profile_text, write_front,
 };
 use laconic_util::interrupt;
 use laconic_util::journal::Shard;
+use laconic_util::terminal::text;
 use laconic_util::text_file::shell_word;
 
 use super::compare::load_scenarios;

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use laconic_budget::{Block, diff, text, turn, written};
+use laconic_budget::{diff, turn, written};
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
-use laconic_sim::tune::{ForkError, Forked, fork};
 use laconic_sim::virtual_time::Retuning;
+use laconic_tune::{ForkError, Forked, fork};
+use laconic_util::blocks::Block;
 use laconic_util::nearest::did_you_mean;
+use laconic_util::terminal::text;
 use serde_json::{Value, json};
 
 use super::budget::{DiffFormat, DifferenceForm, check_beside_runs, experiment_of};

@@ -11,12 +11,13 @@
 
 use std::sync::OnceLock;
 
-use laconic_budget::tuning_file::{self, EMBEDDED};
+use laconic_basis::tuning_file;
+use laconic_basis::tuning_file::EMBEDDED;
 use laconic_budget::{turn, written};
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::{Scenario, Warning, names};
-use laconic_sim::tune::Experiment;
 use laconic_sim::virtual_time::{Keep, Observer, Retuning, VirtualRun, run_retuned_observed};
+use laconic_tune::Experiment;
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::shell_word;
 use serde_json::Value;

@@ -1,7 +1,7 @@
 //! Everything that the page can set: knobs and scenario keys with their limits and descriptions,
 //! events and faults.
 
-use laconic_budget::tuning_file::{EMBEDDED, TuningFileError, explain, load};
+use laconic_basis::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 use laconic_raft::{choices_of, limits_of};
 use laconic_sim::scenario::names;
 use serde::Serialize;

@@ -6,8 +6,8 @@ use laconic_raft::{Micros, Tuning};
 use laconic_records::{ClientRequest, Record, Sink};
 use laconic_replica::Replica;
 use laconic_sim::outcome::RunOutcome;
-use laconic_sim::tune::{Examined, Objective};
 use laconic_sim::virtual_time::Observer;
+use laconic_tune::{Examined, Objective};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Repeats a run with other seeds, to show how much its figures vary.
 
 use laconic_budget::{Chart, SpreadPanel, spreads};
-use laconic_sim::tune::{ComparedRow, RunFigures, side_by_side};
+use laconic_tune::{ComparedRow, RunFigures, side_by_side};
 use rayon::prelude::*;
 use serde::Serialize;
 

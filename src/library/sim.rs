@@ -184,7 +184,7 @@ pub mod scenario {
 
 /// Compares profiles, verifies advice, and searches for better settings.
 pub mod tune {
-    pub use laconic_sim::tune::{
+    pub use laconic_tune::{
         ComparedProfile, ComparedRow, Comparison, Examined, Experiment, ExperimentError, Figures,
         Finalist, Floors, ForkError, Forked, Found, FrontMember, JOURNAL, OBJECTIVES, Objective,
         Progress, Quantiles, Rerun, RunFigures, Runner, SEEDS, Search, SearchJournal,
@@ -195,11 +195,11 @@ pub mod tune {
 
     // Former paths.
     #[doc(hidden)]
-    pub use laconic_sim::tune::SearchObserver as Watcher;
+    pub use laconic_tune::SearchObserver as Watcher;
 
     // Not promised.
     #[doc(hidden)]
-    pub use laconic_sim::tune::Journal;
+    pub use laconic_tune::Journal;
 }
 
 /// Runs a scenario in simulated time. Begin with [`run`](crate::sim::virtual_time::run).

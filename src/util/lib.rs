@@ -1,5 +1,6 @@
 //! Small utilities that know nothing about Raft: text, files, signals and HTTP.
 
+pub mod blocks;
 pub mod columns;
 pub mod http;
 pub mod http_client;
@@ -10,5 +11,6 @@ pub mod lock;
 pub mod nearest;
 pub mod private;
 pub mod supervision;
+pub mod terminal;
 pub mod text_file;
 pub mod words;

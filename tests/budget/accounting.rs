@@ -1,7 +1,8 @@
 //! Every message is accounted for, and so is every microsecond of a latency.
 
+use laconic_basis::run_info::RunInfo;
+use laconic_budget::Analysis;
 use laconic_budget::report::BudgetReport;
-use laconic_budget::{Analysis, RunInfo};
 use laconic_campaign::test_seeds;
 use laconic_raft::Member;
 use laconic_records::{Fact, Record, Sink};

@@ -1,8 +1,9 @@
 //! Saved runs with altered records or numbers, for which the correct report is known.
 
-use laconic_budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document, text};
+use laconic_budget::{BudgetReport, FrontPlot, FrontPoint, Standing, chart, diff, document};
 use laconic_raft::{Event, Member, MemberSet, Micros};
 use laconic_records::{AnswerKind, Decision, Fact, Fate, Knob, Reason, Record, SIMULATOR};
+use laconic_util::terminal::text;
 
 use crate::kept::Kept;
 

@@ -1,8 +1,8 @@
 //! The costs of fan-outs, computed and measured on the same arrivals: they agree within one percent
 //! (design §3).
 
-use laconic_budget::bounds;
-use laconic_budget::bounds::others_needed;
+use laconic_basis::bounds;
+use laconic_basis::bounds::others_needed;
 use laconic_campaign::test_seeds;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::FanOut;
@@ -80,7 +80,7 @@ fn a_batch_takes_two_hops_thriftily_and_one_a_follower_along_a_chain() {
 #[test]
 fn no_run_undercuts_its_floor() {
     for name in laconic_sim::scenario::COURSE {
-        for (profile, _) in laconic_budget::tuning_file::EMBEDDED {
+        for (profile, _) in laconic_basis::tuning_file::EMBEDDED {
             let scenario = crate::scenario(name);
             let report = analysed(&scenario, &tuning(profile), false, 2).report;
             let f = report.trade_off.others_needed;

@@ -2,8 +2,9 @@
 
 use laconic_budget::html::html;
 use laconic_budget::terms::outcome;
-use laconic_budget::{BudgetReport, diff, document, markdown, text};
+use laconic_budget::{BudgetReport, diff, document, markdown};
 use laconic_raft::tuning::FanOut;
+use laconic_util::terminal::text;
 
 use crate::{analysed, scenario, tuning};
 

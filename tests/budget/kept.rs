@@ -14,17 +14,19 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
+use laconic_basis::run_info::{RunInfo, read_run};
 use laconic_budget::html::html;
 use laconic_budget::report::{
     FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
 use laconic_budget::{
-    Analysis, BudgetReport, Chart, FrontPlot, FrontPoint, RunInfo, SpreadPanel, SpreadRow,
-    Standing, chart, chart_names, diff, document, markdown, page, read_run, spreads, summary, text,
+    Analysis, BudgetReport, Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, chart,
+    chart_names, diff, document, markdown, page, spreads, summary,
 };
 use laconic_raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
 use laconic_records::archive::{RunRecords, read_history};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR};
+use laconic_util::terminal::text;
 use serde_json::{Value, json};
 
 /// Profile, number of replicas, requests, share of gets, drops, what happens, seed.

@@ -10,11 +10,12 @@ mod formats;
 mod kept;
 mod verification;
 
+use laconic_basis::tuning_file;
+use laconic_budget::BudgetReport;
 use laconic_budget::report::{Finding, FindingVerdict};
-use laconic_budget::{BudgetReport, tuning_file};
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::Scenario;
-use laconic_sim::tune::{Experiment, Rerun};
+use laconic_tune::{Experiment, Rerun};
 
 /// The knobs of an embedded profile.
 fn tuning(profile: &str) -> Tuning {

@@ -1,13 +1,13 @@
 //! The savings that findings expect, compared with the savings that reruns show.
 
+use laconic_basis::tuning_file::EMBEDDED;
 use laconic_budget::apply;
 use laconic_budget::report::{FindingVerdict, Verification, VerifiedRow};
-use laconic_budget::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
 use laconic_records::Knob;
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::tune::{Experiment, verify};
+use laconic_tune::{Experiment, verify};
 use serde_json::json;
 
 use crate::{analysed, finding, scenario, tuning};

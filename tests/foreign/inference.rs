@@ -11,7 +11,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use laconic_budget::tuning_file;
+use laconic_basis::tuning_file;
 use laconic_foreign::Ground;
 use laconic_foreign::infer::{Inference, Inferred, Timing};
 use laconic_foreign::log::Line;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use crate::{cycles, root};
 
-/// The most lines of a source file.
-const MAX_LINES: usize = 520;
+/// The most lines of code in a source file. Comments and blank lines do not count.
+const MAX_LINES: usize = 450;
 
 /// The most columns of a line. rustfmt does not shorten comments and strings.
 const MAX_COLUMNS: usize = 100;
@@ -99,7 +99,8 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         let names = ["archive", "clock.rs", "test_profiles.rs"];
         names.iter().any(|name| path.starts_with(root().join("src/records").join(name)))
     };
-    let pure = ["src/raft", "src/records", "src/control", "src/course/replica", "src/store/mvcc"];
+    let pure =
+        ["src/raft", "src/records", "src/course/control", "src/course/replica", "src/store/mvcc"];
     let files = files_below(&pure);
     for path in files.iter().filter(|path| is_rust(path) && !does_io(path)) {
         let text = cycles::built(&fs::read_to_string(path).unwrap());
@@ -114,8 +115,10 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
 #[test]
 fn files_are_of_a_length_that_can_be_read() {
     for path in sources() {
-        let lines = fs::read_to_string(&path).unwrap().lines().count();
-        assert!(lines <= MAX_LINES, "{}: {lines} lines", path.display());
+        let text = fs::read_to_string(&path).unwrap();
+        let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
+        let lines = text.lines().map(str::trim).filter(is_code).count();
+        assert!(lines <= MAX_LINES, "{}: {lines} lines of code", path.display());
     }
 }
 

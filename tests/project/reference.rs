@@ -2,18 +2,15 @@
 //!
 //!     UPDATE=1 cargo test --test project reference
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::process::Command;
 use std::{env, fs};
 
-use laconic::metrics::family::markdown_table;
 use laconic::tuning_file::{self, EMBEDDED};
 
 use crate::conventions::files_below;
 use crate::documents::{first_cells, table};
 use crate::{PROGRAM, read, root};
-
-const SERVER_METRICS: &str = "src/store/server/telemetry/metrics/families.rs";
 
 /// Checks the named parts of `page`, each of which stands between `<!-- begin NAME -->` and
 /// `<!-- end NAME -->`. With `UPDATE` set, it replaces them instead.
@@ -79,37 +76,14 @@ fn literals(source: &str) -> Vec<&str> {
     source.split('"').skip(1).step_by(2).collect()
 }
 
-/// A table of the metrics that the server declares. They are private, so this reads their source.
-fn server_metrics() -> String {
-    let source = read(SERVER_METRICS);
-    let constants = source.lines().filter_map(|line| line.strip_prefix("pub const "));
-    let names: BTreeMap<&str, &str> = constants
-        .filter_map(|line| line.split_once(": &str = "))
-        .map(|(constant, value)| (constant, literals(value)[0]))
-        .collect();
-    let mut rows = BTreeSet::new();
-    for kind in ["counter", "gauge"] {
-        for call in source.split(&format!("describe_{kind}!(")).skip(1) {
-            let name = names[call.split_once(',').unwrap().0.trim()];
-            rows.insert(format!("| `{name}` | {kind} | {} |\n", literals(call)[0]));
-        }
-    }
-    for call in source.split(": Family =").skip(1) {
-        let texts = literals(call.split_once(");").unwrap().0);
-        rows.insert(format!("| `{}` | histogram | {} |\n", texts[0], texts[texts.len() - 1]));
-    }
-    format!("| family | type | meaning |\n| --- | --- | --- |\n{}", String::from_iter(rows))
-}
-
 #[test]
+#[cfg(feature = "serve")]
 fn the_metrics_are_those_that_the_code_declares() {
-    let page = "docs/reference/metrics.md";
-    check_generated(page, &[("families", markdown_table()), ("server", server_metrics())]);
-    // Some families get their description only when they are scraped.
-    let (page, source) = (read(page), read(SERVER_METRICS));
-    for name in literals(&source).into_iter().filter(|text| text.starts_with("laconic_")) {
-        assert!(page.contains(&format!("`{name}`")), "the page on metrics lacks {name}");
-    }
+    use laconic_instruments::metrics::family::{markdown_table, table_of};
+
+    let of_server = table_of(laconic_server::SERVER_FAMILIES);
+    let parts = [("families", markdown_table()), ("server", of_server)];
+    check_generated("docs/reference/metrics.md", &parts);
 }
 
 /// The name of each span that the code in `folder` opens with one of `macros`.

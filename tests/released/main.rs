@@ -10,15 +10,11 @@
 #[path = "3281029/api.rs"]
 #[rustfmt::skip]
 mod api_3281029;
+// `e561a3a` and `55edc3c` export the same.
 #[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
-// `55edc3c` exports the same.
-#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
-#[path = "e561a3a/api.rs"]
-#[rustfmt::skip]
-mod api_e561a3a;
 #[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9f5f770/api.rs"]
 #[rustfmt::skip]

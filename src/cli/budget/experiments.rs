@@ -1,11 +1,12 @@
 //! The reruns behind the advice and the curves of a report.
 
-use laconic_budget::blocks::heading;
+use laconic_basis::limits::Limits;
 use laconic_budget::html::Additions;
-use laconic_budget::{Block, BudgetReport, Limits, chart};
-use laconic_sim::tune::{
+use laconic_budget::{BudgetReport, chart};
+use laconic_tune::{
     AcceptedPrice, Advice, Curve, Detail, Effort, Experiment, Judge, USUAL_SEEDS, advise, curves,
 };
+use laconic_util::blocks::{Block, heading};
 
 use crate::cli::output::progress_bar;
 

@@ -2,23 +2,27 @@
 
 use std::path::{Path, PathBuf};
 
+use laconic_basis::faults::AppliedFault;
+use laconic_basis::message_times;
+use laconic_basis::message_times::{MessageTime, TimeSamples};
+use laconic_basis::run_info::RunInfo;
 use laconic_budget::brief::brief;
 use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
-use laconic_budget::message_times::{self, MessageTime, TimeSamples};
-use laconic_budget::outages::{self, AppliedFault};
+use laconic_budget::outages;
 use laconic_budget::report::{LimitRow, Model};
-use laconic_budget::{Analysis, Block, BudgetReport, Chart, RunInfo, chart, document};
+use laconic_budget::{Analysis, BudgetReport, Chart, chart, document};
 use laconic_foreign::Program;
 use laconic_raft::Micros;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Fact, SIMULATOR, Sink};
 use laconic_sim::course::Over;
 use laconic_sim::scenario::Scenario;
-use laconic_sim::tune::{
+use laconic_tune::{
     AcceptedPrice, Advice, Choice, Detail, Effort, Experiment, advised_profile, model,
     rebuilt_scenario, thorough_seeds,
 };
+use laconic_util::blocks::Block;
 use laconic_util::text_file::shell_word;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -1,9 +1,10 @@
 //! The budget of a served cluster.
 
 use laconic_budget::report::LimitRow;
-use laconic_budget::{Block, Chart, page};
+use laconic_budget::{Chart, page};
 use laconic_console::report_page;
 use laconic_store_budget::{CHARTS, EtcdCosts, advised_profile, brief, chart, diff, document};
+use laconic_util::blocks::Block;
 
 use super::arguments::{BudgetArguments, DiffArguments};
 use super::show::{Budget, chart_of, show, status};

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use laconic_budget::report::LimitRow;
-use laconic_budget::{self as budget, Block, BudgetReport, Chart, Difference, markdown, text};
+use laconic_budget::{self as budget, BudgetReport, Chart, Difference, markdown};
+use laconic_util::blocks::Block;
+use laconic_util::terminal::text;
 use laconic_util::text_file::shell_word;
 use serde::Serialize;
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::blocks::table;
-use laconic_budget::words::{count, number};
 use laconic_campaign::results::{Found, Tally};
 use laconic_campaign::{Shrinker, Subject};
 use laconic_raft::Micros;
 use laconic_store_sim::{DiagnosisCase, Grade, Violation};
+use laconic_util::blocks::table;
+use laconic_util::words::{count, number};
 use serde::{Deserialize, Serialize};
 
 use super::progress::{Printed, failures};
@@ -136,7 +136,7 @@ impl Printed for Diagnosis {
         };
         let confusion = table(&HEAD, 1, grades.answers.iter().map(row).collect());
         let mut text =
-            anstream::adapter::strip_str(&laconic_budget::text(&[confusion])).to_string();
+            anstream::adapter::strip_str(&laconic_util::terminal::text(&[confusion])).to_string();
         text += &failures(found);
         let percent = |runs: u64| number(100.0 * grades.share(runs), 2);
         text += &format!(

@@ -3,12 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_budget::tuning_file;
-use laconic_budget::{Block, Limits, page, text};
+use laconic_basis::limits::Limits;
+use laconic_basis::tuning_file;
+use laconic_budget::page;
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::tune::{
+use laconic_tune::{
     ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
 };
+use laconic_util::blocks::Block;
+use laconic_util::terminal::text;
 use serde::Serialize;
 
 use crate::cli::failure::{ExitStatus, Failure};

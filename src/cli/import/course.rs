@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_budget::read_run;
+use laconic_basis::run_info::read_run;
 use laconic_foreign::course::{judge, lines};
 use laconic_foreign::datagram::{self, Datagram};
 use laconic_foreign::hindsight::{self, Explained};

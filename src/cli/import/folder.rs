@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use laconic_budget::tuning_file;
+use laconic_basis::tuning_file;
 use laconic_foreign::Program;
 use laconic_foreign::import::{Importer, Learnt, Silences};
 use laconic_foreign::infer::{Inferred, Timing};

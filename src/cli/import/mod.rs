@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use laconic_budget::{self as budget, BudgetReport};
+use laconic_util::terminal;
 use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
@@ -89,7 +90,7 @@ pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
 /// Prints a summary of the budget. Without a `report`, it first analyses the run in `out`.
 fn print_summary(out: &Path, report: Option<BudgetReport>) -> Result<ExitStatus, Failure> {
     let report = report.map_or_else(|| super::budget::analyse(out), Ok)?;
-    print_styled(&budget::text(&budget::summary(&report)))?;
+    print_styled(&terminal::text(&budget::summary(&report)))?;
     let folder = shell_word(&out.to_string_lossy());
     print(&format!("Written: {} (next: laconic budget {folder})\n", out.display()))?;
     Ok(ExitStatus::Good)

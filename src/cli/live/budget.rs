@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use humantime::format_duration;
 use laconic_admin::Remote;
 use laconic_history::counts::Observation;
-use laconic_history::{Detail, Evidence, Period, unix_now};
+use laconic_history::{Detail, Evidence, Period, folder, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::has_store;
-use laconic_store_budget::{Report, folder};
+use laconic_store_budget::Report;
 use laconic_util::interrupt;
 
 use super::endpoints::{Running, find_either};

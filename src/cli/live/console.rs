@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use laconic_admin::Remote;
-use laconic_admin::etcd::Sampler;
 use laconic_console::{Following, Storage};
 use laconic_history::Evidence;
+use laconic_sources::Sampler;
 
 use super::endpoints::find;
 use super::source::Source;

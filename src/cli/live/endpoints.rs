@@ -1,7 +1,8 @@
 //! Finds the cluster that the flags name.
 
-use laconic_admin::etcd::{Cluster, Installation};
-use laconic_admin::{Credentials, Remote};
+use laconic_admin::Remote;
+use laconic_client::Credentials;
+use laconic_sources::{Cluster, Installation};
 
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use laconic_admin::etcd::{Cluster, Sampler, Snapshot, add_snapshot};
 use laconic_history::Evidence;
 use laconic_raft::Micros;
-use laconic_sources::{LogSource, add_logs};
+use laconic_sources::{Cluster, LogSource, Sampler, Snapshot, add_logs, add_snapshot};
 use laconic_util::interrupt;
 
 use crate::cli::failure::Failure;

@@ -37,7 +37,7 @@ pub fn postmortem(endpoints: &Endpoints, is_json: bool) -> Result<ExitStatus, Fa
         (Some(name), false) => format!("{name} leads now.\n"),
         (None, _) => "None of the members that answer leads now.\n".to_owned(),
     };
-    let shown = laconic_budget::text(&answer(&diagnosis));
+    let shown = laconic_util::terminal::text(&answer(&diagnosis));
     text += &format!("\n{}", anstream::adapter::strip_str(&shown));
     if is_json {
         let answer = json!({

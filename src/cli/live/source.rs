@@ -7,13 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use laconic_admin::Remote;
-use laconic_admin::etcd::{Cluster, Input, find_outage};
 use laconic_doctor::Diagnosis;
-use laconic_history::{Evidence, MemberHistory, Packed, Period, file, unix_now};
+use laconic_history::{Evidence, MemberHistory, Packed, Period, file, folder, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
-use laconic_sources::LogSource;
-use laconic_store_budget::folder;
+use laconic_sources::{Cluster, Input, LogSource, find_outage};
 
 use super::endpoints::{Running, credentials, find_either};
 use super::etcd::{Files, sample};
@@ -51,7 +49,9 @@ impl Inputs {
     fn of(paths: &[PathBuf]) -> Result<Inputs, Failure> {
         let mut inputs = Inputs::default();
         for path in paths {
-            match Input::of(path)? {
+            // A member that has moved from etcd may still have etcd's database in its folder.
+            let input = if has_store(path) { Input::Other } else { Input::of(path)? };
+            match input {
                 Input::Snapshot(file) => inputs.etcd.snapshots.push(file),
                 Input::Log(log) => inputs.etcd.logs.push(log),
                 Input::Saved(content) => {

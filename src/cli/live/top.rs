@@ -1,13 +1,13 @@
 //! `laconic top --endpoints`: the verdict of `laconic doctor`, and the load of the last seconds.
 
-use laconic_budget::blocks::heading;
-use laconic_budget::words::{count, number, percent, time};
-use laconic_budget::{Block, text};
 use laconic_console::Following;
-use laconic_doctor::{Diagnosis, answer, size};
+use laconic_doctor::{Diagnosis, answer};
 use laconic_history::{Evidence, Period, Stock, unix_now};
 use laconic_raft::Micros;
 use laconic_store_budget::{Report, busiest};
+use laconic_util::blocks::{Block, heading};
+use laconic_util::terminal::text;
+use laconic_util::words::{count, number, percent, size, time};
 
 use super::console::follow;
 use super::endpoints::find;

@@ -2,12 +2,15 @@
 
 use std::path::Path;
 
-use laconic_budget::blocks::heading;
-use laconic_budget::outages::{self, AppliedFault};
-use laconic_budget::words::moment;
-use laconic_budget::{Block, read_run, text};
+use laconic_basis::faults::AppliedFault;
+use laconic_basis::run_info::read_run;
+use laconic_budget::outages;
+use laconic_budget::outages::event_of;
 use laconic_raft::Member;
 use laconic_records::archive::read_history;
+use laconic_util::blocks::{Block, heading};
+use laconic_util::terminal::text;
+use laconic_util::words::moment;
 use serde_json::json;
 
 use crate::cli::budget::analyse;
@@ -17,7 +20,7 @@ use crate::cli::output::{print, print_styled};
 /// Explains the faults of the run in `folder`. Returns `None` if it is not such a run.
 pub(super) fn explain(folder: &Path, as_json: bool) -> Result<Option<ExitStatus>, Failure> {
     let faults = read_run(folder).map(|run| AppliedFault::all_of(&run)).unwrap_or_default();
-    let Some(last) = faults.last().map(AppliedFault::event) else {
+    let Some(last) = faults.last().map(event_of) else {
         return Ok(None);
     };
     let report = analyse(folder)?;

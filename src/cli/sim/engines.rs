@@ -3,11 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_basis::faults::{APPLIED_FAULTS, AppliedFault};
+use laconic_basis::run_info::RunInfo;
+use laconic_basis::tuning_file;
+use laconic_basis::tuning_file::Profile;
 use laconic_budget::html::html_with;
-use laconic_budget::outages::{self, APPLIED_FAULTS, AppliedFault};
+use laconic_budget::outages;
 use laconic_budget::report::LimitRow;
-use laconic_budget::tuning_file::{self, Profile};
-use laconic_budget::{Analysis, Block, BudgetReport, RunInfo};
+use laconic_budget::{Analysis, BudgetReport};
 use laconic_instruments::metrics::{OpenMetrics, ended_now};
 use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
@@ -17,8 +20,9 @@ use laconic_sim::folder::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::tune::{Detail, Experiment, budget_table};
 use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_noting_faults};
+use laconic_tune::{Detail, Experiment, budget_table};
+use laconic_util::blocks::Block;
 use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;

@@ -4,9 +4,11 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use laconic_budget::{self as budget, Block, Table, html, markdown, page, text};
+use laconic_budget::{self as budget, html, markdown, page};
 use laconic_foreign::symptoms::SymptomKind;
+use laconic_util::blocks::{Block, Table};
 use laconic_util::interrupt;
+use laconic_util::terminal::text;
 use laconic_util::text_file::printable;
 use laconic_util::words::failed_check;
 use rustix::fs::{Access, access};

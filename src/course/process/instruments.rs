@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::io;
 
-use laconic_budget::tuning_file::Profile;
+use laconic_basis::tuning_file::Profile;
 use laconic_instruments::{Output, Sinks};
 use laconic_raft::{Disposition, Micros};
 use laconic_records::{Fact, Garbage, Membership, MonotonicClock, Record, Sink, Work};

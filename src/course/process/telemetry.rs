@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use laconic_budget::tuning_file::Profile;
+use laconic_basis::tuning_file::Profile;
 use laconic_instruments::RecordingCost;
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsSink, ProcessGauges, status_json};

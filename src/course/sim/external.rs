@@ -10,8 +10,9 @@ mod last_metrics;
 use std::iter::once;
 use std::path::{Path, PathBuf};
 
-use laconic_budget::external::{ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
-use laconic_budget::tuning_file::{self, EMBEDDED};
+use laconic_basis::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
+use laconic_basis::tuning_file;
+use laconic_basis::tuning_file::EMBEDDED;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::archive::{RecordFileError, RecordReader, RunRecords};
 use laconic_records::{
@@ -289,7 +290,7 @@ fn describe(
         "budget": first.map_or(json!({}), |(metrics, _)| metrics.limits()),
         "outcome": {
             "schema": SCHEMA,
-            "engine": ENGINE,
+            "engine": EXTERNAL_ENGINE,
             "timing": "",
             "profile": tuning.as_ref().map_or(UNKNOWN_PROFILE, profile_of),
             "foreign": false,

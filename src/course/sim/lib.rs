@@ -36,5 +36,4 @@ pub mod real;
 pub mod recorder;
 pub mod report;
 pub mod scenario;
-pub mod tune;
 pub mod virtual_time;

@@ -1,15 +1,14 @@
 //! The findings in words: what to change, what that saves, and what it costs.
 
-use laconic_util::words::failed_check;
+use laconic_util::blocks::{Block, heading, or_dash, table};
+use laconic_util::words::{counted, failed_check, number, percent, time};
 
-use super::blocks::{Block, heading, or_dash, table};
 use super::findings::price;
 use super::foreign;
 use super::measured::{self, changes, is_measured};
 use super::report::{
     BudgetReport, Finding, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
 };
-use super::words::{counted, number, percent, time};
 
 /// Why the savings of several findings cannot be added.
 pub(super) const OVERLAP: &str =

@@ -1,5 +1,7 @@
 //! The analysis of a run: one fold over its records, and the report made from it.
 
+use laconic_basis::faults::AppliedFault;
+use laconic_basis::run_info::{EXTERNAL_ENGINE, RunInfo};
 use laconic_raft::{Cause, Deposed, Event, Index, Member, MemberSet, Micros};
 use laconic_records::archive::Program;
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR, Sink};
@@ -18,15 +20,15 @@ use super::knobs::longest_heartbeat_us;
 use super::latency::Requests;
 use super::leaderships::Leaderships;
 use super::ledger::{Delivery, Ledger};
-use super::limits::Spent;
-use super::outages::{self, AppliedFault};
+use super::outages;
+use super::outages::event_of;
 use super::phases::Phases;
 use super::premise;
+use super::report::spent;
 use super::report::{
     Accounting, BudgetReport, DecisionRow, EventRow, LinkRow, RequestStory, RunSummary, SCHEMA,
 };
 use super::run_data::{OwnFloor, RunData};
-use super::run_info::RunInfo;
 use super::space_time::space_time;
 
 /// How many of a run's first messages are kept one by one, for the space-time diagram.
@@ -94,7 +96,7 @@ impl Analysis {
     /// Adds the run's `faults` that leave no record, in order of time.
     #[doc(hidden)]
     pub fn with_faults(self, faults: &[AppliedFault]) -> Analysis {
-        Analysis { coming: faults.iter().rev().map(AppliedFault::event).collect(), ..self }
+        Analysis { coming: faults.iter().rev().map(event_of).collect(), ..self }
     }
 
     /// Replaces the provisional run description after the last record. Returns `None` if the final
@@ -208,7 +210,7 @@ impl Analysis {
         self.evidence.finish(end);
         let ledger = self.ledger.finish();
         // Without a simulator's records, a loss shows only as a message that nobody has read.
-        let is_external = self.info.engine == external::ENGINE;
+        let is_external = self.info.engine == EXTERNAL_ENGINE;
         let lost = if is_external { Fate::UnreadByReceiver } else { Fate::Dropped };
         let dropped = ledger.count(|cell| cell.fate == lost);
         let counted = ledger.count(|cell| cell.fate.is_counted());
@@ -323,7 +325,7 @@ impl RunData {
         // The findings about another program are made when it is imported.
         let is_ours = parts.others.is_none();
         let mut findings = if is_ours { findings::findings(&self) } else { Vec::new() };
-        let spent = Spent::of(&figures, &self.latency, leaderless.0);
+        let spent = spent(&figures, &self.latency, leaderless.0);
         let limits: Vec<_> =
             self.info.limits.iter().flat_map(|(by, limits)| limits.rows(*by, &spent)).collect();
         findings.push(findings::exceeded(&limits));

@@ -3,15 +3,16 @@
 
 use std::cmp::Reverse;
 
+use laconic_util::blocks::{Block, Table, heading, or_dash};
+use laconic_util::terminal::text;
+use laconic_util::words::{count, counted, time};
+
 use super::advice::{OVERLAP, expected_effect, findings_with, savings_overlap, sentences};
-use super::blocks::{Block, Table, heading, or_dash};
 use super::document::{accounting, figures, latency_name, limits, opening, partial, problems};
 use super::external::{self, has_gaps};
 use super::foreign;
 use super::report::{BudgetReport, Finding, FindingVerdict};
 use super::terms::meanings;
-use super::text::text;
-use super::words::{count, counted, time};
 
 /// The most lines of a short report.
 pub const MAX_LINES: usize = 50;

@@ -2,9 +2,9 @@
 
 use laconic_raft::{Event, Member, MemberSet};
 use laconic_records::{Decision, Fact, Reason, Record};
+use laconic_util::words::{percent, time};
 
 use super::report::DecisionRow;
-use super::words::{percent, time};
 
 /// The maximum number of decisions that are kept for the report.
 const MAX_DECISIONS: usize = 1_000;

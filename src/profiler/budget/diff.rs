@@ -1,12 +1,11 @@
 //! What changed from one run to another, by cause. Sentences come first.
 
-use laconic_util::words::failed_check;
+use laconic_util::blocks::{Block, Table};
+use laconic_util::words::{failed_check, spaced, time};
 use serde::Serialize;
 
-use super::blocks::{Block, Table};
 use super::external::{is_external, leaderless_us};
 use super::report::{BudgetReport, RunVerdict, SCHEMA};
-use super::words::{spaced, time};
 
 /// The difference between two runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]

@@ -1,10 +1,13 @@
 //! A report as headings, sentences, tables and lists. Terminal, Markdown and page only lay them
 //! out, so all have the same words and numbers.
 
-use laconic_util::words::failed_check;
+use laconic_util::blocks::{Block, Table, heading, or_dash, table, two};
+use laconic_util::words::{
+    bytes, capital, count, counted, failed_check, limit as limit_in_words, limited, number,
+    percent, spaced, time, value,
+};
 
 use super::advice::{OVERLAP, expected_effect, findings, savings_overlap, sentences, verification};
-use super::blocks::{Block, Table, heading, or_dash, table, two};
 use super::external::{self, is_external};
 use super::foreign;
 use super::measured;
@@ -13,10 +16,6 @@ use super::report::{
     RunVerdict,
 };
 use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
-use super::words::{
-    bytes, capital, count, counted, limit as limit_in_words, limited, number, percent, spaced,
-    time, value,
-};
 
 /// A part of the report: its ID in the page, the charts that the page draws for it, and its blocks,
 /// of which the first is its heading.

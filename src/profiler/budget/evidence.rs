@@ -3,11 +3,11 @@
 
 use std::rc::Rc;
 
+use laconic_basis::bounds::ample_lag;
 use laconic_raft::{Cause, Deposed, Event, Index, Kind, Member, Micros, Term, Tuning, Why};
 use laconic_records::{Fact, Record};
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::bounds::ample_lag;
 use super::heartbeat_model::{HeartbeatModel, Variation};
 use super::leaderships::Leaderships;
 use super::message::{Hop, last_index};

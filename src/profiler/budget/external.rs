@@ -4,18 +4,12 @@
 //! Only the replicas have recorded such a run. What only a simulator can know is unknown: the text
 //! says so, and the JSON has `null`.
 
+use laconic_basis::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
+use laconic_util::blocks::{Block, heading};
 use serde_json::Value;
 
-use super::blocks::{Block, heading};
 use super::figures::drop_impossible_floors;
 use super::report::{BudgetReport, Figure, RunSummary};
-
-/// The `engine` of such a run.
-pub const ENGINE: &str = "external";
-/// Its `profile` if the replicas' settings are those of no built-in profile.
-pub const OWN_PROFILE: &str = "own";
-/// Its `profile` if no replica has left its settings.
-pub const UNKNOWN_PROFILE: &str = "unknown";
 
 /// The phases and fates that only a simulator can recognise.
 const UNKNOWN_ROWS: [&str; 6] =
@@ -25,7 +19,7 @@ const CLIENT_STAGES: [&str; 2] = ["request", "answered"];
 
 /// Whether another simulator has started the replicas of `run`.
 pub fn is_external(run: &RunSummary) -> bool {
-    run.engine == ENGINE
+    run.engine == EXTERNAL_ENGINE
 }
 
 /// Whether the phase or fate of this `name` cannot be recognised in `run`.

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use laconic_basis::bounds;
+use laconic_basis::run_info::RunInfo;
 use laconic_raft::{Cause, Micros, Tuning, Why};
 use laconic_records::Fate;
+use laconic_util::words::time;
 
-use super::bounds;
 use super::disks::Disks;
 use super::leaderships::PastLeaderships;
 use super::ledger::Closed;
@@ -15,8 +17,6 @@ use super::report::{
     BudgetReport, CauseShare, FateRow, Figure, LingerPoint, PhaseRow, Reference, TableRow, TradeOff,
 };
 use super::run_data::{OwnFloor, RunData};
-use super::run_info::RunInfo;
-use super::words::time;
 
 /// The lingers on the curve, in microseconds.
 pub const LINGERS_US: [u64; 9] = [0, 1_000, 2_000, 5_000, 10_000, 20_000, 50_000, 100_000, 200_000];

@@ -8,9 +8,10 @@ mod elections;
 mod losses;
 mod rounds;
 
+use laconic_util::words::{capital, limit as limit_in_words, limited};
+
 use super::report::{Finding, FindingVerdict, LimitRow, Number};
 use super::run_data::RunData;
-use super::words::{capital, limit as limit_in_words, limited};
 use batching::{
     ADDED_DELAY, ADDED_WAIT, catch_up, chain_instead, short_linger, small_batches, wide_fan_out,
 };

@@ -2,11 +2,11 @@
 
 use laconic_raft::Member;
 use laconic_records::archive::{Program, Symptom};
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{count, counted, number, percent, spaced, time};
 
-use super::blocks::{Block, heading, table};
 use super::figures::drop_impossible_floors;
 use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, ModelRow, TableRow};
-use super::words::{count, counted, number, percent, spaced, time};
 
 /// The report of a run whose replicas are `program`.
 pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {

@@ -1,10 +1,11 @@
 //! The report as one self-contained HTML file: the same text as in the other formats, the charts,
 //! and the reports as JSON for the space-time diagram. All text is escaped.
 
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{count, number};
 use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
-use super::blocks::{Block, heading, table};
 use super::charts::{self, Chart, chart};
 use super::diff::Difference;
 use super::document::{
@@ -13,7 +14,6 @@ use super::document::{
 };
 use super::page::{elements, escaped};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
-use super::words::{count, number};
 
 pub use super::document::problems;
 

@@ -19,13 +19,13 @@ use std::rc::Rc;
 
 use laconic_raft::{Kind, Member, Micros};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Record, RequestId};
+use laconic_util::words::time;
 use rustc_hash::FxHashMap;
 
 use super::disks::Disks;
 use super::leaderships::Leaderships;
 use super::message::Hop;
 use super::report::{Distribution, LatencyRow, RequestStory, StageRow};
-use super::words::time;
 use stages::{Stage, Stages, Trace};
 
 /// The state of a request during the analysis.

@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use laconic_basis::bounds::LedSpan;
 use laconic_raft::{Cause, Event, Index, Member, MemberSet, Micros, Term, Why};
 use laconic_records::{Fact, Record};
 
-use super::bounds::LedSpan;
 use super::message::{Hop, Sending, last_index};
 
 /// How many entries and batches of a leadership are remembered below its commit index. Late answers

@@ -1,6 +1,6 @@
 //! A report as Markdown, as GitHub and others show it.
 
-use super::blocks::{Block, Table};
+use laconic_util::blocks::{Block, Table};
 
 /// The blocks as Markdown.
 pub fn markdown(blocks: &[Block]) -> String {

@@ -1,9 +1,10 @@
 //! What reruns have shown of a finding. [`Finding`] is a released type, so the results are among
 //! its numbers.
 
+use laconic_util::words::{measured, value};
+
 use super::findings::subject;
 use super::report::{Change, Finding, FindingVerdict, Number};
-use super::words::{measured, value};
 
 /// The name of the number that counts the reruns behind a saving.
 const RERUNS: &str = "reruns";

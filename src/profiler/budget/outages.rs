@@ -1,55 +1,23 @@
-//! The faults that leave no record, the cause of each election, and the time without service.
+//! The cause of each election, and the time without service.
 
-use laconic_raft::Member;
+use laconic_basis::faults::AppliedFault;
 use laconic_records::{AnswerKind, ClientRequest};
-use laconic_util::text_file::printable;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use laconic_util::blocks::{Block, heading};
+use laconic_util::words::{counted, moment, time};
 
-use super::blocks::{Block, heading};
 use super::report::{BudgetReport, EventRow, FindingVerdict, Number};
-use super::words::{counted, moment, spaced, time};
 
-/// The key of `run.json` that lists the applied faults.
-pub const APPLIED_FAULTS: &str = "applied_faults";
-/// The kinds of their events: a pause, and any other fault.
+/// The kinds of the events of faults: a pause, and any other fault.
 const PAUSED: &str = "paused";
 const FAULT: &str = "fault";
 /// A wait is an outage if it is longer than this, and than [`MIN_OUTAGE_MEDIANS`] usual requests.
 const MIN_OUTAGE_US: u64 = 100_000;
 const MIN_OUTAGE_MEDIANS: u64 = 4;
 
-/// One of a scenario's `network.faults`, as the simulator has applied it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppliedFault {
-    /// Its type, as in the scenario.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// The rank of the replica that it hit; `None` for a fault of the network.
-    pub replica: Option<u8>,
-    /// When it began, on the run's clock.
-    pub at_us: u64,
-    /// How long it lasted.
-    pub lasts_us: u64,
-}
-
-impl AppliedFault {
-    /// The faults that the content of a `run.json` lists, in order of time.
-    pub fn all_of(run: &Value) -> Vec<AppliedFault> {
-        Vec::deserialize(&run[APPLIED_FAULTS]).unwrap_or_default()
-    }
-
-    /// The fault as an event of a report.
-    pub fn event(&self) -> EventRow {
-        let who = self.replica.map_or("the network".to_owned(), |rank| Member(rank).to_string());
-        let lasts = time(self.lasts_us as f64);
-        let (kind, text) = if self.kind == "pause" {
-            (PAUSED, format!("{who} was paused for {lasts}"))
-        } else {
-            (FAULT, format!("{who} had a fault ({}) for {lasts}", spaced(&printable(&self.kind))))
-        };
-        EventRow { at_us: self.at_us, kind, member: self.replica, text }
-    }
+/// `fault` as an event of a report.
+pub fn event_of(fault: &AppliedFault) -> EventRow {
+    let kind = if fault.is_pause() { PAUSED } else { FAULT };
+    EventRow { at_us: fault.at_us, kind, member: fault.replica, text: fault.words() }
 }
 
 /// Each election but the first, with the latest fault that hit the old leader or the network.

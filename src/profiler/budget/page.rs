@@ -1,7 +1,8 @@
 //! A document with charts as one HTML file that loads nothing and has no scripts. Every text is
 //! inserted as text.
 
-use super::blocks::{Block, Table};
+use laconic_util::blocks::{Block, Table};
+
 use super::charts::{self, Chart};
 
 const STYLE: &str = include_str!("assets/page.css");

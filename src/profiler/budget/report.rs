@@ -7,6 +7,9 @@ mod message_row;
 mod model;
 mod rerun;
 
+pub use laconic_basis::limits::LimitRow;
+use laconic_basis::limits::Spent;
+pub use laconic_basis::run_info::{ChangedKnob, RunVerdict};
 use laconic_records::archive::Program;
 use laconic_records::under_both;
 use serde::{Serialize, Serializer};
@@ -132,33 +135,6 @@ pub struct RunSummary {
     pub knobs: Vec<ChangedKnob>,
     /// What could not be read, one line each; empty if the analysis covers the whole run.
     pub problems: Vec<String>,
-}
-
-/// A knob whose value differs from that in the profile `course`.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ChangedKnob {
-    /// The knob's name in a profile.
-    pub knob: String,
-    /// Its value in the profile `course`.
-    pub course: Value,
-    /// Its value in the run.
-    pub run: Value,
-}
-
-/// How a run was judged.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct RunVerdict {
-    /// Whether every check passed.
-    pub passed: bool,
-    /// Whether the run was interrupted and judged by what it had shown until then.
-    pub interrupted: bool,
-    /// The checks that it failed.
-    pub failed_checks: Vec<String>,
-    /// The tier of each benchmark: 0 bonus, 1 full, 2 partial, 3 none. Tiers count only if the run
-    /// passed.
-    pub tiers: Vec<(String, u8)>,
-    /// Requests without an answer.
-    pub unanswered: u64,
 }
 
 /// A published figure: messages per commit, messages per read, idle messages per second.
@@ -478,21 +454,6 @@ pub struct Number {
     pub text: String,
 }
 
-/// A limit, and what the run spent.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LimitRow {
-    /// The limit's key under `budget`.
-    pub name: &'static str,
-    /// Where it is stated: `scenario` or `profile`.
-    pub stated_by: &'static str,
-    /// The limit's value.
-    pub allowed: f64,
-    /// What the run spent; none if there is too little data, and then it exceeds nothing.
-    pub spent: Option<f64>,
-    /// Whether more was spent than is allowed.
-    pub exceeded: bool,
-}
-
 /// Messages one by one, for the space-time diagram.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct SpaceTime {
@@ -505,4 +466,18 @@ pub struct SpaceTime {
     pub answers: Vec<(u64, u8, bool)>,
     /// How many messages the run has beyond these.
     pub left_out: u64,
+}
+
+/// What a run with these `figures`, this `latency` and this time without a leader has spent.
+pub fn spent(figures: &[Figure], latency: &[LatencyRow], leaderless_us: u64) -> Spent {
+    let overall = latency.first().map(|row| row.total);
+    let figure = |name| figures.iter().find(|figure| figure.name == name)?.value;
+    Spent {
+        messages_per_commit: figure("messages_per_commit"),
+        messages_per_read: figure("messages_per_read"),
+        idle_messages_per_second: figure("idle_messages_per_second"),
+        p50_latency_us: overall.map(|total| total.p50_us as f64),
+        p99_latency_us: overall.map(|total| total.p99_us as f64),
+        leaderless_us: Some(leaderless_us as f64),
+    }
 }

@@ -1,8 +1,10 @@
 //! The data of a run as the fold leaves it. Figures and findings are made from it.
 
+use laconic_basis::bounds;
+use laconic_basis::bounds::Demand;
+use laconic_basis::run_info::RunInfo;
 use laconic_raft::Micros;
 
-use super::bounds::{self, Demand};
 use super::disks::Disks;
 use super::evidence::Evidence;
 use super::idle::IdleTime;
@@ -10,7 +12,6 @@ use super::leaderships::PastLeaderships;
 use super::ledger::Closed;
 use super::premise::{self, Hearing};
 use super::report::{LatencyRow, LingerPoint};
-use super::run_info::RunInfo;
 
 /// The data of a run.
 pub struct RunData {

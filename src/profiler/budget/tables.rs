@@ -1,12 +1,14 @@
 //! The report's tables of single messages, requests and decisions, and what belongs to them.
 
 use laconic_raft::Member;
+use laconic_util::blocks::{Block, heading, or_dash, table, two};
+use laconic_util::words::{
+    count, counted, knob_value, limit as limit_in_words, moment, number, time,
+};
 
-use super::blocks::{Block, heading, or_dash, table, two};
 use super::external::{self, is_external};
 use super::report::{BudgetReport, DecisionRow, Distribution, EventRow};
 use super::terms::{meanings, outcome};
-use super::words::{count, counted, knob_value, limit as limit_in_words, moment, number, time};
 
 /// What stands in place of a figure that only our own simulator can measure.
 const UNKNOWN: &str = "unknown";

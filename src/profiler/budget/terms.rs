@@ -2,8 +2,7 @@
 //! time.
 
 use laconic_raft::Cause;
-
-use super::words::spaced;
+use laconic_util::words::spaced;
 
 /// Why a message with this cause is sent. Each fits on one line of a terminal.
 const fn meaning(cause: Cause) -> &'static str {

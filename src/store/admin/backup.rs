@@ -7,15 +7,16 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use laconic_doctor::size;
+use laconic_client::{Client, status};
+use laconic_common::Failure;
+use laconic_common::unpacking::unpack;
 use laconic_mvcc::state::{Revision, State};
-use laconic_server::Failure;
-use laconic_server::for_admin::{describe, snapshot_contents, unpack};
+use laconic_server::for_admin::{describe, snapshot_contents};
+use laconic_util::words::size;
 use rustix::fs::{FlockOperation, flock, statvfs};
 use tempfile::NamedTempFile;
 
-use crate::calls::{alarms, current_state, folder_of, status};
-use crate::client::Client;
+use crate::calls::{alarms, current_state, folder_of};
 
 /// The folder for a download. The next run deletes what a killed one has left there.
 const UNFINISHED: &str = ".unfinished-backup";

@@ -5,16 +5,15 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use laconic_client::{Client, has_lost_folder, status};
+use laconic_common::Failure;
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
-    SnapshotResponse, StatusResponse,
+    SnapshotResponse,
 };
 use laconic_mvcc::state::State;
-use laconic_server::Failure;
 use laconic_server::for_admin::snapshot_contents;
 use tempfile::NamedTempFile;
-
-use crate::client::{Client, has_lost_folder};
 
 /// A member reads all its values before it sends the first part of a snapshot.
 const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
@@ -22,10 +21,6 @@ const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 pub fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
     let request = MemberListRequest { linearizable: true };
     client.call("Cluster/MemberList", &request).map(|it: MembersResponse| it.members)
-}
-
-pub fn status(client: &mut Client) -> Result<StatusResponse, Failure> {
-    client.call("Maintenance/Status", &())
 }
 
 /// The active alarms. The request goes through the log, so afterwards the member has applied every

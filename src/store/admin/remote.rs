@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use laconic_client::connection::{Access, Answer, Error};
+use laconic_client::{Credentials, connection};
+use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
 use laconic_history::{Absent, Detail, Evidence, MemberHistory, Quorum, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
-use laconic_server::Failure;
-use laconic_server::for_admin::{HISTORY, OBSERVATION, QUORUM, RECORDS, Url};
+use laconic_server::for_admin::{HISTORY, OBSERVATION, QUORUM, RECORDS};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
-
-use crate::connection::{self, Access, Answer, Credentials, Error};
 
 /// Counting the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);

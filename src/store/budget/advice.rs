@@ -1,9 +1,8 @@
 //! The advice of a report as a profile of `laconic serve`, for `laconic budget --save-profile`.
 
-use laconic_budget::words::time;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
-use laconic_util::words::wrap;
+use laconic_util::words::{time, wrap};
 use serde_json::json;
 
 use super::report::Report;

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::Block;
-use laconic_budget::blocks::{heading, table};
-use laconic_budget::words::{number, time};
 use laconic_raft::Micros;
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{number, time};
 use serde::Serialize;
 
 use super::price::Settings;

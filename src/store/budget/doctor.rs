@@ -1,7 +1,7 @@
 //! The answer of `laconic doctor`, as a document and as JSON.
 
-use laconic_budget::Block;
 use laconic_doctor::{answer, background, overview};
+use laconic_util::blocks::Block;
 use serde_json::{Value, json};
 
 use crate::document::{finding, list};

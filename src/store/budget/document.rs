@@ -3,15 +3,19 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_budget::blocks::{heading, table};
+use laconic_basis::message_times;
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
-use laconic_budget::words::{bytes, count, counted, limit, limited, number, percent, spaced, time};
-use laconic_budget::{Block, Chart, bar_chart, message_times};
-use laconic_doctor::{Diagnosis, answer, size};
+use laconic_budget::{Chart, bar_chart};
+use laconic_doctor::{Diagnosis, answer};
+use laconic_history::budget_words;
 use laconic_history::counts::part;
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{
+    bytes, count, counted, limit, limited, number, percent, size, spaced, time,
+};
 
 use super::findings::{Finding, Verified};
-use super::keeping::{self, Resource};
+use super::keeping::Resource;
 use super::minimum::SPARES;
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
@@ -220,7 +224,7 @@ fn limits(report: &Report) -> Vec<Block> {
     let rows = report.limits.iter().map(|row| {
         let resource = Resource::ALL.into_iter().find(|it| it.name() == row.name);
         let shown =
-            |value| resource.map_or(limited(row.name, value), |it| keeping::amount(it, value));
+            |value| resource.map_or(limited(row.name, value), |it| budget_words::amount(it, value));
         let verdict = if row.exceeded { "exceeded" } else { "" };
         vec![
             limit(row.name),
@@ -256,7 +260,8 @@ fn by_type_and_cause(report: &Report) -> Vec<(MessageCount, u64)> {
 
 /// The messages, syncs and bytes beside their minimums, their rates, and the clients' latency.
 fn all_costs(report: &Report) -> [Block; 3] {
-    let rate = |resource, cost: Cost| keeping::amount(resource, cost.spent as f64 / report.seconds);
+    let rate =
+        |resource, cost: Cost| budget_words::amount(resource, cost.spent as f64 / report.seconds);
     let mut words = format!(
         "That is {} messages and {} syncs a second. At this rate, the average member writes {} a \
          day to its disk.",

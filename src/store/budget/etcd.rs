@@ -1,11 +1,9 @@
 //! The costs of etcd, as far as its metrics show them.
 
-use laconic_budget::Block;
-use laconic_budget::blocks::{heading, table};
-use laconic_budget::words::{count, number};
-use laconic_doctor::size;
 use laconic_history::counts::part;
 use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice};
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{count, number, size};
 use serde::Serialize;
 
 const NO_MESSAGES: &str = "etcd has no counters for its messages by type. `laconic watch etcd` \

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::bounds::fewest_batches;
-use laconic_budget::words::{bytes, count, number, percent, time};
+use laconic_basis::bounds::fewest_batches;
 use laconic_history::counts::{Observation, Storage, Tally, part, table};
 use laconic_mvcc::control::{Delays, Goals, Plan};
 use laconic_mvcc::measure::Purpose;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
+use laconic_util::words::{bytes, count, number, percent, time};
 use serde::Serialize;
 
 use super::shares::{FOR_READS, FOR_WRITES};

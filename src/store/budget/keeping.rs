@@ -1,17 +1,14 @@
 //! How a cluster has kept its budget: the spending, the limits and the decisions over time.
 
-use laconic_budget::Block;
-use laconic_budget::blocks::{heading, table};
 use laconic_budget::report::LimitRow;
-use laconic_budget::words::{capital, number, percent, time};
-use laconic_doctor::{size, time_of_day};
+use laconic_history::budget_words::{amount, news_words, outlook_words};
 use laconic_history::counts::Observation;
-use laconic_history::{Event, Evidence, MemberHistory, Period, Slice};
+use laconic_history::{Event, Evidence, MemberHistory, Period, Slice, time_of_day};
 pub use laconic_mvcc::control::Resource;
-use laconic_mvcc::control::{
-    Balance, Budget, BudgetDecision, BudgetNews, Choice, Obstacle, Shortfall,
-};
+use laconic_mvcc::control::{Balance, Budget, BudgetDecision, BudgetNews, Obstacle, Shortfall};
 use laconic_raft::Micros;
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{capital, percent, time};
 use serde::Serialize;
 
 use super::findings::Finding;
@@ -33,92 +30,6 @@ type Limit = (Resource, f64);
 
 const fn limit_of(balance: &Balance) -> Limit {
     (balance.resource, balance.allowed)
-}
-
-/// An amount of `resource`, without its unit of time.
-pub fn amount(resource: Resource, value: f64) -> String {
-    match resource {
-        Resource::Bytes => size(value as u64),
-        Resource::Messages | Resource::Syncs => number(value, usize::from(value < 100.0)),
-    }
-}
-
-fn rate(resource: Resource, value: f64) -> String {
-    let unit = match resource {
-        Resource::Messages => "messages a second",
-        Resource::Syncs => "syncs a second",
-        Resource::Bytes => "a day on a disk",
-    };
-    format!("{} {unit}", amount(resource, value))
-}
-
-fn decision_words(decision: &BudgetDecision) -> String {
-    let shown = |us: u64| time((us / 100 * 100) as f64);
-    let choice = match decision.choice {
-        Choice::Batches { wait_us: 0, .. } if decision.reason.spent > decision.reason.allowed => {
-            "writes no longer wait, because that saves nothing".to_owned()
-        }
-        Choice::Batches { wait_us: 0, .. } => "writes no longer wait".to_owned(),
-        Choice::Batches { gap_us, wait_us } if gap_us == wait_us => {
-            format!("writes wait up to {}", shown(wait_us))
-        }
-        Choice::Batches { gap_us, wait_us } => {
-            format!(
-                "writes wait up to {}, if the last batch left within {}",
-                shown(wait_us),
-                shown(gap_us)
-            )
-        }
-        Choice::Timers { heartbeat_us, failover_us } => {
-            format!(
-                "a heartbeat every {} allows a failover in {}",
-                shown(heartbeat_us),
-                shown(failover_us)
-            )
-        }
-    };
-    let Balance { resource, allowed, spent, .. } = decision.reason;
-    let change = |saving: f64| {
-        format!("{} {}", amount(resource, saving.abs()), if saving < 0.0 { "more" } else { "less" })
-    };
-    let measured = decision.measured_saving.map(|it| format!(", measured {}", change(it)));
-    let mut measured = measured.unwrap_or_default();
-    if let (before, Some(after)) = decision.writes_per_second
-        && (after - before).abs() > 1.0 + before / 5.0
-    {
-        let [before, after] = [before, after].map(|it| number(it, 0));
-        measured += &format!(", while the writes went from {before} to {after} a second");
-    }
-    format!(
-        "{choice}: the cluster spent {}, and may spend {}; predicted {}{measured}",
-        rate(resource, spent),
-        amount(resource, allowed),
-        change(decision.predicted_saving),
-    )
-}
-
-fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> String {
-    let budget = format!("the budget of {}", rate(resource, allowed));
-    let Some(Shortfall { smallest, obstacle }) = shortfall else {
-        return format!("{budget} can be met again");
-    };
-    let why = match obstacle {
-        Obstacle::LongestWait(wait) => {
-            format!("the goals let a write wait only {}", time(wait.0 as f64))
-        }
-        Obstacle::SerialWrites => "the writes hardly ever overlap, so they cannot share".into(),
-        Obstacle::Forwarding => "followers pass each of their writes on in a message".into(),
-        Obstacle::Reads => {
-            "linearizable reads and renewals of leases need the most messages".into()
-        }
-        Obstacle::Heartbeats => "heartbeats need the most messages".into(),
-        Obstacle::FixedCosts if resource == Resource::Messages => {
-            "most messages do not depend on the number of batches".into()
-        }
-        Obstacle::FixedCosts => "most of it is for values, snapshots and the history".into(),
-    };
-    let smallest = amount(resource, smallest.ceil());
-    format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
 }
 
 /// Names the one of the `settings` that keeps writes from waiting longer than `wait`.
@@ -155,14 +66,6 @@ fn remedy(obstacle: Obstacle, resource: Resource, settings: &Settings) -> &'stat
             "Run `laconic doctor` to see whether a member is catching up or missing."
         }
         (Obstacle::FixedCosts, _) => "Write less, or raise the budget.",
-    }
-}
-
-/// `news` as a sentence, without its capital and its full stop.
-pub fn news_words(news: &BudgetNews) -> String {
-    match news {
-        BudgetNews::Decision(decision) => decision_words(decision),
-        BudgetNews::Outlook(balance) => outlook_words(balance),
     }
 }
 

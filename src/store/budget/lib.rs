@@ -5,8 +5,8 @@
 //!   has what the clients waited. `findings` suggests changes, and `advice` writes those as a
 //!   profile. `document` and `diff` put it all into words.
 //! - `doctor` has the answer of that command, and `etcd` the costs that etcd's metrics show.
-//! - [`folder`] stores observations. `clocks` aligns the members' records for a trace.
-//! - A [`Profile`] holds an operator's goals and budget. [`keeping`] says how that was kept.
+//! - `clocks` aligns the members' records for a trace.
+//! - [`keeping`] says how an operator's budget was kept.
 
 mod advice;
 mod clocks;
@@ -15,12 +15,10 @@ mod doctor;
 mod document;
 mod etcd;
 mod findings;
-pub mod folder;
 mod in_force;
 pub mod keeping;
 mod minimum;
 mod price;
-mod profile;
 mod report;
 mod shares;
 #[cfg(test)]
@@ -37,7 +35,6 @@ pub use findings::{Finding, Verified};
 pub use in_force::InForce;
 pub use minimum::{Coverage, min_messages};
 pub use price::{Latency, Settings};
-pub use profile::{Profile, parse_size};
 pub use report::{Cost, Costs, Report, TradeOff};
 pub use shares::{HotKey, Share};
 pub use totals::{ObservedArrival, arrivals, leader_of};

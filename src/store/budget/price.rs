@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::Limits;
+use laconic_basis::limits::Limits;
 use laconic_history::counts::Observation;
 use laconic_history::{Evidence, MemberHistory};
 use laconic_mvcc::control::Goals;

@@ -1,13 +1,12 @@
 //! The budget of a cluster. As JSON it is the output of `laconic budget --format json`.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::message_times::{MessageTime, TimeSamples};
+use laconic_basis::limits;
+use laconic_basis::limits::{Limits, StatedBy};
+use laconic_basis::message_times::{MessageTime, TimeSamples};
 use laconic_budget::report::LimitRow;
-use laconic_budget::{Limits, StatedBy, limits};
 use laconic_doctor::Diagnosis;
-use laconic_history::counts::table::Rows;
 use laconic_history::counts::{
     ExplainedChange, NotableEvent, Observation, Sent, Storage, Tally, adjustment_words,
     leader_changes, part,
@@ -251,15 +250,6 @@ fn latest(
 }
 
 impl Report {
-    /// The `count` busiest of one member's clients or prefixes. A prefix includes the longer ones
-    /// in it.
-    pub fn busiest_rows(rows: &Rows, count: usize) -> Vec<(&str, Tally)> {
-        let mut rows = Vec::from_iter(rows.iter().map(|(name, row)| (name.as_str(), row.tally)));
-        rows.sort_by_key(|(_, tally)| Reverse(tally.requests + tally.events));
-        rows.truncate(count);
-        rows
-    }
-
     /// What the average member would write to its disk in a day like this period.
     pub fn bytes_written_per_day(&self) -> u64 {
         let each = self.costs.bytes_written.spent as f64 / self.members.len().max(1) as f64;

@@ -12,7 +12,7 @@ use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
 
-use crate::{Profile, Report, offsets};
+use crate::{Report, offsets};
 
 /// Counts a write that shared its batch with this many `others`.
 fn write(usage: &mut Usage, client: &str, key: String, others: u64) {
@@ -98,7 +98,7 @@ fn the_short_report_says_why_spare_followers_were_asked() {
     let spent = Spent { spare_messages: 20, ..Spent::default() };
     let report = Report::of(&[Observation { sent, spent, ..Observation::default() }], Vec::new());
 
-    let text = laconic_budget::text(&crate::document::brief(&report, &[]));
+    let text = laconic_util::terminal::text(&crate::document::brief(&report, &[]));
     assert!(text.contains("20 for spare followers: Some answers were late"), "{text}");
 }
 
@@ -180,17 +180,6 @@ fn json_keeps_its_released_shape() {
     let report = serde_json::to_value(Report::of(&[observation], Vec::new())).unwrap();
     let names = Vec::from_iter(report["costs"].as_array().unwrap().iter().map(|it| &it["name"]));
     assert_eq!(names, ["messages", "syncs", "bytes sent", "bytes written"]);
-}
-
-#[test]
-fn the_built_in_profiles_are_valid() {
-    let goals = |name| Profile::load(name).map(|it| (it.failover_goal_ms, it.batch_wait_ms));
-    assert_eq!(goals("default"), Ok((Some(3_000), Some(0))));
-    assert_eq!(
-        [goals("Flash"), goals("regions")],
-        [Ok((Some(6_000), Some(50))), Ok((Some(6_000), Some(10)))]
-    );
-    assert!(goals("course").unwrap_err().contains("default, flash, regions"));
 }
 
 fn seconds(from: u64, until: u64) -> Period {

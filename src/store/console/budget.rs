@@ -1,10 +1,9 @@
 //! The budget of the period: the charts and the tables of `laconic budget`.
 
-use laconic_budget::Block;
-use laconic_budget::blocks::heading;
-use laconic_budget::words::{count, number};
-use laconic_doctor::{background, size};
+use laconic_doctor::background;
 use laconic_store_budget::{CHARTS, Cost, Report, chart, details, messages_and_advice};
+use laconic_util::blocks::{Block, heading};
+use laconic_util::words::{count, number, size};
 
 use crate::markup::{Element, Html, quiet, tag};
 

@@ -1,8 +1,8 @@
 //! Who has the largest part of the requests and the bytes.
 
-use laconic_budget::words::percent;
 use laconic_history::counts::Tally;
 use laconic_history::{Evidence, Period, Slice, Use};
+use laconic_util::words::percent;
 
 use crate::markup::{Element, meter, tag};
 use crate::series::{Unit, slices, total};

@@ -1,10 +1,11 @@
 //! The charts of a budget: the spending beside each limit, the batch wait, and the decisions.
 
 use laconic_budget::drawing::{Panel, bar, text};
+use laconic_history::budget_words::news_words;
 use laconic_history::{Evidence, Period};
 use laconic_raft::Micros;
 use laconic_store_budget::InForce;
-use laconic_store_budget::keeping::{Resource, batch_wait_us, news, news_words, spending};
+use laconic_store_budget::keeping::{Resource, batch_wait_us, news, spending};
 
 use crate::grid::Grid;
 use crate::plot::{Curve, MARGIN, Plot, Readout, Style};

@@ -1,8 +1,8 @@
 //! How full everything is that can pile up or run out.
 
-use laconic_budget::words::{capital, count};
-use laconic_doctor::{Diagnosis, LevelRow, about, size, stock_amount, stock_label};
+use laconic_doctor::{Diagnosis, LevelRow, about, stock_amount, stock_label};
 use laconic_history::{PrefixLimit, Stock};
+use laconic_util::words::{capital, count, size};
 
 use crate::markup::{Element, meter, tag};
 

@@ -3,7 +3,8 @@
 
 use std::fmt;
 
-use laconic_budget::{Block, Chart, elements, escaped};
+use laconic_budget::{Chart, elements, escaped};
+use laconic_util::blocks::Block;
 
 /// Some complete elements or escaped text.
 #[derive(Clone, Debug, Default)]

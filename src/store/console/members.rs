@@ -1,8 +1,8 @@
 //! Each member with its disk, its CPU and its link to every other member.
 
-use laconic_budget::words::{bytes, counted, number, percent, time};
-use laconic_doctor::{Diagnosis, LinkRow, MemberRow, Resource, size};
+use laconic_doctor::{Diagnosis, LinkRow, MemberRow, Resource};
 use laconic_history::Evidence;
+use laconic_util::words::{bytes, counted, number, percent, size, time};
 
 use crate::markup::{Element, tag};
 use crate::series::{Unit, ranks};

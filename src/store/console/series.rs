@@ -1,10 +1,9 @@
 //! The cluster's figures in each column of the time axis.
 
-use laconic_budget::words::{bytes, number, time};
-use laconic_doctor::size;
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use laconic_raft::Micros;
 use laconic_store_budget::{Coverage, min_messages};
+use laconic_util::words::{bytes, number, size, time};
 
 use crate::grid::Grid;
 

@@ -1,8 +1,8 @@
 //! The verdict and its troubles, in the words of `laconic doctor`.
 
-use laconic_budget::words::{capital, spaced};
 use laconic_doctor::{Severity, Status, Trouble, Verdict, details, label};
 use laconic_store_budget::Report;
+use laconic_util::words::{capital, spaced};
 
 use crate::grid::period_words;
 use crate::markup::{Element, sentence, tag};

@@ -1,8 +1,8 @@
 //! Finds the members that are down, or were.
 
-use laconic_budget::words::counted;
 use laconic_history::{Ending, ErrorKind, Event, Link, Period, Sign};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::advice::Advice;
 use crate::context::{Context, GAP, SECOND};

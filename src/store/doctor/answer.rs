@@ -1,14 +1,15 @@
 //! The verdict, the troubles and the changes as a document. What is wrong now fits one screen.
 
-use laconic_budget::blocks::heading;
-use laconic_budget::words::counted;
-use laconic_budget::{Block, text};
+use laconic_history::time_of_day;
+use laconic_util::blocks::{Block, heading};
+use laconic_util::terminal::text;
+use laconic_util::words::counted;
 
 use crate::context::GAP;
 use crate::diagnosis::Diagnosis;
 use crate::etcd::contents;
 use crate::etcd::remarks::MessageCount;
-use crate::phrases::{about, time_of_day};
+use crate::phrases::about;
 use crate::suspect::Severity;
 use crate::timeline::Moment;
 use crate::trouble::Trouble;

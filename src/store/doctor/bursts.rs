@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::{capital, count, counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
+use laconic_util::words::{capital, count, counted, percent};
 
 use crate::context::{Context, MINUTE};
 use crate::kind::Kind;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::counted;
 use laconic_history::names::is_local_client;
 use laconic_history::{ErrorKind, Event, Link, Period};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;

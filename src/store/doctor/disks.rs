@@ -1,8 +1,8 @@
 //! Finds slow syncs, slow reads, and slow applying of entries.
 
-use laconic_budget::words::counted;
 use laconic_history::{MemberHistory, Operation, Period, Processor, Slice, Work};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::Block;
-use laconic_budget::blocks::{heading, table};
-use laconic_budget::words::{count, counted, number, percent};
 use laconic_history::counts::part;
 use laconic_history::{Holder, PrefixLimit, Stock};
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{count, counted, number, percent, size};
 
 use crate::diagnosis::Diagnosis;
-use crate::phrases::{about, size, time, under};
+use crate::phrases::{about, time, under};
 use crate::summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 
 fn symptoms(rows: &[SymptomRow]) -> Vec<Block> {

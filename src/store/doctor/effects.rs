@@ -1,9 +1,9 @@
 //! Folds effects into their causes, so that one cause is one trouble.
 
-use laconic_budget::words::counted;
 use laconic_history::Period;
 use laconic_history::counts::{ChangeCause, ExplainedChange, leader_changes};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;

@@ -82,7 +82,7 @@ pub use etcd::messages;
 pub use etcd::remarks::MessageCount;
 pub use expected::Expected;
 pub use kind::Kind;
-pub use phrases::{about, size, time_of_day};
+pub use phrases::about;
 pub use prometheus::prometheus;
 pub use summary::{LevelRow, LinkRow, MemberRow, SymptomRow};
 pub use suspect::{Resource, Severity};

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::{counted, percent};
 use laconic_history::counts::{Peer, part};
 use laconic_history::{ErrorKind, Link, Period, Slice};
 use laconic_raft::Micros;
+use laconic_util::words::{counted, percent, size};
 
 use crate::absence::{is_silent, was_running};
 use crate::client_links::blame_download;
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;
-use crate::phrases::{byte_rate, list, rejection, size, time, top_writer};
+use crate::phrases::{byte_rate, list, rejection, time, top_writer};
 use crate::suspect::{Occurrence, Resource, Suspect, runs, runs_within, span, warning_if};
 use crate::thresholds::{
     Delay, FAR, LINK_LOSS, LINK_SECONDS, LONG_SILENCE, MANY_CLOSES, STUCK_CONNECTIONS,

@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::{counted, percent};
 use laconic_history::counts::controller::ENCRYPTED;
 use laconic_history::counts::{Tally, part};
 use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
 use laconic_history::{Operation, Period, Slice, Use};
+use laconic_util::words::{counted, percent, size};
 
 use crate::containment::{self, Target};
 use crate::context::Context;
 use crate::kind::Kind;
 use crate::past::is_new;
-use crate::phrases::{byte_rate, largest, list, rate, size, subject, time, under};
+use crate::phrases::{byte_rate, largest, list, rate, subject, time, under};
 use crate::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
 use crate::thresholds::*;
 

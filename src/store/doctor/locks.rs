@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::counted;
 use laconic_history::{HeldLock, Period};
+use laconic_util::words::counted;
 
 use crate::advice::{Advice, argument};
 use crate::context::{Context, SECOND};

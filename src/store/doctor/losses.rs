@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::{count, counted};
 use laconic_history::{Event, Period, Slice, Stock};
 use laconic_raft::Micros;
+use laconic_util::words::{count, counted};
 
 use crate::advice::argument;
 use crate::context::{Context, SECOND};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use laconic_budget::words::counted;
 use laconic_history::Period;
+use laconic_util::words::counted;
 
 use crate::absence::rejection_of;
 use crate::advice::Advice;

@@ -1,11 +1,8 @@
 //! The parts of sentences that a diagnosis uses everywhere.
 
-use std::time::{Duration, SystemTime};
-
-use laconic_budget::words::{BYTE_UNITS, TIME_UNITS, bytes, counted, in_unit, number, percent};
 use laconic_history::counts::{Tally, part};
 use laconic_history::{Operation, Sign, Slice, Use};
-use laconic_raft::Micros;
+use laconic_util::words::{TIME_UNITS, counted, in_unit, number, percent, size};
 
 /// If the writes come from everywhere, naming one writer would mislead.
 const MAIN_WRITER_SHARE: f64 = 0.3;
@@ -27,14 +24,6 @@ pub fn about(seconds: f64) -> String {
     let unit = units.into_iter().find(|(size, ..)| seconds >= 2.0 * size);
     let (size, one, many) = unit.unwrap_or((1.0, "second", "seconds"));
     counted((seconds / size).round().max(1.0) as u64, one, many)
-}
-
-/// A Unix time as `2026-01-31 09:41:07 UTC`.
-pub fn time_of_day(time: Micros) -> String {
-    // The library cannot write a year with five digits.
-    let seconds = (time.0 / 1_000_000).min(253_402_300_799);
-    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-    humantime::format_rfc3339_seconds(time).to_string().replace('T', " ").replace('Z', " UTC")
 }
 
 /// `a`, `a and b`, or `a, b and c`.
@@ -60,15 +49,6 @@ pub fn few(names: &[String]) -> String {
 pub fn rate(count: u64, seconds: f64) -> String {
     let rate = count as f64 / seconds;
     number(rate, usize::from(rate < 10.0))
-}
-
-/// A number of bytes, also a large one.
-pub fn size(count: u64) -> String {
-    match count {
-        1_000_000_000.. => in_unit(count as f64, &BYTE_UNITS, 1),
-        10_000_000.. => in_unit(count as f64, &BYTE_UNITS, 0),
-        _ => bytes(count),
-    }
 }
 
 /// How many bytes of `count` there are in each of these `seconds`.

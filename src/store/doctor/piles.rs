@@ -1,16 +1,16 @@
 //! Finds what piles up or runs out: watchers, leases, waiters, connections, memory, and the life
 //! of a certificate.
 
-use laconic_budget::words::{count, number, percent};
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Operation, Period, Slice, Stock};
 use laconic_raft::Micros;
+use laconic_util::words::{count, number, percent, size};
 
 use crate::context::{Context, GAP, MINUTE, SECOND};
 use crate::kind::Kind;
 use crate::locks::holder_step;
 use crate::past::{HABIT_AGE, is_new};
-use crate::phrases::{about, size, under};
+use crate::phrases::{about, under};
 use crate::suspect::{Suspect, span};
 use crate::thresholds::*;
 use crate::trend::{Growth, growth, time_above};

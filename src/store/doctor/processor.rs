@@ -1,12 +1,12 @@
 //! Finds the members that did not get to run, and why.
 
-use laconic_budget::words::{count, number, percent};
 use laconic_history::{Processor, Slice};
 use laconic_raft::Micros;
+use laconic_util::words::{count, number, percent, size};
 
 use crate::context::Context;
 use crate::kind::Kind;
-use crate::phrases::{size, time};
+use crate::phrases::time;
 use crate::suspect::{Occurrence, Resource, Suspect, runs_by_size, span, warning_if};
 use crate::thresholds::{Delay, HELD_BACK, LONG_PAUSE};
 

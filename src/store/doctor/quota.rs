@@ -1,8 +1,8 @@
 //! Finds what fills the quota, and computes a remedy that lasts.
 
-use laconic_budget::words::percent;
 use laconic_history::counts::{Storage, part};
 use laconic_history::{MemberHistory, Period, Slice, Stock};
+use laconic_util::words::percent;
 
 use crate::advice::{Advice, DISARM, REVISION};
 use crate::containment::{self, Target};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::counted;
 use laconic_history::{ErrorKind, Failures, Sign, error_without_times, is_same_error};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::advice::{Advice, argument};
 use crate::context::{Context, GAP, LONGEST_BACKOFF};

@@ -1,15 +1,15 @@
 //! Finds how a member's processes have ended and started. A member that ends often loses its own
 //! history of that, so what it has told the others counts too.
 
-use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{Ending, Event, MemoryKills, Period, Sign, Stock};
 use laconic_raft::Micros;
+use laconic_util::words::{counted, percent, size};
 
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;
 use crate::past::is_loop;
-use crate::phrases::{size, time};
+use crate::phrases::time;
 use crate::suspect::{Severity, Suspect};
 use crate::thresholds::MANY_RESTARTS;
 

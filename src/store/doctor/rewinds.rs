@@ -1,11 +1,10 @@
 //! Explains why a client knows later revisions than the store has.
 
-use laconic_history::{Ending, Event, MemberHistory, Stock};
+use laconic_history::{Ending, Event, MemberHistory, Stock, time_of_day};
 use laconic_raft::Micros;
 
 use crate::advice::Advice;
 use crate::context::Context;
-use crate::phrases::time_of_day;
 use crate::suspect::Suspect;
 
 /// When `member` first started, if it remembers that, and had no keys but those that it was sent.

@@ -1,10 +1,10 @@
 //! Finds clients that have fallen silent. No request of theirs fails at a member, so only the past
 //! and their leases show it.
 
-use laconic_budget::words::counted;
 use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, Slice, Stock};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
 use crate::kind::Kind;

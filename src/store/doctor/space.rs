@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use laconic_budget::words::{counted, percent};
 use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, Slice, Stock};
+use laconic_util::words::{counted, percent, size};
 
 use crate::advice::DISARM;
 use crate::containment;
@@ -13,7 +13,7 @@ use crate::etcd;
 use crate::folders::lost_folder;
 use crate::kind::Kind;
 use crate::past::goes_on;
-use crate::phrases::{about, byte_rate, size};
+use crate::phrases::{about, byte_rate};
 use crate::quota::add_holders;
 use crate::suspect::{Severity, Suspect, span};
 use crate::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::{count, counted};
 use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
 use laconic_raft::Micros;
+use laconic_util::words::{count, counted};
 
 use crate::advice::{Advice, argument};
 use crate::context::{Context, GAP, SECOND};

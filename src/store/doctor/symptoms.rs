@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_budget::words::counted;
 use laconic_history::{ErrorKind, Failures, Operation, Period, Sign, Slice, Wait};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::Context;
 use crate::phrases::{list, time};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use laconic_budget::words::counted;
 use laconic_history::{Act, Event, Period};
 use laconic_raft::Micros;
+use laconic_util::words::counted;
 
 use crate::context::{Context, GAP, SECOND};
 use crate::kind::Kind;

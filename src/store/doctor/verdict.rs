@@ -1,15 +1,15 @@
 //! The answer in short.
 
-use laconic_budget::words::{count, counted};
-use laconic_history::{MemberHistory, Period, Slice};
+use laconic_history::{MemberHistory, Period, Slice, time_of_day};
 use laconic_raft::Micros;
+use laconic_util::words::{count, counted};
 use serde::Serialize;
 
 use crate::context::Context;
 use crate::etcd;
 use crate::kind::Kind;
 use crate::past::is_present;
-use crate::phrases::{about, time, time_of_day};
+use crate::phrases::{about, time};
 use crate::suspect::Severity;
 use crate::symptoms::refused_connections;
 use crate::trouble::Trouble;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::{count, counted};
 use laconic_history::{ErrorKind, LateStream};
+use laconic_util::words::{count, counted};
 
 use crate::context::Context;
 use crate::kind::Kind;

@@ -1,6 +1,7 @@
 //! What a member counts, and remembers of its past.
 //!
-//! Each [`ServedRequest`] goes into the member's [`Usage`], which keeps its [`counts`].
+//! Each [`ServedRequest`] goes into the member's [`Usage`], which keeps its [`counts`]. A [`folder`]
+//! stores them.
 //!
 //! Each second becomes a [`Slice`]: what the clients did and suffered (`uses`, `errors`), how each
 //! resource fared (`figures`), how full everything is (`levels`), and the `events`. `meters` and
@@ -8,6 +9,7 @@
 //! histories of all members are the [`Evidence`] for a diagnosis. Evidence about [`Etcd`] has the
 //! same form.
 
+pub mod budget_words;
 pub mod counts;
 mod errors;
 mod etcd;
@@ -15,6 +17,7 @@ mod events;
 mod evidence;
 mod figures;
 pub mod file;
+pub mod folder;
 mod hiding;
 mod levels;
 mod memory;
@@ -45,7 +48,7 @@ pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, Stock};
 pub use memory::{History, Packed};
 pub use meters::{ProbeMeter, WorkMeter};
 pub use node::NodeReading;
-pub use period::{Period, unix_now};
+pub use period::{Period, time_of_day, unix_now};
 pub use quorum::Quorum;
 pub use remarks::{LogLevel, Remark, Setup, Step, StepTime};
 pub use saving::{Save, SaveSchedule};

@@ -1,6 +1,6 @@
 //! Times of day. Every time in a history is Unix time in microseconds.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
@@ -56,4 +56,12 @@ impl Period {
     pub const fn widened(self, before: Micros, after: Micros) -> Period {
         Period::new(self.from.since(before), Micros(self.until.0.saturating_add(after.0)))
     }
+}
+
+/// A Unix time as `2026-01-31 09:41:07 UTC`.
+pub fn time_of_day(time: Micros) -> String {
+    // The library cannot write a year with five digits.
+    let seconds = (time.0 / 1_000_000).min(253_402_300_799);
+    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+    humantime::format_rfc3339_seconds(time).to_string().replace('T', " ").replace('Z', " UTC")
 }

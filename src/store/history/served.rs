@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use laconic_budget::words::{bytes, counted, time};
 use laconic_mvcc::Operation;
 use laconic_mvcc::api::Bytes;
 use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
 use laconic_raft::{Member, Micros};
+use laconic_util::words::{bytes, counted, time};
 
 use crate::counts::{Tally, prefixes, printable, shown};
 use crate::errors::RequestError;

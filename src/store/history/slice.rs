@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
 
-use laconic_budget::Limits;
+use laconic_basis::limits::Limits;
 use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};

@@ -4,10 +4,8 @@
 //! exactly as the new member will.
 
 pub use crate::api::evidence::{HISTORY, OBSERVATION, QUORUM, RECORDS};
-pub use crate::api::operation;
-pub use crate::connections::listen::VISIT;
 pub use crate::flags::{
-    Environment, Flags, Invocation, Program, Url, environment, merged_variables,
+    Environment, Flags, Invocation, Program, environment, merged_variables, parse_size,
     read as read_flags, variables_of,
 };
 pub use crate::lifecycle::bootstrap::{restore_only, stopped_state};
@@ -15,5 +13,4 @@ pub use crate::lifecycle::data_folder::{carry, files_in, has_store};
 pub use crate::lifecycle::founding::listed as listed_members;
 pub use crate::lifecycle::preflight::problems as problems_of_settings;
 pub use crate::lifecycle::restore::{contents as snapshot_contents, describe};
-pub use crate::lifecycle::unpacking::{open as unpack, open_leaving as unpack_leaving};
-pub use crate::security::tls::{Tls, check_not_expired, connector, try_handshake};
+pub use crate::security::tls::{Tls, try_handshake};

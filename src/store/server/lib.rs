@@ -18,7 +18,6 @@
 mod api;
 mod connections;
 mod driver;
-mod failure;
 mod flags;
 pub mod for_admin;
 mod history;
@@ -33,6 +32,7 @@ mod telemetry;
 #[cfg(test)]
 mod testing;
 
-pub use failure::Failure;
+pub use laconic_common::Failure;
 pub use lifecycle::serve;
+pub use telemetry::metrics::families::SERVER_FAMILIES;
 pub use telemetry::spans::MemberTrace;

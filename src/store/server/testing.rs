@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use laconic_common::Failure;
 use ring::rand::SystemRandom;
 use ring::signature::{EcdsaKeyPair, EcdsaSigningAlgorithm};
 use tempfile::TempDir;
 
-use crate::failure::Failure;
 use crate::flags::{self, Environment, Flags, Invocation};
 
 /// The flags and the warnings for a command `line` and these `variables`.

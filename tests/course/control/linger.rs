@@ -315,7 +315,7 @@ fn a_steady_load_seldom_changes_the_rule() {
 }
 
 fn course() -> Tuning {
-    laconic_budget::tuning_file::load("course").expect("a profile").tuning
+    laconic_basis::tuning_file::load("course").expect("a profile").tuning
 }
 
 #[test]

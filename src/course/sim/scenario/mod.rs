@@ -13,7 +13,7 @@ mod write;
 use std::fmt::{self, Display, Formatter};
 use std::path::Path;
 
-use laconic_budget::Limits;
+use laconic_basis::limits::Limits;
 use laconic_raft::Micros;
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file;
@@ -23,7 +23,7 @@ pub use course_files::{COURSE, names};
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
-pub(crate) const USUAL_BATCHED_FRACTION: f64 = 0.5;
+pub const USUAL_BATCHED_FRACTION: f64 = 0.5;
 
 /// A fault, or the end of one (interface §3, "Events").
 #[derive(Clone, Copy, Debug, PartialEq, Eq, VariantNames, IntoStaticStr, EnumString)]

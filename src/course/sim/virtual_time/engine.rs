@@ -4,7 +4,7 @@
 mod deliveries;
 mod outages;
 
-use laconic_budget::outages::AppliedFault;
+use laconic_basis::faults::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
 use laconic_raft::grounds::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};

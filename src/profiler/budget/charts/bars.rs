@@ -1,13 +1,13 @@
 //! Charts of bars: one bar a row, whole or in parts, below its name and its number.
 
 use laconic_raft::Form;
+use laconic_util::words::{
+    bytes, capital, count, counted, limit as limit_in_words, limited, number, percent, spaced, time,
+};
 use svg::node::element::TSpan;
 
 use super::super::report::{BudgetReport, Figure};
 use super::super::terms::outcome;
-use super::super::words::{
-    bytes, capital, count, counted, limit as limit_in_words, limited, number, percent, spaced, time,
-};
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::palette::cause_key;
 

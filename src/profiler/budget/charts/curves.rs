@@ -1,7 +1,8 @@
 //! Charts of points and curves: messages against delay, and the effect of a linger.
 
+use laconic_util::words::{count, counted, number, time};
+
 use super::super::report::{BudgetReport, LingerPoint};
-use super::super::words::{count, counted, number, time};
 use super::drawing::{Chart, Panel, Symbol, disc, line, text, tip};
 use super::scale::{Scale, Spacing};
 

@@ -1,6 +1,7 @@
 //! A plot of messages against latency for many profiles, with their Pareto front and the floors.
 
-use super::super::words::{number, time};
+use laconic_util::words::{number, time};
+
 use super::curves::Plane;
 use super::drawing::{Chart, Symbol, disc, line, tip};
 use super::scale::{Scale, Spacing};

@@ -3,9 +3,9 @@
 
 use laconic_raft::Member;
 use laconic_records::Knob;
+use laconic_util::words::{knob_value, limit as knob_in_words, moment};
 
 use super::super::report::{BudgetReport, DecisionRow};
-use super::super::words::{knob_value, limit as knob_in_words, moment};
 use super::drawing::{Chart, Panel, Symbol, disc, line, text, tip};
 use super::scale::{Scale, Spacing};
 use super::seconds::{at, last_second, leaderships, life_end, ticks};

@@ -1,10 +1,10 @@
 //! How many messages each replica sent to each other one.
 
 use laconic_raft::Member;
+use laconic_util::words::{bytes, count, number};
 
 use super::super::external::is_external;
 use super::super::report::{BudgetReport, LinkRow};
-use super::super::words::{bytes, count, number};
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::scale::percent;
 

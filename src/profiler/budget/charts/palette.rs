@@ -1,8 +1,9 @@
 //! Colours by name, each for a light and a dark page. The page gets them as variables that a theme
 //! switches, a standalone picture as plain rules.
 
+use laconic_util::words::spaced;
+
 use super::super::report::BudgetReport;
-use super::super::words::spaced;
 /// Name, light colour, dark colour.
 const PALETTE: [(&str, &str, &str); 31] = [
     ("page", "#f6f7f9", "#101317"),

@@ -2,9 +2,9 @@
 //! lived, which one led, what failed.
 
 use laconic_raft::Member;
+use laconic_util::words::{count, counted, moment, spaced};
 
 use super::super::report::{BudgetReport, EventRow};
-use super::super::words::{count, counted, moment, spaced};
 use super::drawing::{Chart, Panel, Symbol, bar, line, tip};
 use super::palette::cause_key;
 use super::scale::{Scale, Spacing};

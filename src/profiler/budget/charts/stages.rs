@@ -1,7 +1,8 @@
 //! Stages of requests. Each has a row of its own, which begins where the one above ends.
 
+use laconic_util::words::{count, counted, time};
+
 use super::super::report::BudgetReport;
-use super::super::words::{count, counted, time};
 use super::drawing::{Chart, Panel, bar, text, tip};
 use super::palette;
 use super::scale::{Scale, Spacing, percent};

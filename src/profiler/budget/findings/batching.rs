@@ -1,14 +1,15 @@
 //! What batches cost, and how many there are.
 
+use laconic_basis::bounds;
+use laconic_basis::bounds::ample_lag;
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Cause, Micros, Why};
+use laconic_util::words::{count, counted, number, time};
 use serde_json::json;
 
-use super::super::bounds::{self, ample_lag};
 use super::super::figures;
 use super::super::report::LingerPoint;
 use super::super::run_data::RunData;
-use super::super::words::{count, counted, number, time};
 use super::check::{Found, turn};
 use super::rounds::added_heartbeats;
 

@@ -3,12 +3,12 @@
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
 use laconic_records::Knob;
+use laconic_util::words::{measured, number};
 use serde_json::{Value, json};
 
 use crate::knobs::apply;
 use crate::report::{Change, Finding, FindingVerdict, Number};
 use crate::run_data::RunData;
-use crate::words::{measured, number};
 
 /// Savings below this share of all messages are not reported.
 const SIGNIFICANT_SHARE: f64 = 0.01;

@@ -2,10 +2,10 @@
 
 use laconic_raft::Micros;
 use laconic_raft::tuning::FanOut;
+use laconic_util::words::{count, counted, time};
 
 use super::super::report::LingerPoint;
 use super::super::run_data::RunData;
-use super::super::words::{count, counted, time};
 use super::batching::longer_lingers;
 use super::check::{Found, controlled};
 

@@ -1,9 +1,9 @@
 //! What elections cost beyond the one that every run needs.
 
 use laconic_raft::Cause;
+use laconic_util::words::{counted, time};
 
 use super::super::run_data::RunData;
-use super::super::words::{counted, time};
 use super::check::{Found, turn};
 
 /// Messages of one election: everyone is asked and answers, twice with pre-votes.

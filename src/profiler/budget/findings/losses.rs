@@ -2,11 +2,11 @@
 
 use laconic_raft::{Cause, Why};
 use laconic_records::Fate;
+use laconic_util::words::{count, counted, number, time};
 
 use super::super::knobs::{heartbeat_with_resend_us, longest_heartbeat_us, longest_resend_us};
 use super::super::report::Change;
 use super::super::run_data::RunData;
-use super::super::words::{count, counted, number, time};
 use super::check::{Found, is_significant, turn};
 
 /// Finds resends whose first copy had arrived: the timeout is below the round trip.

@@ -3,11 +3,11 @@
 
 use laconic_raft::Cause;
 use laconic_raft::tuning::{HeartbeatAnswers, Reads};
+use laconic_util::words::{count, counted, time};
 use serde_json::json;
 
 use super::super::knobs::longest_heartbeat_us;
 use super::super::run_data::RunData;
-use super::super::words::{count, counted, time};
 use super::check::{Found, turn};
 
 /// Messages of one heartbeat, its answers included.

@@ -72,6 +72,7 @@ const ENTRIES: [f64; 13] =
     [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1_024.0, 2_048.0, 4_096.0];
 
 /// Declares each family as a constant, and the list of all of them.
+#[macro_export]
 macro_rules! families {
     ($(#[$about:meta])* $list:ident;
         $($constant:ident: $kind:ident $name:literal [$unit:literal] {$($label:literal),*}
@@ -250,8 +251,13 @@ families! {
 
 /// The registry as a Markdown table, for `docs/reference/metrics.md`.
 pub fn markdown_table() -> String {
+    table_of(FAMILIES.iter().chain(SERVED))
+}
+
+/// These `families` as a Markdown table.
+pub fn table_of<'a>(families: impl IntoIterator<Item = &'a Family>) -> String {
     let mut table = "| family | type | labels | meaning |\n| --- | --- | --- | --- |\n".to_owned();
-    for family in FAMILIES.iter().chain(SERVED) {
+    for family in families {
         let labels: Vec<String> = family.labels.iter().map(|label| format!("`{label}`")).collect();
         let row =
             [&format!("`{}`", family.name), family.kind.name(), &labels.join(", "), family.help];

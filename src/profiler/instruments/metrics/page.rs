@@ -78,16 +78,12 @@ impl Page {
         self.series(name, kind, unit, help).push(text);
     }
 
-    /// Adds a counter with one `label` to this page alone. A recorder would keep it for ever.
-    pub fn add_passing_counter(&mut self, name: &str, help: &str, label: (&str, &str), count: u64) {
-        let line = format!("{name}{{{}=\"{}\"}} {count}\n", label.0, escaped(label.1));
-        self.series(name, FamilyKind::Counter, "", help).push(line);
-    }
-
-    /// Does the same for a gauge.
-    pub fn add_passing_gauge(&mut self, name: &str, help: &str, label: (&str, &str), value: u64) {
-        let line = format!("{name}{{{}=\"{}\"}} {value}\n", label.0, escaped(label.1));
-        self.series(name, FamilyKind::Gauge, "", help).push(line);
+    /// Adds a series to this page alone, because a recorder would keep it for ever. `subject` is
+    /// the value of the family's only label.
+    pub fn add_passing(&mut self, family: &Family, subject: &str, value: u64) {
+        let Family { name, kind, help, labels, .. } = *family;
+        let line = format!("{name}{{{}=\"{}\"}} {value}\n", labels[0], escaped(subject));
+        self.series(name, kind, "", help).push(line);
     }
 
     /// The whole text.

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use laconic_budget::outages::AppliedFault;
+use laconic_basis::faults::AppliedFault;
 use laconic_raft::Micros;
 
 use super::chrome::{ChromeFile, Slice};
@@ -13,7 +13,7 @@ use super::rows::Part;
 pub(super) fn draw<W: Write>(faults: &[AppliedFault], end: Micros, chrome: &mut ChromeFile<W>) {
     let period = |fault: &&AppliedFault| {
         let until = Micros(fault.at_us.saturating_add(fault.lasts_us));
-        Period::new(Micros(fault.at_us).min(end), until.min(end), fault.event().text)
+        Period::new(Micros(fault.at_us).min(end), until.min(end), fault.words())
     };
     let mut faults = Vec::from_iter(faults);
     faults.sort_by_key(|fault| &fault.kind);

@@ -59,7 +59,7 @@ mod traffic;
 
 use std::io::{self, Write};
 
-use laconic_budget::outages::AppliedFault;
+use laconic_basis::faults::AppliedFault;
 use laconic_raft::{Member, Micros};
 use laconic_records::{ClientRequest, Fact, Record, SIMULATOR};
 

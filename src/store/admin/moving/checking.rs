@@ -5,20 +5,20 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use laconic_doctor::size;
+use laconic_client::{Client, status};
+use laconic_common::Failure;
 use laconic_history::counts::{member_name, printable};
 use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, StatusResponse, alarm};
-use laconic_server::Failure;
 use laconic_server::for_admin::{
     Flags, Tls, describe, listed_members, problems_of_settings, try_handshake,
 };
+use laconic_util::words::size;
 use rustix::fs::statvfs;
 use tempfile::TempDir;
 
 use super::report::Report;
 use super::{Move, Program, initial_cluster};
-use crate::calls::{alarms, current_state, members, status};
-use crate::client::Client;
+use crate::calls::{alarms, current_state, members};
 
 /// What a new member needs besides its data: etcd's two log files, or Laconic's log and reserve.
 const SPARE_BYTES: u64 = 128 << 20;

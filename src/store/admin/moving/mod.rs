@@ -17,20 +17,20 @@ mod report;
 use std::path::Path;
 use std::time::Duration;
 
+use laconic_client::{Client, Credentials, status};
+use laconic_common::Failure;
+use laconic_common::unpacking::unpack;
 use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, Member, alarm_action};
 use laconic_mvcc::disk::names::ETCD_DATA;
 use laconic_mvcc::state::{Auth, State};
-use laconic_server::Failure;
 use laconic_server::for_admin::{
     Environment, Flags, Invocation, describe, environment, merged_variables, read_flags,
-    restore_only, snapshot_contents, stopped_state, unpack, variables_of,
+    restore_only, snapshot_contents, stopped_state, variables_of,
 };
 use rustix::fs::Mode;
 use rustix::process::umask;
 
-use crate::calls::{alarms, current_state, folder_of, members, status};
-use crate::client::Client;
-use crate::connection::Credentials;
+use crate::calls::{alarms, current_state, folder_of, members};
 pub use laconic_server::for_admin::{Program, carry};
 pub use report::Report;
 

@@ -1,10 +1,10 @@
 //! The figures that are compared with their past.
 
-use laconic_budget::words::{number, percent};
 use laconic_history::{Operation, Slice, Stock, Use};
+use laconic_util::words::{number, percent, size};
 use serde::Serialize;
 
-use crate::phrases::{size, time};
+use crate::phrases::time;
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

@@ -6,12 +6,12 @@ mod figures;
 mod series;
 mod shift;
 
-use laconic_history::{Ending, Event, MemberHistory, Operation, Period};
+use laconic_history::{Ending, Event, MemberHistory, Operation, Period, time_of_day};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::context::{Context, MINUTE};
-use crate::phrases::{about, few, time_of_day, under};
+use crate::phrases::{about, few, under};
 pub use figures::{Figure, Unit};
 use figures::{Group, Subject};
 use series::{AllSeries, Axis};

@@ -2,12 +2,11 @@
 
 use std::cmp::Reverse;
 
-use laconic_budget::Block;
-use laconic_budget::blocks::{heading, table};
-use laconic_budget::words::{count, counted};
 use laconic_history::{Contents, Stored};
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{count, counted, size};
 
-use crate::phrases::{size, subject};
+use crate::phrases::subject;
 
 /// How many rows each table has without `--full`.
 const FEW_ROWS: usize = 3;

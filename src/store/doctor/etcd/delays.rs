@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::{count, percent};
 use laconic_history::counts::part;
 use laconic_history::{Etcd, Period, Step, Totals};
 use laconic_raft::Micros;
+use laconic_util::words::{count, percent, size};
 
 use super::procedures::{Procedure, TEST_CPU, TEST_DISK};
 use crate::advice::Advice;
 use crate::context::{Context, SECOND};
 use crate::kind::Kind;
-use crate::phrases::{largest, size, time, under};
+use crate::phrases::{largest, time, under};
 use crate::suspect::{Occurrence, Severity, Suspect, span};
 use crate::symptoms::{self, Symptom};
 use crate::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use laconic_budget::words::count;
 use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, Stock};
 use laconic_raft::Micros;
+use laconic_util::words::count;
 
 use crate::advice::Advice;
 use crate::context::{Context, GAP};

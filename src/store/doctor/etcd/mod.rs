@@ -16,12 +16,12 @@ pub mod quota;
 pub mod remarks;
 pub mod unseen;
 
-use laconic_budget::words::{count, counted};
-use laconic_history::{Ending, Etcd, Period};
+use laconic_history::{Ending, Etcd, Period, time_of_day};
 use laconic_raft::Micros;
+use laconic_util::words::{count, counted, size};
 
 use crate::context::Context;
-use crate::phrases::{about, list, size, time, time_of_day};
+use crate::phrases::{about, list, time};
 use crate::restarts::last_words;
 use crate::suspect::Suspect;
 

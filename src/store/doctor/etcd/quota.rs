@@ -1,17 +1,17 @@
 //! Explains what fills etcd's quota. The quota counts the whole file, and a compaction only frees
 //! pages inside it. So each member must be defragmented before the alarm can be disarmed.
 
-use laconic_budget::words::{count, counted, percent};
 use laconic_history::counts::part;
 use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
 use laconic_raft::Micros;
+use laconic_util::words::{count, counted, percent, size};
 
 use crate::advice::{Advice, DISARM, REVISION, argument, quoted};
 use crate::context::Context;
 use crate::culprits::Culprits;
 use crate::kind::Kind;
-use crate::phrases::{about, size};
+use crate::phrases::about;
 use crate::suspect::Suspect;
 use crate::thresholds::Percent;
 use crate::trend::USUAL_COMPACTION;

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_budget::words::counted;
 use laconic_history::{ErrorKind, Etcd, LogLevel, Period, Remark};
+use laconic_util::words::counted;
 use serde::Serialize;
 
 use super::messages::{Effect, Row};

@@ -1,7 +1,7 @@
 //! Says what the sources cannot show, and which command would.
 
-use laconic_budget::words::counted;
 use laconic_history::Etcd;
+use laconic_util::words::counted;
 
 use crate::advice::quoted;
 use crate::context::Context;

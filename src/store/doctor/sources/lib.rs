@@ -1,24 +1,36 @@
-//! Makes the doctor's evidence from the files that people have of etcd.
+//! Makes the doctor's evidence about etcd, in the form that Laconic's members give it.
+//!
+//! - `live` samples running members with a few cheap reads, and `usual` finds the certificates of
+//!   Kubernetes' machines.
+//! - `snapshot` counts what a database file holds.
+//! - `input` tells a snapshot from logs.
+//!
+//! Logs pass three stages:
 //!
 //! 1. `files` finds the texts in folders and archives.
 //! 2. `lines` takes off what other programs have put around each line, and decodes it.
 //! 3. `logs` finds what the lines mean, and which member has written them. `pages` does the same
-//!    for saved [`Metrics`].
+//!    for saved `metrics`.
 //!
-//! `reader` runs these stages, and the [`Roster`] gives each member a rank.
+//! `reader` runs these stages, and the `roster` gives each member a rank.
 
 mod files;
+mod input;
 mod lines;
+mod live;
 mod logs;
 mod metrics;
 mod pages;
 mod reader;
 mod roster;
+mod snapshot;
 #[cfg(test)]
 mod tests;
+mod usual;
 
-pub use files::{LogSource, is_zip_of_logs, start_of};
-pub use metrics::{Metrics, label};
-pub use pages::{add_levels, totals};
+pub use files::LogSource;
+pub use input::Input;
+pub use live::{Cluster, Sampler, find_outage};
 pub use reader::add_logs;
-pub use roster::{Roster, member_of_alarm, parse_id};
+pub use snapshot::{Snapshot, add_snapshot};
+pub use usual::Installation;

@@ -245,7 +245,7 @@ fn many_troubles_share_the_first_screen() {
     world.fail(10..30, CLIENT, ErrorKind::Other, "over");
     let diagnosis = world.diagnose();
     assert_eq!(diagnosis.troubles[5].kind, Kind::FailingRequests);
-    assert_eq!(laconic_budget::text(&answer(&diagnosis)).matches("What to do:").count(), 6);
+    assert_eq!(laconic_util::terminal::text(&answer(&diagnosis)).matches("What to do:").count(), 6);
 }
 
 #[test]

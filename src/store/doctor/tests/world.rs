@@ -77,7 +77,7 @@ pub fn diagnose(evidence: &Evidence, period: Period) -> Diagnosis {
     let of_hidden = decisions(&Diagnosis::troubles(&hidden, period));
     assert_eq!(of_hidden, decisions(&diagnosis.troubles), "hidden names change the verdict");
 
-    let text = laconic_budget::text(&answer(&diagnosis));
+    let text = laconic_util::terminal::text(&answer(&diagnosis));
     let screen = String::from_iter(text.lines().take(SCREEN_LINES));
     for trouble in diagnosis.troubles.iter().filter(|trouble| trouble.is_current()) {
         assert!(screen.contains(trouble.headline.split(':').next().unwrap()), "{text}");

@@ -1,8 +1,8 @@
 //! Times and members as people read them.
 
-use laconic_budget::words::time;
 use laconic_raft::{Member, Micros};
 use laconic_records::Address;
+use laconic_util::words::time;
 
 use super::prefix::printable;
 

@@ -13,6 +13,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use laconic_common::tls::der;
 use laconic_history::{ErrorKind, Operation, RequestError, Stock};
 use laconic_mvcc::Error;
 use laconic_mvcc::permissions::Need;
@@ -36,7 +37,6 @@ use crate::connections::listen::{
 use crate::member::contact::Standing;
 use crate::member::view::View;
 use crate::security::guests::{Counted, Protocol};
-use crate::security::tls::der;
 use crate::tasks;
 use crate::telemetry::metrics::Rejection;
 use crate::telemetry::sensors::holdings::Holding;

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
-use laconic_history::{Detail, MemberHistory, Packed, Quorum, unix_now};
+use laconic_history::{Detail, MemberHistory, Packed, Quorum, folder, unix_now};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Member;
 use laconic_raft::Micros;
 use laconic_records::frame;
-use laconic_store_budget::folder;
 use tonic::body::Body;
 
 use super::context::Api;

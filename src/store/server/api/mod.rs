@@ -14,5 +14,3 @@ mod gateway;
 mod grpc;
 mod pages;
 mod scrape;
-
-pub use grpc::operation;

@@ -207,11 +207,11 @@ impl Probe {
     }
 
     fn count(&self, check: &str, result: &Result<(), String>) {
-        gauge!(families::CHECK_PASSED, "type" => self.name, "name" => check.to_owned())
+        gauge!(families::CHECK_PASSED.name, "type" => self.name, "name" => check.to_owned())
             .set(u8::from(result.is_ok()));
         let status = if result.is_ok() { "success" } else { "error" };
         let name = check.to_owned();
-        counter!(families::CHECKS, "type" => self.name, "name" => name, "status" => status)
+        counter!(families::CHECKS.name, "type" => self.name, "name" => name, "status" => status)
             .increment(1);
     }
 }

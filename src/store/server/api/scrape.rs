@@ -1,10 +1,13 @@
 //! Answers a scrape. The gauges here are read from a view, so they cost the driver nothing.
 
+use std::cmp::Reverse;
+
+use laconic_history::counts::Tally;
+use laconic_history::counts::table::Rows;
 use laconic_history::{Detail, PrefixLimit};
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsHandle, Page};
 use laconic_mvcc::api::alarm;
-use laconic_store_budget::Report;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
@@ -20,7 +23,7 @@ pub fn render(api: &Api, recorded: &MetricsHandle, format: Format) -> String {
     for (gate, count) in
         api.admission.waiting().into_iter().chain([("answer", api.answers.waiting())])
     {
-        gauge!(WAITING, "gate" => gate).set(count as f64);
+        gauge!(WAITING.name, "gate" => gate).set(count as f64);
     }
     let mut page = Page::new(format);
     recorded.add_to(&mut page);
@@ -45,34 +48,34 @@ fn set_state(api: &Api) {
         (WATCHERS, api.watcher_count() as u64),
         (MAX_FILES, getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)),
     ] {
-        gauge!(family).set(value as f64);
+        gauge!(family.name).set(value as f64);
     }
-    gauge!(LAST_BACKUP).set(api.meters.last_backup().unwrap_or_default().as_seconds());
-    gauge!(SERVER_VERSION, "server_version" => ETCD_VERSION).set(1);
-    gauge!(CLUSTER_VERSION, "cluster_version" => ETCD_MINOR_VERSION).set(1);
+    gauge!(LAST_BACKUP.name).set(api.meters.last_backup().unwrap_or_default().as_seconds());
+    gauge!(SERVER_VERSION.name, "server_version" => ETCD_VERSION).set(1);
+    gauge!(CLUSTER_VERSION.name, "cluster_version" => ETCD_MINOR_VERSION).set(1);
 }
 
 fn set_alarms(api: &Api) {
     let state = &api.node.view().state;
     for (kind, name) in [(alarm::NO_SPACE, "NOSPACE"), (alarm::CORRUPT, "CORRUPT")] {
-        gauge!(ALARM, "alarm" => name).set(u8::from(state.has_alarm(kind)));
+        gauge!(ALARM.name, "alarm" => name).set(u8::from(state.has_alarm(kind)));
     }
 }
 
 fn set_members(api: &Api) {
     let view = api.node.view();
     let own = format!("{:x}", api.node.identity.member_id);
-    gauge!(SERVER_ID, "server_id" => own.clone()).set(1);
+    gauge!(SERVER_ID.name, "server_id" => own.clone()).set(1);
     let voters = view.state.members.current().filter(|(_, member)| !member.is_learner);
-    gauge!(VOTERS).set(voters.count() as f64);
+    gauge!(VOTERS.name).set(voters.count() as f64);
     for (rank, slot) in view.state.members.ranked() {
         let other = format!("{:x}", slot.member.id);
         let is_member = !slot.is_removed();
-        gauge!(KNOWN_PEERS, "Local" => own.clone(), "Remote" => other.clone())
+        gauge!(KNOWN_PEERS.name, "Local" => own.clone(), "Remote" => other.clone())
             .set(u8::from(is_member));
         if rank != api.node.identity.me() {
             let is_active = is_member && view.connected.contains(rank);
-            gauge!(ACTIVE_PEERS, "Local" => own.clone(), "Remote" => other.clone())
+            gauge!(ACTIVE_PEERS.name, "Local" => own.clone(), "Remote" => other.clone())
                 .set(u8::from(is_active));
         }
     }
@@ -83,20 +86,10 @@ fn add_limits(api: &Api, page: &mut Page) {
     let view = api.node.view();
     for (number, limit) in (1..).zip(view.state.limits.all().iter().map(PrefixLimit::from)) {
         let name = if api.flags.hide_prefixes { format!("limit {number}") } else { limit.prefix };
-        let label = ("prefix", name.as_str());
-        for (family, help, value) in [
-            (LIMIT_BYTES, "What a limited prefix holds.", limit.bytes),
-            (LIMIT_MAX_BYTES, "What it may hold, or 0.", limit.max_bytes),
-            (LIMIT_MAX_WRITES, "Its highest rate of writes, or 0.", limit.max_writes_per_second),
-        ] {
-            page.add_passing_gauge(family, help, label, value);
-        }
-        page.add_passing_counter(
-            LIMIT_WRITES,
-            "The writes of a limited prefix.",
-            label,
-            limit.writes,
-        );
+        page.add_passing(&LIMIT_BYTES, &name, limit.bytes);
+        page.add_passing(&LIMIT_MAX_BYTES, &name, limit.max_bytes);
+        page.add_passing(&LIMIT_WRITES, &name, limit.writes);
+        page.add_passing(&LIMIT_MAX_WRITES, &name, limit.max_writes_per_second);
     }
 }
 
@@ -107,21 +100,27 @@ fn add_busiest(api: &Api, page: &mut Page) {
         return;
     }
     let usage = api.profiler.with_usage(|usage| usage.observe(Detail::Summary));
-    let mut tables = vec![("client", &usage.clients, OF_CLIENTS)];
-    if !api.flags.hide_prefixes {
-        tables.push(("prefix", &usage.prefixes, OF_PREFIXES));
+
+    for (client, tally) in busiest_rows(&usage.clients, count) {
+        page.add_passing(&CLIENT_REQUESTS, client, tally.requests);
+        page.add_passing(&CLIENT_COMMITS, client, tally.commits);
+        page.add_passing(&CLIENT_EVENTS, client, tally.events);
     }
 
-    for (label, rows, [requests, commits, events]) in tables {
-        for (name, tally) in Report::busiest_rows(rows, count) {
-            for (family, words, value) in [
-                (requests, "Requests", tally.requests),
-                (commits, "Commits", tally.commits),
-                (events, "Watch events", tally.events),
-            ] {
-                let help = format!("{words} of a busy {label}.");
-                page.add_passing_counter(family, &help, (label, name), value);
-            }
+    if !api.flags.hide_prefixes {
+        for (prefix, tally) in busiest_rows(&usage.prefixes, count) {
+            page.add_passing(&PREFIX_REQUESTS, prefix, tally.requests);
+            page.add_passing(&PREFIX_COMMITS, prefix, tally.commits);
+            page.add_passing(&PREFIX_EVENTS, prefix, tally.events);
         }
     }
+}
+
+/// The `count` busiest of one member's clients or prefixes. A prefix includes the longer ones
+/// in it.
+fn busiest_rows(rows: &Rows, count: usize) -> Vec<(&str, Tally)> {
+    let mut rows = Vec::from_iter(rows.iter().map(|(name, row)| (name.as_str(), row.tally)));
+    rows.sort_by_key(|(_, tally)| Reverse(tally.requests + tally.events));
+    rows.truncate(count);
+    rows
 }

@@ -7,6 +7,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use laconic_common::tls::der;
+use laconic_common::{Failure, Url, VISIT};
 use laconic_history::RequestError;
 use nix::sys::socket::setsockopt;
 use nix::{libc, setsockopt_impl, sockopt_impl};
@@ -18,9 +20,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use crate::failure::Failure;
-use crate::flags::{Flags, Url};
-use crate::security::tls::{Tls, der};
+use crate::flags::Flags;
+use crate::security::tls::Tls;
 use crate::tasks::{self, BoxFuture, locked};
 use crate::telemetry::metrics::Rejection;
 use crate::telemetry::sensors::client_links::{Measured, OpenStreams};
@@ -29,9 +30,6 @@ use crate::telemetry::sensors::client_links::{Measured, OpenStreams};
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 22;
-/// `laconic doctor` sends this byte first if a member has closed its connection. It then gets in
-/// for a short visit although all connections are taken, because it must find out who holds them.
-pub const VISIT: u8 = 5;
 const VISIT_TIMEOUT: Duration = Duration::from_millis(100);
 const LONGEST_VISIT: Duration = Duration::from_secs(10);
 const SPARE_CONNECTIONS: usize = 16;

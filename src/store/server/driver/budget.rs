@@ -1,9 +1,9 @@
 //! Tells the log, the history and the metrics how the cluster keeps its budget.
 
 use laconic_history::Event;
+use laconic_history::budget_words::news_words;
 use laconic_mvcc::control::{BudgetNews, Steering};
 use laconic_mvcc::node::Node;
-use laconic_store_budget::keeping::news_words;
 use metrics::{counter, gauge};
 
 use crate::telemetry::account::Profiler;
@@ -16,7 +16,7 @@ pub fn report(news: BudgetNews, profiler: &Profiler) {
     match news {
         BudgetNews::Decision(decision) if decision.measured_saving.is_none() => {
             let limit = decision.reason.resource.name();
-            counter!(BUDGET_DECISIONS, "limit" => limit).increment(1);
+            counter!(BUDGET_DECISIONS.name, "limit" => limit).increment(1);
             tracing::info!(limit, spent = decision.reason.spent as u64, "{words}");
         }
         BudgetNews::Decision(_) => tracing::debug!("{words}"),
@@ -36,13 +36,13 @@ pub fn report(news: BudgetNews, profiler: &Profiler) {
 
 /// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
 pub fn publish(node: &Node) {
-    gauge!(BATCH_WAIT).set(node.steering().map_or(0.0, |it| it.wait().as_seconds()));
+    gauge!(BATCH_WAIT.name).set(node.steering().map_or(0.0, |it| it.wait().as_seconds()));
     for (resource, allowed) in node.goals().budget.limits() {
         let mut balances = node.steering().into_iter().flat_map(Steering::balances);
         let shortfall = balances.find(|it| it.resource == resource).and_then(|it| it.shortfall);
         let labels = [("limit", resource.name())];
-        gauge!(BUDGET_LIMIT, &labels).set(allowed);
-        gauge!(BUDGET_SMALLEST, &labels).set(shortfall.map_or(0.0, |it| it.smallest));
-        counter!(BUDGET_DECISIONS, &labels).increment(0);
+        gauge!(BUDGET_LIMIT.name, &labels).set(allowed);
+        gauge!(BUDGET_SMALLEST.name, &labels).set(shortfall.map_or(0.0, |it| it.smallest));
+        counter!(BUDGET_DECISIONS.name, &labels).increment(0);
     }
 }

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use laconic_common::Failure;
 use laconic_mvcc::command::Write;
 use laconic_raft::Micros;
 
-use crate::failure::Failure;
 use crate::flags::{CompactionMode, Flags};
 use crate::member::handle::Handle;
 

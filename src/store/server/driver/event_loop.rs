@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use laconic_common::Failure;
+use laconic_common::failure::{FORKED, REPLACE};
 use laconic_history::counts::{NotableEvent, adjustment_words, explain};
 use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
@@ -23,7 +25,6 @@ use super::tracer::Tracer;
 use super::waiting::Waiting;
 use super::workers::{self, FolderState, Workers};
 use super::{budget, placement};
-use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::audience::Audience;
 use crate::member::contact::Contact;

@@ -256,7 +256,7 @@ fn publish_for_etcd(node: &Node, pending_writes: usize) {
         (families::APPLIED, state.index),
         (families::PENDING, pending_writes as u64),
     ] {
-        gauge!(family).set(value as f64);
+        gauge!(family.name).set(value as f64);
     }
     for follower in raft.followers() {
         if let Some(slot) = state.members.slots.get(follower.member.rank())

@@ -14,7 +14,7 @@ fn shown(time_us: u64) -> String {
 pub fn report(news: PlacementNews, node: &Node) {
     match news {
         PlacementNews::Moving { to, gain: Gain { before_us, predicted_us } } => {
-            counter!(PLACEMENTS).increment(1);
+            counter!(PLACEMENTS.name).increment(1);
             tracing::info!(
                 before_us,
                 predicted_us,
@@ -40,6 +40,6 @@ pub fn report(news: PlacementNews, node: &Node) {
 
 /// Refreshes the counters. They exist from the start, so that Prometheus sees their first rise.
 pub fn publish(node: &Node) {
-    counter!(SPARE_MESSAGES).absolute(node.costs().spare_messages);
-    counter!(PLACEMENTS).increment(0);
+    counter!(SPARE_MESSAGES.name).absolute(node.costs().spare_messages);
+    counter!(PLACEMENTS.name).increment(0);
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use laconic_common::failure::CLOSED;
 use laconic_history::Event;
 use laconic_history::counts::member_name;
 use laconic_mvcc::api::alarm;
@@ -11,7 +12,6 @@ use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
 use tokio::sync::watch;
 
-use crate::failure::CLOSED;
 use crate::member::audience::Audience;
 use crate::member::contact::{Contact, Standing};
 use crate::member::events::LinkState;

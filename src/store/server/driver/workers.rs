@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use laconic_common::Failure;
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{
@@ -19,7 +20,6 @@ use laconic_records::MonotonicClock;
 use laconic_wal::{Folder, StoreError, Written};
 use tokio::sync::oneshot;
 
-use crate::failure::Failure;
 use crate::member::events::DriverEvent;
 use crate::member::folder::OwnFolder;
 use crate::member::handle::Handle;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use laconic_common::Failure;
 use laconic_history::MemberHistory;
 use laconic_mvcc::control::{Budget, Goals};
 use laconic_mvcc::node::Settings;
@@ -9,7 +10,6 @@ use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 
 use super::supported::{Flags, SNAPSHOT_COUNT};
-use crate::failure::Failure;
 
 const DEFAULT_LATENCY_GOAL: Micros = MemberHistory::DEFAULT_LATENCY_GOAL;
 const MAX_SCRUB_PERIOD: Micros = Micros::from_seconds(365 * 24 * 3_600);

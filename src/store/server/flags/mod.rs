@@ -3,15 +3,15 @@
 mod choices;
 mod goals;
 mod of_process;
+mod profile;
 mod sources;
 mod supported;
 #[cfg(test)]
 mod tests;
 mod unsupported;
-mod url;
 
 pub use choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
 pub use of_process::{Program, merged_variables, variables_of};
+pub use profile::parse_size;
 pub use sources::{Environment, Invocation, environment, read};
 pub use supported::{ETCD_MINOR_VERSION, ETCD_VERSION, Flags};
-pub use url::{Url, sorted};

@@ -5,11 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, CommandFactory};
+use laconic_common::Failure;
 
 use super::sources::{Environment, combined, find_flag, from_arguments};
 use super::supported::Flags;
 use super::unsupported;
-use crate::failure::Failure;
 
 /// The programs between which a store can move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

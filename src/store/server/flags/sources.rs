@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Arg, Command, CommandFactory, Parser};
-use laconic_store_budget::Profile;
+use laconic_common::Failure;
 use laconic_util::text_file;
 use yaml_rust2::{Yaml, YamlLoader};
 
+use super::profile::Profile;
 use super::supported::{ETCD_VERSION, Flags};
 use super::unsupported;
-use crate::failure::Failure;
 
 /// A flag's value, and the place where the operator wrote it.
 pub(super) struct Setting {

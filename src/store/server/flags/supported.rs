@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, value_parser};
 use hyper::http::uri::Authority;
-use laconic_store_budget::{Profile, parse_size};
+use laconic_common::url::{Url, sorted};
 
 use super::choices::{ClusterState, CompactionMode, LogFormat, Logger, TlsVersion};
-use super::url::{Url, sorted};
+use super::profile::{Profile, parse_size};
 
 /// The etcd version whose behaviour clients may expect. Kubernetes needs 3.5.13 or later before it
 /// relies on progress requests, and kubeadm refuses versions before 3.5.24.

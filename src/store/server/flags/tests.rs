@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use laconic_common::url::sorted;
+use laconic_common::{Failure, Url};
 use laconic_raft::tuning::Reads;
 
-use super::{ClusterState, Environment, Flags, Invocation, TlsVersion, Url, read, sorted};
+use super::{ClusterState, Environment, Flags, Invocation, TlsVersion, read};
 use crate::driver::compactor::Retention;
-use crate::failure::Failure;
 use crate::testing::{Files, assert_refused, flags, read_flags};
 
 fn from_file(yaml: &str) -> Result<(Flags, Vec<String>), Failure> {

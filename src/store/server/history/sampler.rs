@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
+use laconic_common::Url;
 use laconic_history::counts::bytes_of;
 use laconic_history::{
     Disk, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period, Processor,
@@ -19,7 +20,7 @@ use rustix::process::{Resource, getrlimit};
 use super::keeper::{Done, Job, Keeper};
 use super::past::{Past, Start};
 use crate::connections::listen::take_rejections;
-use crate::flags::{Flags, Url};
+use crate::flags::Flags;
 use crate::member::handle::Handle;
 use crate::peers::Peers;
 use crate::security::tls::Tls;
@@ -276,7 +277,7 @@ impl Sampler {
         let flags = &self.flags;
         let revision = self.handle.view().state.keys.revision();
         let census = meters.holdings.census(now, revision, flags.latency_goal());
-        gauge!(families::SLOW_WATCHERS).set(census.late_watchers as f64);
+        gauge!(families::SLOW_WATCHERS.name).set(census.late_watchers as f64);
         slice.late = census.late;
         slice.locks = meters.locks.census(now, || self.handle.view().state.keys.clone());
         slice.levels.extend(census.levels);

@@ -4,6 +4,9 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
+use laconic_common::Failure;
+use laconic_common::failure::REPLACE;
+use laconic_common::url::sorted;
 use laconic_mvcc::disk::{self, Disk, IntactPrefix, Recovered};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
@@ -15,8 +18,7 @@ use super::data_folder::{self, DataFolder};
 use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
 use super::{marker, rebuild, restore};
-use crate::failure::{Failure, REPLACE};
-use crate::flags::{Flags, sorted};
+use crate::flags::Flags;
 use crate::member::identity::{Identity, Origin, random};
 use crate::security::tls::Tls;
 

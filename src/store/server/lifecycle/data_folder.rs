@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
+use laconic_common::Failure;
 use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_leftover};
 use laconic_wal::names::{
     ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBFOLDER, UNFINISHED_MARKER,
@@ -13,8 +14,6 @@ use laconic_wal::names::{
 use laconic_wal::{Folder, Volume};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
-
-use crate::failure::Failure;
 
 /// The room for the subfolder and the markers, with the names of some thousands of files.
 const CONVERSION_BYTES: usize = 256 << 10;

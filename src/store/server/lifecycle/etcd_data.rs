@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use laconic_common::Failure;
 use laconic_mvcc::disk::conversion::write_marker;
 use laconic_wal::names::ETCD_DATA;
 use laconic_wal::{Files, Folder};
 
-use crate::failure::Failure;
 use crate::flags::{ClusterState, Flags};
 
 const ETCD_STOPPER: &str = "This is a data folder of Laconic. etcd would serve an empty store \

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use laconic_common::Failure;
+use laconic_common::failure::REPLACE;
+use laconic_common::url::sorted;
 use laconic_mvcc::api::Member;
 use laconic_mvcc::state::{MAX_MEMBERS, Members};
 
-use crate::failure::{Failure, REPLACE};
-use crate::flags::{ClusterState, Flags, sorted};
+use crate::flags::{ClusterState, Flags};
 use crate::member::identity::{Identity, Origin, id_of};
 use crate::peers::{Dialled, Hello, Welcome, dial};
 use crate::security::tls::Tls;

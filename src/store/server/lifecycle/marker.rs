@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use crate::failure::Failure;
+use laconic_common::Failure;
+
 use crate::flags::{ClusterState, Flags};
 
 const TEXT: &str = "This machine has held a store. While this file exists, it founds no other.\n";

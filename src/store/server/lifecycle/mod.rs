@@ -4,7 +4,7 @@
 //! - `bootstrap` opens the `data_folder`, unless that has `etcd_data`, or the `marker` shows that
 //!   its disk is missing.
 //! - At the first start, `founding` finds the member's identity. `restore` can give it the data of
-//!   a snapshot, which may need `unpacking`.
+//!   a snapshot.
 //! - At a later start, `rebuild` deals with damaged files, and may have to ask the other members
 //!   for their `terms`. `token_file` keeps clients logged in.
 
@@ -20,6 +20,5 @@ mod serve;
 mod stop;
 mod terms;
 mod token_file;
-pub mod unpacking;
 
 pub use serve::serve;

@@ -3,15 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use laconic_doctor::time_of_day;
-use laconic_history::unix_now;
+use laconic_common::Failure;
+use laconic_history::{time_of_day, unix_now};
 use laconic_raft::Micros;
 use rustix::fs::{Access, access};
 
 use super::{data_folder, etcd_data, founding, marker, restore};
 use crate::connections::listen;
 use crate::driver::compactor::Retention;
-use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::security::auth::Tokens;
 use crate::security::tls::{self, Tls};

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use laconic_common::Failure;
+use laconic_common::failure::{FORKED, REPLACE};
 use laconic_mvcc::disk::{
     Disk, IntactPrefix, Recovered, Repair, Restart, Step, TermBound, Unusable, readable_end,
 };
@@ -14,7 +16,6 @@ use laconic_wal::Folder;
 use metrics::counter;
 
 use super::terms;
-use crate::failure::{FORKED, Failure, REPLACE};
 use crate::flags::Flags;
 use crate::member::handle::Handle;
 use crate::member::identity::{Identity, random};
@@ -161,7 +162,7 @@ pub fn report_repairs(repairs: &[Repair]) {
     for repair in repairs {
         tracing::error!("{repair}; repairing it");
         DiskFigures::count_damaged_file();
-        counter!(families::REPAIRS, "kind" => repair.kind()).increment(1);
+        counter!(families::REPAIRS.name, "kind" => repair.kind()).increment(1);
     }
 }
 

@@ -6,6 +6,7 @@ use std::io::{self, BufReader, ErrorKind, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+use laconic_common::{Failure, unpacking};
 use laconic_mvcc::api::KeyValue;
 use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
 use laconic_mvcc::recovery;
@@ -14,8 +15,6 @@ use laconic_mvcc::state::{Alarms, Keys, Limits, Members, Restorer, Revision, Sta
 use laconic_mvcc::values::ValueFiles;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
-use super::unpacking;
-use crate::failure::Failure;
 use crate::flags::Flags;
 
 /// A snapshot is a multiple of this size, followed by its SHA-256.
@@ -43,7 +42,7 @@ pub fn first_state(
     check_flags(flags)?;
     let Some(path) = &flags.restore else { return Ok(None) };
     let folder = flags.folder();
-    let file = unpacking::open(path, &folder)?;
+    let file = unpacking::unpack(path, &folder)?;
     let reader = Reader { bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
     let state = reader.read(file).map_err(|error| match error.kind() {
         // Only a write meets these, so they are not the snapshot's fault.
@@ -70,7 +69,7 @@ pub fn check_file(flags: &Flags) -> Result<(), Failure> {
     if path.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir()) {
         return Ok(());
     }
-    let file = unpacking::open(path, &std::env::temp_dir())?;
+    let file = unpacking::unpack(path, &std::env::temp_dir())?;
     without_values(path, file, flags.skip_hash_check).map(drop)
 }
 

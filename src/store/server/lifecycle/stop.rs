@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_common::Failure;
 use laconic_history::Event;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -11,7 +12,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::token_file;
 use crate::api::context::Api;
 use crate::api::evidence::{self, StorageCount};
-use crate::failure::Failure;
 use crate::member::events::DriverEvent;
 use crate::peers::{Peers, last_words};
 use crate::tasks;

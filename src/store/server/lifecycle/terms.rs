@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use laconic_common::failure::REPLACE;
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{Members, Slot};
 
-use crate::failure::REPLACE;
 use crate::flags::Flags;
 use crate::member::identity::Identity;
 use crate::peers::stalemate::{self, LogEnd, Outlook, Party};

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
+use laconic_common::Failure;
 use laconic_history::counts::Observation;
 use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
@@ -14,7 +15,6 @@ use laconic_raft::{Member, Micros};
 use laconic_records::Record;
 
 use super::gate::Ticket;
-use crate::failure::Failure;
 use crate::reply::Reply;
 use crate::telemetry::account::Account;
 

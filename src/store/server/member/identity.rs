@@ -3,6 +3,8 @@
 
 use std::io::{self, ErrorKind};
 
+use laconic_common::Failure;
+use laconic_common::failure::REPLACE;
 use laconic_mvcc::disk::Repair;
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
@@ -11,8 +13,6 @@ use laconic_wal::repair::bit_correction::{bit_flips, first_that_works};
 use laconic_wal::{Files, Folder, aside, is_damage};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
-
-use crate::failure::{Failure, REPLACE};
 
 /// An ID from the hash of `bytes`. etcd derives the IDs of a new cluster in this way too.
 pub fn id_of(bytes: &[u8]) -> u64 {

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_common::Url;
+use laconic_common::tls::verify::is_valid_for;
 use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
 use tokio::task::JoinSet;
@@ -14,9 +16,9 @@ use tokio::task::JoinSet;
 use super::handshake::{Dialled, Hello, dial};
 use super::logged::Unapplied;
 use crate::connections::listen::ConnectionInfo;
-use crate::flags::{Flags, Url};
+use crate::flags::Flags;
 use crate::member::handle::Handle;
-use crate::security::tls::{Tls, is_valid_for};
+use crate::security::tls::Tls;
 use crate::tasks;
 
 /// How long to wait for the other members' lists. The caller waits a little longer.

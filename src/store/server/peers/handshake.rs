@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 
+use laconic_common::Url;
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{Members, Slot};
 use prost::Message;
@@ -16,7 +17,6 @@ use tokio::time::timeout_at;
 
 use super::stalemate::{LogEnd, Outlook};
 use crate::connections::listen::{Connection, tune};
-use crate::flags::Url;
 use crate::member::identity::Origin;
 use crate::security::tls::Tls;
 use crate::telemetry::metrics::{self, families};

@@ -179,7 +179,7 @@ impl Peers {
     async fn receive(&self, mut input: Receiver, from: Member, slot: &Slot) -> io::Result<()> {
         self.on_hello(from, slot);
         let id = format!("{:x}", slot.member.id);
-        let received = counter!(families::PEER_BYTES_RECEIVED, "From" => id.clone());
+        let received = counter!(families::PEER_BYTES_RECEIVED.name, "From" => id.clone());
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
             let on_heard = || self.signs(from).on_heard(self.telemetry.profiler.clock.now());

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_common::Failure;
 use laconic_history::Event;
 use laconic_mvcc::state::Slot;
 use laconic_raft::Member;
@@ -16,7 +17,6 @@ use super::certificate::may_act_as;
 use super::handshake::{Hello, dial};
 use super::outbound::{Peers, Traffic};
 use crate::connections::listen::ConnectionInfo;
-use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::security::tls::Tls;
 

@@ -298,7 +298,7 @@ impl Peers {
             };
             let id = format!("{:x}", slot.member.id);
             let name = member_name(&slot.member.name, slot.member.id);
-            let failures = counter!(families::PEER_FAILURES, "To" => id.clone());
+            let failures = counter!(families::PEER_FAILURES.name, "To" => id.clone());
             link.meter.on_dialling(self.telemetry.profiler.clock.now());
             let connected = self.connect(&slot, Traffic::Frames).await;
             let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
@@ -412,7 +412,7 @@ impl Peers {
         let index = snapshot.state.index;
         let name = member_name(&slot.member.name, slot.member.id);
         let id = format!("{:x}", slot.member.id);
-        let sent = counter!(families::PEER_BYTES_SENT, "To" => id.clone());
+        let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.clone());
         let _span = span_below!(Parent::Root, "send_snapshot", peer = %name, index = index as i64);
         let transfer = async {
             let Dialled { mut stream, welcome, .. } = self.connect(&slot, Traffic::Beside).await?;
@@ -461,7 +461,7 @@ async fn pump(
     id: &str,
     meter: &LinkMeter,
 ) -> io::Result<()> {
-    let sent = counter!(families::PEER_BYTES_SENT, "To" => id.to_owned());
+    let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.to_owned());
     let opened = Instant::now();
     while let Some(Queued { bytes, at, span, _room }) = queued.recv().await {
         let is_stale = at + STALE_AFTER <= opened;

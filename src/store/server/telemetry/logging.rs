@@ -7,6 +7,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::SystemTime;
 
+use laconic_common::Failure;
 use serde_json::{Map, Value};
 use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
@@ -16,7 +17,6 @@ use tracing_subscriber::prelude::*;
 
 use super::log_queue::LogQueue;
 use super::spans;
-use crate::failure::Failure;
 use crate::flags::{Flags, LogFormat, Logger};
 
 /// Under systemd, the journal reads standard error.

@@ -163,7 +163,8 @@ pub fn add_requests(slice: &mut Slice, requests: &[Request], readers: &BTreeMap<
         let bytes = tally.bytes_returned / tally.requests;
         if is_read && bytes >= HUGE_READ_BYTES {
             let from = if who.is_empty() { String::new() } else { format!(" from {who}") };
-            let words = format!("a range of {} under {prefix}{from}", laconic_doctor::size(bytes));
+            let words =
+                format!("a range of {} under {prefix}{from}", laconic_util::words::size(bytes));
             slice.events.push((slice.period.from, Event::HugeRead { words }));
         }
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use laconic_common::Url;
+use laconic_common::url::sorted;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
@@ -10,7 +12,6 @@ use laconic_raft::MemberSet;
 
 use super::access;
 use crate::api::context::Api;
-use crate::flags::{Url, sorted};
 use crate::member::identity::random;
 use crate::telemetry::metrics::SERIES;
 

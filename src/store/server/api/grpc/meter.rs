@@ -101,8 +101,8 @@ impl MethodSeries {
             service,
             method,
             counted,
-            started: counter!(CALLS_STARTED, labels(&[kind, service, method])),
-            succeeded: counter!(CALLS_HANDLED, labels(&[kind, service, method, "OK"])),
+            started: counter!(CALLS_STARTED.name, labels(&[kind, service, method])),
+            succeeded: counter!(CALLS_HANDLED.name, labels(&[kind, service, method, "OK"])),
             seconds: OnceLock::new(),
         }
     }
@@ -115,7 +115,8 @@ impl MethodSeries {
         if !is_candidate {
             self.seconds.get_or_init(seconds).observe(took);
         }
-        let handled = |code: &str| counter!(CALLS_HANDLED, labels(&[kind, service, method, code]));
+        let handled =
+            |code: &str| counter!(CALLS_HANDLED.name, labels(&[kind, service, method, code]));
         // The labels have Go's names of the codes. Only two differ from tonic's.
         match code {
             Code::Ok => self.succeeded.increment(1),

@@ -50,7 +50,7 @@ pub use meter::timeout_of;
 pub use method::Method;
 pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
 use routes::Handler;
-pub use routes::{Route, operation};
+pub use routes::Route;
 use unary::Unary;
 
 impl Route {

@@ -190,13 +190,3 @@ impl Route {
         Route { method, handler }
     }
 }
-
-/// The operation of the method that has this `name` in etcd's metrics, such as `Put`. Locks and
-/// elections count as maintenance there, because their clients run into deadlines on purpose.
-pub fn operation(name: &str) -> Operation {
-    let has_name = |(path, ..): &&Row| path.rsplit('/').next() == Some(name);
-    match TABLE.iter().find(has_name) {
-        None | Some((.., Operation::LockOrElection, _)) => Operation::Maintenance,
-        Some((.., operation, _)) => *operation,
-    }
-}

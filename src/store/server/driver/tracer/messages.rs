@@ -1,6 +1,6 @@
 //! The spans of messages: of those that carry a traced write, and of a sample of each type.
 
-use laconic_budget::message_times::Side;
+use laconic_basis::message_times::Side;
 use laconic_mvcc::frame::TracedWrite;
 use laconic_mvcc::node::Node;
 use laconic_raft::{Cause, Form, Kind, Member, Micros, Why};

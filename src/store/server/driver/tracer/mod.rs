@@ -10,7 +10,7 @@ mod entries;
 mod messages;
 mod requests;
 
-use laconic_budget::message_times::Side;
+use laconic_basis::message_times::Side;
 use laconic_mvcc::frame::{Annex, Frame, TracedWrite};
 use laconic_mvcc::node::{Node, RequestId};
 use laconic_mvcc::state::Revision;

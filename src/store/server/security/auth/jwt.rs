@@ -6,6 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use laconic_common::tls::der;
+use laconic_common::tls::files::signing_key;
 use laconic_mvcc::Error;
 use laconic_mvcc::command::Caller;
 use laconic_mvcc::state::Auth;
@@ -16,8 +18,6 @@ use tokio_rustls::rustls::SignatureScheme as Scheme;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use tokio_rustls::rustls::sign::Signer;
-
-use crate::security::tls::{der, signing_key};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(300);
 const METHODS: &str =

@@ -10,12 +10,12 @@ mod tests;
 
 use std::time::{Duration, SystemTime};
 
+use laconic_common::Failure;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::User;
 use laconic_mvcc::command::Caller;
 use laconic_mvcc::state::Auth;
 
-use crate::failure::Failure;
 use crate::flags::Flags;
 use jwt::Jwt;
 pub use passwords::{Origin, Passwords};

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
+use laconic_common::tls::files::signing_key;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::User;
 use laconic_mvcc::command::Caller;
@@ -16,7 +17,6 @@ use serde_json::{Value, json};
 
 use super::guesses::{Guesses, Refusal};
 use super::{Jwt, Origin, Passwords, Simple, Tokens};
-use crate::security::tls::signing_key;
 use crate::testing::{Files, assert_refused, flags, new_key};
 
 const SECRET: &str = "a secret";

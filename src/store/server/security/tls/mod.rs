@@ -1,40 +1,28 @@
 //! TLS settings from certificate files. Renewed files apply to the next connection, as in etcd.
 
-mod algorithms;
-pub mod der;
-mod files;
 mod suites;
 #[cfg(test)]
 mod tests;
-mod verify;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
-use laconic_doctor::time_of_day;
-use laconic_history::unix_now;
-use laconic_raft::Micros;
+use laconic_common::Failure;
+use laconic_common::tls::algorithms::provider;
+use laconic_common::tls::verify::{Allowed, Trust, Verifier};
+use laconic_common::tls::{Pair, client_config, der, files};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
-use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig, SignatureScheme};
+use tokio_rustls::rustls::{Error, ServerConfig, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::failure::Failure;
 use crate::flags::Flags;
 use crate::tasks::locked;
-use algorithms::provider;
-pub use files::signing_key;
-pub use verify::is_valid_for;
-use verify::{Allowed, Trust, Verifier};
-
-/// The files of a certificate and its key.
-type Pair = (PathBuf, PathBuf);
 
 /// The settings for accepting and for opening connections.
 #[derive(Clone)]
@@ -155,17 +143,6 @@ impl Tls {
     }
 }
 
-/// Fails if the certificate in the file `chain` has expired. A member would only hang up.
-pub fn check_not_expired(chain: &Path) -> Result<(), Failure> {
-    let end = files::certificates(chain)?.first().and_then(der::life).map(|life| life.until);
-    match end.map(Micros::from_seconds).filter(|end| *end < unix_now()) {
-        Some(end) => {
-            Err(Failure::input(chain.display(), format!("expired at {}", time_of_day(end))))
-        }
-        None => Ok(()),
-    }
-}
-
 /// Lets `connector` call `acceptor` as `host`, in memory. The error is that of the side that has
 /// refused.
 pub fn try_handshake(
@@ -184,42 +161,6 @@ pub fn try_handshake(
         Some(cause) => Err(files::advice(cause).unwrap_or_else(|| cause.to_string())),
         None => errors.iter().flatten().next().map_or(Ok(()), |error| Err(error.to_string())),
     }
-}
-
-/// The settings of a client that trusts `authorities`; `None` if there are no files.
-pub fn connector(
-    authorities: Option<&Path>,
-    identity: Option<&Pair>,
-) -> Result<Option<TlsConnector>, Failure> {
-    let Some(authorities) = authorities else {
-        return match identity {
-            Some(_) => Err(Failure::input("--cert", "needs --cacert")),
-            None => Ok(None),
-        };
-    };
-    let verifier = Verifier::new(Some(Trust::load(authorities, None, Allowed::default())?));
-    let identity = identity.map(|(chain, key)| files::identity(chain, key)).transpose()?;
-    let mut client = client_config(provider().into(), verifier, identity)?;
-    client.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Some(Arc::new(client).into()))
-}
-
-fn client_config(
-    provider: Arc<CryptoProvider>,
-    verifier: Arc<Verifier>,
-    identity: Option<Arc<CertifiedKey>>,
-) -> Result<ClientConfig, Failure> {
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| Failure::input("--cipher-suites", error))?;
-    let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
-    let mut client = match identity {
-        Some(own) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
-        None => builder.with_no_client_auth(),
-    };
-    // A resumed session checks no certificate, so an expired one would keep working.
-    client.resumption = Resumption::disabled();
-    Ok(client)
 }
 
 /// A new key, and a certificate that it has signed.

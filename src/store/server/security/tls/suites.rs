@@ -1,9 +1,9 @@
 //! The protocol versions and cipher suites that the flags allow.
 
+use laconic_common::Failure;
+use laconic_common::tls::algorithms::provider;
 use tokio_rustls::rustls::crypto::CryptoProvider;
 
-use super::algorithms::provider;
-use crate::failure::Failure;
 use crate::flags::{Flags, TlsVersion};
 
 /// Go knows these too, after `TLS_`. None has both forward secrecy and authenticated encryption.

@@ -4,6 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_common::tls::files::signing_key;
+use laconic_common::tls::verify::{Allowed, Trust, Verifier, is_valid_for};
+use laconic_common::tls::{der, files};
 use p521::pkcs8::EncodePrivateKey;
 use ring::signature::ECDSA_P256_SHA256_ASN1_SIGNING as P256;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
@@ -13,8 +16,7 @@ use tokio_rustls::rustls::{CipherSuite, SignatureScheme};
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::{Tag, construct_der, tags};
 
-use super::verify::{Allowed, Trust, Verifier};
-use super::{Tls, der, files, generate, is_valid_for, signing_key, suites};
+use super::{Tls, generate, suites};
 use crate::testing::{Files, assert_refused, flags, new_key};
 
 fn oid(numbers: &[u64]) -> Vec<u8> {

@@ -1,6 +1,6 @@
 //! The server's series in `/metrics`.
 //!
-//! A counter or a gauge is made with `counter!` or `gauge!`, and described in `families`. It is in
+//! A counter or a gauge is declared in `families`, and made with `counter!` or `gauge!`. It is in
 //! the same recorder as the series that are computed from records. `series` keeps those that
 //! requests change, and the API's `scrape` sets the others and renders all.
 

@@ -72,36 +72,36 @@ impl Series {
             reason.counter().increment(0);
         }
         Series {
-            writes_at_leader: counter!(REQUESTS, "operation" => "write", "at" => "leader"),
-            writes_at_follower: counter!(REQUESTS, "operation" => "write", "at" => "follower"),
-            reads_at_leader: counter!(REQUESTS, "operation" => "read", "at" => "leader"),
-            reads_at_follower: counter!(REQUESTS, "operation" => "read", "at" => "follower"),
-            failed_writes: counter!(FAILED_WRITES),
-            limit_refusals: counter!(LIMIT_REFUSALS),
-            leader_changes: counter!(LEADER_CHANGES),
-            entry_syncs: counter!(SYNCS, "cause" => "entries"),
-            state_syncs: counter!(SYNCS, "cause" => "state"),
-            snapshot_syncs: counter!(SYNCS, "cause" => "snapshot"),
-            catch_up_syncs: counter!(SYNCS, "cause" => "catch_up"),
-            repaired_values: counter!(REPAIRS, "kind" => "value"),
-            repaired_states: counter!(REPAIRS, "kind" => "state"),
+            writes_at_leader: counter!(REQUESTS.name, "operation" => "write", "at" => "leader"),
+            writes_at_follower: counter!(REQUESTS.name, "operation" => "write", "at" => "follower"),
+            reads_at_leader: counter!(REQUESTS.name, "operation" => "read", "at" => "leader"),
+            reads_at_follower: counter!(REQUESTS.name, "operation" => "read", "at" => "follower"),
+            failed_writes: counter!(FAILED_WRITES.name),
+            limit_refusals: counter!(LIMIT_REFUSALS.name),
+            leader_changes: counter!(LEADER_CHANGES.name),
+            entry_syncs: counter!(SYNCS.name, "cause" => "entries"),
+            state_syncs: counter!(SYNCS.name, "cause" => "state"),
+            snapshot_syncs: counter!(SYNCS.name, "cause" => "snapshot"),
+            catch_up_syncs: counter!(SYNCS.name, "cause" => "catch_up"),
+            repaired_values: counter!(REPAIRS.name, "kind" => "value"),
+            repaired_states: counter!(REPAIRS.name, "kind" => "state"),
             sync_time: Latency(histogram(&SYNC_SECONDS, &[])),
             apply_time: Latency(histogram(&APPLY_SECONDS, &[])),
-            client_bytes_sent: counter!(CLIENT_BYTES_SENT),
-            client_bytes_received: counter!(CLIENT_BYTES_RECEIVED),
-            events: counter!(EVENTS),
-            grants: counter!(GRANTS),
-            revocations: counter!(REVOCATIONS),
-            renewals: counter!(RENEWALS),
-            promotions: counter!(PROMOTIONS),
-            healthy: counter!(HEALTHY),
-            unhealthy: counter!(UNHEALTHY),
-            ranges: counter!(RANGES),
-            puts: counter!(PUTS),
-            deletions: counter!(DELETIONS),
-            transactions: counter!(TRANSACTIONS),
-            put_bytes: gauge!(PUT_BYTES),
-            watch_streams: gauge!(WATCH_STREAMS),
+            client_bytes_sent: counter!(CLIENT_BYTES_SENT.name),
+            client_bytes_received: counter!(CLIENT_BYTES_RECEIVED.name),
+            events: counter!(EVENTS.name),
+            grants: counter!(GRANTS.name),
+            revocations: counter!(REVOCATIONS.name),
+            renewals: counter!(RENEWALS.name),
+            promotions: counter!(PROMOTIONS.name),
+            healthy: counter!(HEALTHY.name),
+            unhealthy: counter!(UNHEALTHY.name),
+            ranges: counter!(RANGES.name),
+            puts: counter!(PUTS.name),
+            deletions: counter!(DELETIONS.name),
+            transactions: counter!(TRANSACTIONS.name),
+            put_bytes: gauge!(PUT_BYTES.name),
+            watch_streams: gauge!(WATCH_STREAMS.name),
         }
     }
 
@@ -169,7 +169,7 @@ impl Rejection {
     }
 
     pub fn counter(self) -> Counter {
-        counter!(REJECTED, "reason" => self.name())
+        counter!(REJECTED.name, "reason" => self.name())
     }
 }
 

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
+use laconic_common::tls::der::Life;
 use laconic_history::counts::{longest_prefix, printable};
 use laconic_history::{Holder, LateStream, Level, Stock};
 use laconic_mvcc::state::Revision;
 use laconic_raft::Micros;
 
 use super::client_links::OpenStreams;
-use crate::security::tls::der::Life;
 use crate::tasks::locked;
 
 const MAX_HOLDERS: usize = 3;

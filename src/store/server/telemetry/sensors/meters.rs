@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use laconic_common::tls::der::Life;
 use laconic_history::{
     Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
 };
@@ -15,7 +16,6 @@ use laconic_raft::Micros;
 use super::held_locks::Locks;
 use super::holdings::Holdings;
 use crate::reply::{self, Reply};
-use crate::security::tls::der::Life;
 use crate::tasks::locked;
 
 /// The receiver of news takes it for the present, so it must be recent.

@@ -147,7 +147,7 @@ impl CollectorConnection {
 
 /// Counts what has become of this many `spans`.
 pub fn count(outcome: &'static str, spans: u64) {
-    counter!(SPANS_EXPORTED, "outcome" => outcome).increment(spans);
+    counter!(SPANS_EXPORTED.name, "outcome" => outcome).increment(spans);
 }
 
 /// The exporter of the batch processor. It runs, and may block, on that processor's thread.

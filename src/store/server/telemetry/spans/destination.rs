@@ -6,11 +6,10 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 use hyper::http::uri::Authority;
+use laconic_common::Failure;
+use laconic_common::tls::connector;
 use percent_encoding::percent_decode_str;
 use tokio_rustls::TlsConnector;
-
-use crate::failure::Failure;
-use crate::security::tls::connector;
 
 /// OpenTelemetry's default for one export.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -15,11 +15,11 @@ mod parent;
 mod rpc;
 mod timing;
 
+use laconic_common::Failure;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::{Layer, Registry};
 
-use crate::failure::Failure;
 use crate::flags::Flags;
 pub use chrome::{Backlog, MemberTrace, unix_time};
 pub use parent::Parent;

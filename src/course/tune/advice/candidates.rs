@@ -1,0 +1,169 @@
+//! The settings that are worth a try: built-in profiles, sweeps, and remedies for a price.
+
+use laconic_basis::tuning_file;
+use laconic_basis::tuning_file::EMBEDDED;
+use laconic_budget::report::Change;
+use laconic_raft::Tuning;
+use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
+use laconic_records::{KnobChange, changed_knobs};
+
+use crate::judge::Measure;
+
+/// Changes one setting, together with those without which it has no effect.
+pub type Step = fn(&mut Tuning);
+
+/// The sweep of each setting. Those that usually cost nothing come first, so that the others do not
+/// use up the tolerated price or the room above the course's minimum.
+pub const SWEEPS: &[&[Step]] = &[
+    &[|it| it.heartbeat_always = false],
+    &[|it| it.eager_commit = false],
+    &[|it| it.shared_acknowledgements = true],
+    &[|it| it.heartbeat_answers = HeartbeatAnswers::Quorum],
+    &[|it| it.batch_most_entries = it.batch_most_entries.max(256)],
+    &[|it| it.batch_most_bytes = it.batch_most_bytes.max(60_000)],
+    &[|it| it.resend_from = ResendFrom::RoundTrip],
+    &[|it| it.probe_interval_us = it.probe_interval_us.max(4_000_000)],
+    &[|it| it.lag_most_entries = it.lag_most_entries.max(1_024)],
+    &[use_lease],
+    &[|it| it.fan_out = FanOut::Thrifty, |it| it.fan_out = FanOut::Chain],
+    &[|it| it.quorum_spares = 0],
+    &[|it| it.chain_length = 0],
+    &[|it| it.chain_most_entries = 0],
+    &[use_watchers],
+    &[|it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2],
+    &[|it| scale_timers(it, 1.5), |it| scale_timers(it, 3.0)],
+    &[|it| it.promise_under_load_us = 0],
+    &[|it| it.quiet = true],
+    &[|it| it.resend_timeout_us *= 2, |it| it.resend_timeout_us *= 8],
+    &[|it| it.pipeline_window = 1, |it| it.pipeline_window = 4, |it| it.pipeline_window = 64],
+    &[
+        |it| it.linger_us = 0,
+        |it| it.linger_us = 500,
+        |it| it.linger_us = 2_000,
+        |it| it.linger_us = 10_000,
+    ],
+];
+
+/// The steps that may bring down `figure`.
+pub fn remedies(figure: Measure) -> &'static [Step] {
+    match figure {
+        Measure::FailoverUs => &[shorten_promise, |it| scale_timers(it, 0.5)],
+        Measure::NeedlessElections => &[|it| it.inquiries += 2, |it| scale_timers(it, 2.0)],
+        Measure::P50LatencyUs | Measure::LossP50LatencyUs => &[widen],
+        _ => &[resend_sooner, widen, shorten_promise],
+    }
+}
+
+fn use_lease(tuning: &mut Tuning) {
+    if tuning.reads == Reads::Lease {
+        return;
+    }
+    tuning.reads = Reads::Lease;
+    tuning.check_quorum = true;
+    if tuning.promise_us == 0 {
+        tuning.promise_us = tuning.election_timeout_min_us - tuning.heartbeat_interval_us;
+    }
+    tuning.lease_margin_us = tuning.lease_margin_us.max(tuning.promise_us / 16);
+}
+
+/// Followers that get no heartbeats must ask the leader before they campaign (R30).
+fn use_watchers(tuning: &mut Tuning) {
+    tuning.heartbeat_to = HeartbeatTo::Watchers;
+    tuning.inquiries = tuning.inquiries.max(2);
+    tuning.pre_vote = true;
+    tuning.check_quorum = true;
+}
+
+fn shorten_promise(tuning: &mut Tuning) {
+    tuning.promise_under_load_us = tuning.promise_under_load().0 / 2;
+}
+
+/// The measured round trip raises this timeout where it is too short.
+fn resend_sooner(tuning: &mut Tuning) {
+    tuning.resend_from = ResendFrom::RoundTrip;
+    tuning.resend_timeout_us = (tuning.resend_timeout_us / 2).clamp(1_000, 2_000);
+}
+
+/// Whether `tuning` resends sooner than `base`, and does not adapt to the round trip. No rerun
+/// shows a harm in that, but on a busy machine nearly every append would be sent several times.
+pub fn is_fragile(base: &Tuning, tuning: &Tuning) -> bool {
+    tuning.resend_from == ResendFrom::Fixed && tuning.resend_timeout_us < base.resend_timeout_us
+}
+
+/// Sends a batch directly to more followers.
+fn widen(tuning: &mut Tuning) {
+    match tuning.fan_out {
+        FanOut::Chain => tuning.fan_out = FanOut::Thrifty,
+        FanOut::Thrifty => tuning.quorum_spares += 1,
+        FanOut::Star | FanOut::Broadcast => {}
+    }
+}
+
+/// Multiplies the heartbeat interval, and all timers that depend on it.
+pub fn scale_timers(tuning: &mut Tuning, factor: f64) {
+    let scale = |time_us: &mut u64| *time_us = (*time_us as f64 * factor) as u64;
+    scale(&mut tuning.heartbeat_interval_us);
+    scale(&mut tuning.election_timeout_min_us);
+    scale(&mut tuning.election_timeout_max_us);
+    scale(&mut tuning.election_timeout_under_load_us);
+    scale(&mut tuning.promise_us);
+    scale(&mut tuning.promise_under_load_us);
+    if tuning.control == Control::Adaptive {
+        scale(&mut tuning.detection_target_us);
+    }
+
+    // The margin protects reads, so it grows with the promise and never shrinks.
+    if factor > 1.0 {
+        scale(&mut tuning.lease_margin_us);
+    }
+}
+
+/// `tuning` after `step`, with the dependent timers moved into their ranges. Returns `None` if the
+/// result still breaks a rule.
+pub fn changed(tuning: &Tuning, step: impl FnOnce(&mut Tuning)) -> Option<Tuning> {
+    let mut new = tuning.clone();
+    step(&mut new);
+
+    new.resend_timeout_us = new.resend_timeout_us.min(new.heartbeat_interval_us);
+    if new.inquiries > 0 {
+        let longest_us = new.election_timeout_min_us.checked_sub(2 * new.resend_timeout_us)?;
+        new.heartbeat_interval_us = new.heartbeat_interval_us.min(longest_us);
+    } else {
+        let longest_us = new.election_timeout_min_us.checked_sub(new.heartbeat_interval_us)?;
+        new.promise_us = new.promise_us.min(longest_us);
+    }
+    new.promise_under_load_us = new.promise_under_load_us.min(new.promise_us);
+    if new.probe_interval_us > 0 {
+        new.probe_interval_us = new.probe_interval_us.max(new.heartbeat_interval_us);
+    }
+
+    new.check().is_ok().then_some(new)
+}
+
+/// The built-in profiles with their names.
+pub fn built_in() -> impl Iterator<Item = (&'static str, Tuning)> {
+    EMBEDDED.iter().filter_map(|(name, _)| Some((*name, tuning_file::load(name).ok()?.tuning)))
+}
+
+/// The built-in profiles, with those settings of `base` that describe the user's machines.
+pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
+    let adopt = |tuning: &mut Tuning| {
+        tuning.startup_silence_us = base.startup_silence_us;
+        tuning.hold_time_us = base.hold_time_us;
+        tuning.answer_window = base.answer_window;
+        tuning.answer_interval_us = base.answer_interval_us;
+        tuning.waiting_most_requests = base.waiting_most_requests;
+        tuning.lease_margin_us = tuning.lease_margin_us.max(base.lease_margin_us);
+    };
+    built_in().filter_map(|(_, tuning)| changed(&tuning, adopt)).collect()
+}
+
+/// The settings that differ between `before` and `after`.
+pub fn changes(before: &Tuning, after: &Tuning) -> Vec<Change> {
+    // A change needs a name that lives for ever, and the default profile has each name on a line.
+    let names = || EMBEDDED[0].1.lines().filter_map(|line| line.split(' ').next());
+    let change = |KnobChange { name, before, after }| {
+        Some(Change { knob: names().find(|known| *known == name)?, from: before, to: after })
+    };
+    changed_knobs(before, after).into_iter().filter_map(change).collect()
+}

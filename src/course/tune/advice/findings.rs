@@ -1,0 +1,161 @@
+//! Replaces the estimates of a report's findings with measurements. Also adds the findings for
+//! which no formula exists.
+
+use laconic_budget::report::{
+    BudgetReport, Finding, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
+};
+use laconic_budget::{apply, measured};
+use laconic_raft::Tuning;
+use laconic_raft::tuning::Control;
+use laconic_util::words::{bytes, time};
+
+use super::candidates::{changed, changes, scale_timers};
+use crate::judge::{Harm, Judge, Sample};
+use crate::verify::{TOGETHER, count_failures};
+
+/// A finding must save this share of the messages.
+const MIN_SAVING: f64 = 0.01;
+/// An election timeout should last this many round trips.
+const MIN_ROUND_TRIPS: u64 = 3;
+
+/// Adds changes that may help. [`measure`] decides whether they do.
+pub fn propose(report: &mut BudgetReport, base: &Tuning) {
+    let ample = Tuning::default();
+    report.findings.extend(short_timeout(base, 2 * report.trade_off.one_way_us));
+
+    if base.batch_most_bytes < ample.batch_most_bytes {
+        let larger = Tuning { batch_most_bytes: ample.batch_most_bytes, ..base.clone() };
+        let summary = format!("An append carries at most {}.", bytes(base.batch_most_bytes));
+        let finding = found("small_appends", "The limit on bytes splits batches", summary);
+        report.findings.push(Finding { changes: changes(base, &larger), ..finding });
+    }
+
+    let probes_often = base.probe_interval() < ample.probe_interval();
+    let mut found = report.findings.iter_mut().filter(|it| it.verdict == FindingVerdict::Found);
+    if probes_often
+        && base.control == Control::Static
+        && let Some(finding) = found.find(|finding| finding.name == "dead_letters")
+    {
+        let rarer = Tuning { probe_interval_us: ample.probe_interval_us, ..base.clone() };
+        finding.changes = changes(base, &rarer);
+        finding.expected_saving = 0.0;
+    }
+}
+
+fn short_timeout(base: &Tuning, round_trip_us: u64) -> Option<Finding> {
+    let factor = (MIN_ROUND_TRIPS * round_trip_us).div_ceil(base.election_timeout_min_us);
+    if factor <= 1 {
+        return None;
+    }
+    let longer = changed(base, |tuning| scale_timers(tuning, factor as f64))?;
+    let summary = format!(
+        "A round trip takes {}, and the election timeout can end after {}.",
+        time(round_trip_us as f64),
+        time(base.election_timeout_min_us as f64)
+    );
+    let title = "The election timeout is too short for the round trip";
+    Some(Finding { changes: changes(base, &longer), ..found("short_timeout", title, summary) })
+}
+
+fn found(name: &'static str, title: &'static str, summary: String) -> Finding {
+    Finding {
+        name,
+        title,
+        verdict: FindingVerdict::Found,
+        summary,
+        numbers: Vec::new(),
+        changes: Vec::new(),
+        advice: None,
+        expected_saving: 0.0,
+        too_quiet: false,
+    }
+}
+
+/// `base` with the changes of `finding`, if it has any.
+pub fn settings_of(finding: &Finding, base: &Tuning) -> Option<Tuning> {
+    apply(base, &finding.changes).ok().filter(|tuning| tuning != base)
+}
+
+/// Measures each finding alone, and withdraws a change that harms or does not help.
+pub fn measure(report: &mut BudgetReport, judge: &Judge) {
+    let base = judge.base();
+    for finding in &mut report.findings {
+        let Some(tuning) = settings_of(finding, base) else { continue };
+        let saving = judge.saving(&tuning);
+        let repairs = judge.repairs(&tuning);
+
+        if let Some(harm) = judge.harm(base, &tuning) {
+            measured::withdraw(finding, &harm.to_string());
+            finding.too_quiet = harm == Harm::TooQuiet;
+        } else if saving < MIN_SAVING && !repairs {
+            measured::withdraw(finding, "less than 1 % of the messages are saved");
+        } else {
+            let messages = saving.max(0.0) * report.run.messages as f64;
+            measured::confirm(finding, messages.round(), judge.seeds().len(), repairs);
+            for price in judge.prices(base, &tuning) {
+                measured::add_price(finding, price.figure.title(), price.after, price.to_string());
+            }
+        }
+    }
+
+    // What makes the run work comes first, and then the largest saving.
+    report.findings.sort_by_key(|finding| {
+        std::cmp::Reverse((measured::repairs(finding), finding.expected_saving as u64))
+    });
+}
+
+/// The estimate of each of `findings` beside its reruns, and the reruns of the `advised` settings.
+pub fn verification(findings: &[Finding], advised: Option<&Tuning>, judge: &Judge) -> Verification {
+    let base = judge.base();
+    let alone =
+        |it: &Finding| Some(row(judge, it.name, &settings_of(it, base)?, it.expected_saving));
+    let recommend = |tuning: &Tuning| {
+        let all = changes(base, tuning);
+        let is_taken = |it: &&Finding| it.changes.first().is_some_and(|main| all.contains(main));
+        let taken = || findings.iter().filter(is_taken);
+        Recommendation {
+            findings: taken().map(|finding| finding.name).collect(),
+            row: row(judge, TOGETHER, tuning, taken().map(|it| it.expected_saving).sum()),
+        }
+    };
+
+    let mut rows = Vec::from_iter(findings.iter().filter_map(alone));
+    let recommended = advised.map(recommend);
+    if let Some(Recommendation { row, .. }) = &recommended
+        && rows.iter().all(|other| other.changes != row.changes)
+    {
+        rows.push(row.clone());
+    }
+
+    let unchanged = row(judge, TOGETHER, base, 0.0);
+    Verification {
+        seeds: judge.seeds(),
+        messages: spread(judge, base, |run| run.messages),
+        p50_latency_us: unchanged.p50_latency_us,
+        passed: unchanged.passed,
+        rows,
+        recommended,
+    }
+}
+
+fn row(judge: &Judge, name: &'static str, tuning: &Tuning, expected: f64) -> VerifiedRow {
+    let runs = judge.runs(tuning);
+    let pairs = judge.runs(judge.base()).into_iter().zip(&runs);
+    let seen = Spread::of(&Vec::from_iter(pairs.map(|(old, new)| old.messages - new.messages)));
+
+    let failed_checks = count_failures(runs.iter().flat_map(|run| &run.failed));
+    VerifiedRow {
+        name,
+        changes: changes(judge.base(), tuning),
+        expected: Spread::of(&[expected]),
+        seen,
+        seen_of_expected: (expected > 0.0).then(|| seen.mean / expected),
+        p50_latency_us: spread(judge, tuning, |run| run.median_latency.0 as f64),
+        passed: (runs.len() - judge.failures(tuning)) as u64,
+        failed_checks,
+    }
+}
+
+fn spread(judge: &Judge, tuning: &Tuning, value: fn(&Sample) -> f64) -> Spread {
+    Spread::of(&Vec::from_iter(judge.runs(tuning).iter().map(|run| value(run))))
+}

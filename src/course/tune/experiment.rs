@@ -1,0 +1,266 @@
+//! Reruns a scenario in virtual time, either with a full analysis or cheaply enough for a search.
+
+use laconic_basis::run_info::RunInfo;
+use laconic_budget::report::BudgetReport;
+use laconic_budget::{Analysis, Phases};
+use laconic_raft::{Micros, Tuning};
+use laconic_records::archive::RecordFileError;
+use laconic_records::{ClientRequest, Record, Sink};
+use laconic_replica::Replica;
+use laconic_sim::delays::Delays;
+use laconic_sim::folder::{Tuned, client_requests, run_json};
+use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time;
+use laconic_sim::virtual_time::{
+    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_retuned_observed,
+};
+use rayon::prelude::*;
+
+use super::figures::RunFigures;
+
+/// What is repeated, and how.
+#[derive(Clone, Debug)]
+pub struct Experiment {
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The run's own knobs.
+    pub tuning: Tuning,
+    /// Whether events fire exactly when they are due.
+    pub precise: bool,
+    /// The seeds.
+    pub seeds: Vec<u64>,
+}
+
+/// Why an experiment failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExperimentError {
+    /// A run could not be done.
+    #[error(transparent)]
+    Records(#[from] RecordFileError),
+    /// A run could not be analysed.
+    #[error("{0}")]
+    Facts(String),
+}
+
+impl Experiment {
+    /// Does one run with `tuning`, judges and analyses it.
+    ///
+    /// # Errors
+    /// If the run cannot be done, or its data cannot be analysed.
+    pub fn run(&self, tuning: &Tuning, seed: u64) -> Result<Rerun, ExperimentError> {
+        let run = virtual_time::run(&self.scenario, &self.options(tuning, seed, Keep::Memory))?;
+        self.analyse(tuning, run)
+    }
+
+    /// Judges and analyses a run of this scenario that began with `tuning` and whose records were
+    /// kept in memory.
+    ///
+    /// # Errors
+    /// If its data cannot be analysed.
+    pub fn analyse(&self, tuning: &Tuning, run: VirtualRun) -> Result<Rerun, ExperimentError> {
+        self.examine(tuning, run).map(|examined| examined.rerun)
+    }
+
+    /// Like [`Experiment::analyse`], but also returns the outcome, figures and requests.
+    ///
+    /// # Errors
+    /// If its data cannot be analysed.
+    pub fn examine(&self, tuning: &Tuning, run: VirtualRun) -> Result<Examined, ExperimentError> {
+        let (evidence, records) = RunMeasurements::of_virtual(run);
+        let outcome = self.judge(evidence);
+        let tuned = Tuned { tuning: Some(tuning), budget: &Default::default() };
+        let facts = RunInfo::from_json(&run_json(&self.scenario, tuned, &outcome))
+            .map_err(ExperimentError::Facts)?;
+        let mut analysis = Analysis::new(facts);
+        analysis.take_in(records);
+        let requests = client_requests(&outcome.conclusion.history);
+        let report = analysis.finish(&requests, Vec::new());
+        let figures = figures(&outcome, Micros(report.run.leaderless_us));
+        let rerun = Rerun { report, failed: failed_checks(&outcome) };
+        Ok(Examined { rerun, outcome, figures, requests })
+    }
+
+    /// Does one run with `tuning`, and keeps of it only a few numbers. The run itself is that of
+    /// [`Experiment::run`].
+    ///
+    /// # Errors
+    /// If the run cannot be done.
+    pub fn measure(&self, tuning: &Tuning, seed: u64) -> Result<RunFigures, ExperimentError> {
+        self.measure_retuned(tuning, None, seed)
+    }
+
+    /// As [`Experiment::measure`], with other knobs from a moment on if there is a `retuning`.
+    ///
+    /// # Errors
+    /// If the run cannot be done.
+    pub fn measure_retuned(
+        &self,
+        tuning: &Tuning,
+        retuning: Option<&Retuning>,
+        seed: u64,
+    ) -> Result<RunFigures, ExperimentError> {
+        let mut leaders = Leaders(Phases::new(self.scenario.replicas));
+        let options = self.options(tuning, seed, Keep::Nothing);
+        let run = run_retuned_observed(&self.scenario, &options, retuning, &mut leaders)?;
+        let (evidence, _) = RunMeasurements::of_virtual(run);
+        let outcome = self.judge(evidence);
+        let (_, leaderless) = leaders.0.finish(outcome.conclusion.ended_at);
+        Ok(figures(&outcome, leaderless))
+    }
+
+    /// As [`Experiment::run`], once for each of the experiment's seeds.
+    ///
+    /// # Errors
+    /// As [`Experiment::run`].
+    pub fn run_all(&self, tuning: &Tuning) -> Result<Vec<Rerun>, ExperimentError> {
+        self.seeds.par_iter().map(|seed| self.run(tuning, *seed)).collect()
+    }
+
+    /// How a run of this experiment is done.
+    pub fn options(&self, tuning: &Tuning, seed: u64, records: Keep) -> VirtualOptions {
+        VirtualOptions {
+            seed,
+            tuning: tuning.clone(),
+            precise: self.precise,
+            through_codec: false,
+            delays: Delays::embedded(),
+            records,
+        }
+    }
+
+    pub(super) fn judge(&self, evidence: RunMeasurements) -> RunOutcome {
+        let setup = Setup {
+            engine: "virtual",
+            timing: if self.precise { "precise" } else { "course" },
+            profile: String::new(),
+            foreign: false,
+        };
+        judge(&self.scenario, setup, evidence)
+    }
+}
+
+/// The figures of a run that had no leader for the time `leaderless`.
+fn figures(outcome: &RunOutcome, leaderless: Micros) -> RunFigures {
+    let run = &outcome.conclusion;
+    let mut waits = run.waits.clone();
+    waits.sort_unstable();
+    // Requests without any answer have waited for the whole run.
+    let unanswered = if run.history.is_empty() { Micros(0) } else { run.ended_at };
+    let latency = |share: usize| waits.get(waits.len() * share / 100).unwrap_or(&unanswered).0;
+    RunFigures {
+        messages: outcome.messages.total,
+        puts: outcome.messages.committed_puts,
+        p50_latency_us: latency(50),
+        p99_latency_us: latency(99),
+        leaderless_us: leaderless.0,
+        failed_checks: failed_checks(outcome).len() as u64,
+        unanswered: run.unanswered.len() as u64,
+        second_answers: run.duplicates.len() as u64,
+    }
+}
+
+/// The checks that a run failed, of those that a replica can pass.
+pub(super) fn failed_checks(outcome: &RunOutcome) -> Vec<&'static str> {
+    let forgiven = outcome.failed_by_chance_alone;
+    let failed = outcome.conclusion.checks.iter().filter(|check| !check.passed && !forgiven);
+    failed.map(|check| check.name).collect()
+}
+
+/// Measures the time without a leader.
+struct Leaders(Phases);
+
+impl Sink for Leaders {
+    fn record(&mut self, record: &Record) {
+        self.0.record(record);
+    }
+}
+
+impl Observer for Leaders {
+    fn join(&mut self, _: &Replica) {}
+    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
+}
+
+/// One rerun.
+#[derive(Clone, Debug)]
+pub struct Rerun {
+    /// Its analysis.
+    pub report: BudgetReport,
+    /// The checks that it failed, of those that a replica can pass.
+    pub failed: Vec<&'static str>,
+}
+
+/// A rerun with its outcome, figures and requests.
+#[derive(Debug)]
+pub struct Examined {
+    /// Its analysis.
+    pub rerun: Rerun,
+    /// How it was judged. The profile has no name.
+    pub outcome: RunOutcome,
+    /// Its numbers, as of [`Experiment::measure`].
+    pub figures: RunFigures,
+    /// What the clients saw.
+    pub requests: Vec<ClientRequest>,
+}
+
+impl Rerun {
+    /// Whether it passed all checks that a replica can pass.
+    pub fn passed(&self) -> bool {
+        self.failed.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use super::*;
+    use laconic_basis::tuning_file;
+    use laconic_records::AnswerKind;
+    use laconic_sim::history::ClientOperation;
+
+    /// The sorted waits for each `ok`, computed from the history. A redirected client retries at
+    /// once.
+    fn waits(history: &[ClientOperation]) -> Vec<Micros> {
+        let (mut sent_on, mut waits) = (HashMap::new(), Vec::new());
+        for operation in history {
+            let ClientOperation { client, key, invoked_at, .. } = operation;
+            let since = sent_on.remove(&(*client, key, *invoked_at)).unwrap_or(*invoked_at);
+            match operation.answered {
+                Some((at, AnswerKind::Ok)) => waits.push(at.since(since)),
+                Some((at, _)) => {
+                    sent_on.insert((*client, key, at), since);
+                }
+                None => {}
+            }
+        }
+        waits.sort_unstable();
+        waits
+    }
+
+    /// The cheap figures equal those of the full analysis. Only latencies differ: a redirect is an
+    /// answer, but does not end the client's wait.
+    #[test]
+    fn the_cheap_numbers_are_those_of_the_analysis() {
+        for (name, profile) in
+            [("simple-2", "course"), ("crash-3", "textbook"), ("advanced-3", "quiet")]
+        {
+            let tuning = tuning_file::load(profile).unwrap().tuning;
+            let scenario = Scenario::load(name).unwrap();
+            let (precise, seeds) = (false, vec![3]);
+            let experiment = Experiment { scenario, tuning: tuning.clone(), precise, seeds };
+            let whole = experiment.run(&tuning, 3).unwrap();
+            let cheap = experiment.measure(&tuning, 3).unwrap();
+            let run = &whole.report.run;
+            let said = [run.messages, run.puts, run.leaderless_us, whole.failed.len() as u64];
+            let measured = [cheap.messages, cheap.puts, cheap.leaderless_us, cheap.failed_checks];
+            assert_eq!(measured, said, "{name}");
+            let options = experiment.options(&tuning, 3, Keep::Nothing);
+            let again = virtual_time::run(&experiment.scenario, &options).unwrap();
+            let waits = waits(&again.conclusion.history);
+            let latencies = [cheap.p50_latency_us, cheap.p99_latency_us];
+            let [p50, p99] = [50, 99].map(|share| waits[waits.len() * share / 100].0);
+            assert_eq!(latencies, [p50, p99], "{name}");
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Predicts an etcd cluster's messages by replaying its requests through our core, with knobs that
+//! imitate etcd.
+
+use laconic_basis::tuning_file;
+use laconic_budget::report::{BudgetReport, Model, ModelRow};
+use laconic_raft::{Cause, Micros, Tuning};
+use laconic_records::{ClientRequest, Fact, Record, Sink};
+use laconic_replica::Replica;
+use laconic_sim::scenario::Scenario;
+use laconic_sim::virtual_time::{Keep, Observer, run_given};
+
+use super::experiment::{Experiment, ExperimentError};
+
+/// The profile that does what etcd does.
+const PROFILE: &str = "eager";
+/// Before the first request the replicas elect a leader.
+const START: Micros = Micros::from_seconds(10);
+
+/// Counts messages by cause between two times.
+struct Counted {
+    replicas: usize,
+    until: Micros,
+    by_cause: [u64; Cause::ALL.len()],
+}
+
+impl Sink for Counted {
+    fn record(&mut self, record: &Record) {
+        if let Fact::Sent { to, why, .. } = record.fact
+            && (START..self.until).contains(&record.at)
+        {
+            let receivers = to.receivers(record.source, self.replicas).len() as u64;
+            self.by_cause[why.cause() as usize] += receivers;
+        }
+    }
+}
+
+impl Observer for Counted {
+    fn join(&mut self, _: &Replica) {}
+    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
+}
+
+/// The knobs that imitate etcd, with the observed timers of `seen`.
+fn knobs(seen: &Tuning) -> Result<Tuning, ExperimentError> {
+    let profile = tuning_file::load(PROFILE);
+    let profile = profile.map_err(|error| ExperimentError::Facts(error.to_string()))?.tuning;
+    let timeout = seen.election_timeout_min_us;
+    let tuning = Tuning {
+        heartbeat_always: true,
+        heartbeat_interval_us: seen.heartbeat_interval_us,
+        election_timeout_min_us: timeout,
+        election_timeout_max_us: seen.election_timeout_max_us.max(timeout),
+        promise_us: timeout / 2,
+        resend_timeout_us: profile.resend_timeout_us.min(seen.heartbeat_interval_us / 2),
+        ..profile
+    };
+    tuning.check().map_err(|violation| ExperimentError::Facts(violation.to_string()))?;
+    Ok(tuning)
+}
+
+/// Replays the `requests` of the run `report` through the model. `tuning` has the observed timers.
+///
+/// # Errors
+/// If the run cannot be done.
+pub fn model(
+    report: &BudgetReport,
+    tuning: &Tuning,
+    requests: &[ClientRequest],
+) -> Result<Model, ExperimentError> {
+    let duration = Micros(report.run.duration_us);
+    // Half the latency of a write, which includes the receiver's processing.
+    let of_puts = report.latency.iter().find(|row| row.kind == "put");
+    let one_way_us = of_puts.map_or(0, |row| row.total.p50_us / 2);
+    let text = serde_json::json!({
+        "lifetime": duration.0.div_ceil(1_000_000).max(5),
+        "replicas": report.run.replicas,
+        "requests": 0,
+        "start_wait": 0,
+        "end_wait": 0,
+        "shared_keys": true,
+        "pace": false,
+        "network": { "one_way_ms": one_way_us as f64 / 1e3 },
+        "tests": { "benchmarks": {
+            "total_msgs": [1, 2, 3], "failures": [1, 2, 3],
+            "duplicates": [1, 2, 3], "median_latency": [1, 2, 3],
+        } },
+    });
+    let scenario = Scenario::parse("model", "model", &text.to_string());
+    let scenario = scenario.map_err(|error| ExperimentError::Facts(error.to_string()))?;
+    let scenario = Scenario { start_wait: START, max_packets: u64::MAX, ..scenario };
+    let experiment =
+        Experiment { scenario, tuning: knobs(tuning)?, precise: true, seeds: Vec::new() };
+    let options = experiment.options(&experiment.tuning, 1, Keep::Nothing);
+    let mut counted = Counted {
+        replicas: report.run.replicas,
+        until: START + duration,
+        by_cause: [0; Cause::ALL.len()],
+    };
+    run_given(&experiment.scenario, &options, requests, &mut counted)?;
+    let rows = Cause::ALL.into_iter().map(|cause| {
+        let of_cause = report.table.iter().filter(|row| row.cause == cause.name());
+        let seen = of_cause.map(|row| row.count).sum();
+        ModelRow { cause: cause.name(), seen, predicted: counted.by_cause[cause as usize] }
+    });
+    let rows = rows.filter(|row| row.seen + row.predicted > 0).collect();
+    Ok(Model { one_way_us, rows })
+}

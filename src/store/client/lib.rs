@@ -1,0 +1,10 @@
+//! Calls one member of Laconic or etcd.
+//!
+//! - [`connection`] reaches the member, logs in, and carries every call.
+//! - A [`Client`] uses that for etcd's API, and repeats calls that fail.
+
+mod client;
+pub mod connection;
+
+pub use client::{Client, has_lost_folder, status};
+pub use connection::Credentials;

@@ -1,0 +1,60 @@
+//! Why a member or a command fails.
+
+use std::fmt::Display;
+use std::io::ErrorKind;
+
+use laconic_wal::StoreError;
+
+/// Why a member or a command fails. It prints as one line.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// A flag or a file that it names is wrong.
+    #[error("{0}")]
+    Input(String),
+    /// A port, the disk or another member failed.
+    #[error("{0}")]
+    Environment(String),
+    /// The member's folder says that it was removed from the cluster.
+    #[error("{0}")]
+    Removed(String),
+}
+
+/// The advice for a member whose data is lost.
+pub const REPLACE: &str = "replace this member with `etcdctl member remove`, \
+     `member add` and an empty folder; without a quorum, use --force-new-cluster on an intact \
+     member, or --restore a backup";
+
+/// Why an outdated folder cannot catch up (rule R80).
+pub const FORKED: &str = "another member knows a later state of this folder, which has been \
+     in use since, and may have other writes than the cluster";
+
+/// What an operator must know about a store that a move has closed.
+pub const CLOSED: &str =
+    "the store is closed for a move, and refuses clients: finish the move, or undo it";
+
+impl Failure {
+    /// The flag or file `place` is wrong.
+    pub fn input(place: impl Display, cause: impl Display) -> Failure {
+        Failure::Input(format!("{place}: {cause}"))
+    }
+
+    /// The port, disk or member `place` has failed.
+    pub fn environment(place: impl Display, cause: impl Display) -> Failure {
+        Failure::Environment(format!("{place}: {cause}"))
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        match error {
+            StoreError::Dismissed { folder } => {
+                Failure::Removed(format!("{folder}: this member was removed from the cluster"))
+            }
+            StoreError::System { ref source, .. } if source.kind() == ErrorKind::InvalidData => {
+                Failure::environment(error, REPLACE)
+            }
+            _ if error.is_loss() => Failure::environment(error, REPLACE),
+            _ => Failure::Environment(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! What the server shares with the programs that call a cluster, or read its backups.
+
+pub mod failure;
+pub mod tls;
+pub mod unpacking;
+pub mod url;
+
+pub use failure::Failure;
+pub use url::Url;
+
+/// `laconic doctor` sends this byte first if a member has closed its connection. It then gets in
+/// for a short visit although all connections are taken, because it must find out who holds them.
+pub const VISIT: u8 = 5;

@@ -1,0 +1,126 @@
+//! Opens a snapshot that may be packed, or may come through a pipe.
+//!
+//! etcd's database cannot be read from front to back. So such a snapshot is first copied into a
+//! file without a name, which the system removes even after a crash.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, Write};
+use std::path::Path;
+
+use flate2::bufread::MultiGzDecoder;
+use zip::ZipArchive;
+
+use crate::failure::Failure;
+
+/// Enough of a file to tell its kind.
+const START_BYTES: u64 = 512;
+/// A backup job may pack a file that k3s has packed already.
+const MAX_LAYERS: usize = 3;
+const GZIP: &[u8] = b"\x1f\x8b\x08";
+const ZIP: &[u8] = b"PK\x03\x04";
+/// Formats that the operator must unpack: a name, and the offset and bytes that show it.
+const OTHERS: [(&str, usize, &[u8]); 5] = [
+    ("xz", 0, b"\xfd7zXZ"),
+    ("zstd", 0, b"\x28\xb5\x2f\xfd"),
+    ("bzip2", 0, b"BZh"),
+    ("lz4", 0, b"\x04\x22\x4d\x18"),
+    ("tar", 257, b"ustar"),
+];
+
+/// The first bytes of `file`. It is at its start afterwards.
+pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    file.rewind()?;
+    file.take(START_BYTES).read_to_end(&mut start)?;
+    file.rewind()?;
+    Ok(start)
+}
+
+fn other_format(start: &[u8]) -> Option<&'static str> {
+    let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
+    OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
+}
+
+/// The unpacked content of `path`. If that needs a copy, it is made in the folder `scratch`.
+pub fn unpack(path: &Path, scratch: &Path) -> Result<File, Failure> {
+    unpack_leaving(path, scratch, 0)
+}
+
+/// Does the same, but fails before a copy leaves less than `reserve` bytes free in `scratch`.
+pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File, Failure> {
+    let source = Source { path, scratch, reserve };
+    let mut file = File::open(path).map_err(|error| source.wrong(error))?;
+    let kind = file.metadata().map_err(|error| source.wrong(error))?;
+    if kind.is_dir() {
+        return Err(source.wrong("is a folder: name a file from `etcdctl snapshot save`"));
+    }
+    if !kind.is_file() {
+        file = source.copy(file)?;
+    }
+    for _ in 0..=MAX_LAYERS {
+        let start = start_of(&mut file).map_err(|error| source.wrong(error))?;
+        if start.starts_with(GZIP) {
+            file = source.copy(MultiGzDecoder::new(BufReader::new(file)))?;
+        } else if start.starts_with(ZIP) {
+            file = source.unzip(file)?;
+        } else if let Some(name) = other_format(&start) {
+            return Err(source.wrong(format!("is packed with {name}: unpack it, also into a pipe")));
+        } else {
+            return Ok(file);
+        }
+    }
+    Err(source.wrong(format!("is packed more than {MAX_LAYERS} times: unpack it")))
+}
+
+struct Source<'a> {
+    path: &'a Path,
+    scratch: &'a Path,
+    reserve: u64,
+}
+
+impl Source<'_> {
+    fn wrong(&self, cause: impl Display) -> Failure {
+        Failure::input(self.path.display(), cause)
+    }
+
+    fn cannot_unpack(&self, cause: impl Display) -> Failure {
+        self.wrong(format!("cannot be unpacked, so it is truncated or damaged: {cause}"))
+    }
+
+    /// A failure to read is the snapshot's, and a failure to write is the disk's.
+    fn copy(&self, mut content: impl Read) -> Result<File, Failure> {
+        let cannot_write = |error| {
+            let cause = format!("cannot take a copy of {}: {error}", self.path.display());
+            Failure::environment(self.scratch.display(), cause)
+        };
+        let mut copy = tempfile::tempfile_in(self.scratch).map_err(cannot_write)?;
+        let mut buffer = vec![0; 1 << 16];
+        while let count @ 1.. = content.read(&mut buffer).map_err(|it| self.cannot_unpack(it))? {
+            let free = rustix::fs::fstatvfs(&copy).map_or(u64::MAX, |it| it.f_bavail * it.f_frsize);
+            if free < self.reserve {
+                return Err(cannot_write(io::Error::other("too little is free; see TMPDIR")));
+            }
+            copy.write_all(&buffer[..count]).map_err(cannot_write)?;
+        }
+        Ok(copy)
+    }
+
+    fn unzip(&self, file: File) -> Result<File, Failure> {
+        let archive = ZipArchive::new(BufReader::new(file));
+        let mut archive = archive.map_err(|error| self.cannot_unpack(error))?;
+        let mut files = Vec::new();
+        for place in 0..archive.len() {
+            let entry = archive.by_index_raw(place).map_err(|error| self.cannot_unpack(error))?;
+            // macOS adds a file with the attributes of each.
+            if entry.is_file() && !entry.name_raw().starts_with(b"__MACOSX/") {
+                files.push(place);
+            }
+        }
+        let [only] = files[..] else {
+            return Err(self.wrong(format!("is a zip of {} files: unpack one", files.len())));
+        };
+        let entry = archive.by_index(only);
+        self.copy(entry.map_err(|error| self.wrong(format!("{error}: unpack it")))?)
+    }
+}

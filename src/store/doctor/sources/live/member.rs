@@ -1,0 +1,239 @@
+//! Makes the history of one member from its answers and its metrics.
+
+use laconic_common::Url;
+use laconic_history::counts::Peer;
+use laconic_history::{
+    Ending, Event, History, LateStream, Level, MemberHistory, Packed, Period, Slice, SlowRequests,
+    Stock, Wait,
+};
+use laconic_mvcc::api::StatusResponse;
+use laconic_mvcc::measure::LeaderChange;
+use laconic_raft::Micros;
+
+use super::figures::Pages;
+use super::links::IDLE_BYTES;
+use super::probes::{Probes, Recent};
+use crate::metrics::Metrics;
+use crate::pages::add_levels;
+use crate::roster::Roster;
+
+/// Each new watcher is behind for a moment, so only this time of it counts.
+const LATE_WATCHERS: Micros = Micros::from_seconds(5);
+const START_TIME: &str = "process_start_time_seconds";
+
+/// What all members have in common in one slice.
+pub struct Round {
+    pub period: Period,
+    /// The current members.
+    pub ranks: Vec<u8>,
+    /// The highest committed index at its start.
+    pub committed: u64,
+    /// Whether a client has moved the leadership in it.
+    pub has_moved_leader: bool,
+}
+
+/// A member that is being sampled.
+pub struct Sampled {
+    pub rank: u8,
+    pub peer: Peer,
+    /// `None`: it has no URL that can be called.
+    pub probes: Option<Probes>,
+    /// The URLs that may serve its metrics. Only the right one stays.
+    pub metrics_urls: Vec<Url>,
+    /// Why its last page could not be read.
+    pub metrics_failure: Option<String>,
+    pub page: Option<Metrics>,
+    pub history: History,
+    /// Whether its connection has failed since its last slice.
+    has_failed: bool,
+    /// The last leader that it knew, with the term.
+    leader: Option<(u8, u64)>,
+    leaderless: Micros,
+    /// Since when a sync, a defragmentation and the delay of some watchers have lasted.
+    syncing_since: Option<Micros>,
+    defragmenting_since: Option<Micros>,
+    late_since: Option<Micros>,
+}
+
+/// For how long something has lasted at the end of `period`, if it `holds` in that period.
+fn age(since: &mut Option<Micros>, holds: bool, period: Period) -> u64 {
+    *since = holds.then(|| since.unwrap_or(period.from));
+    since.map_or(0, |since| period.until.since(since).0)
+}
+
+fn has_alarm(status: &StatusResponse, name: &str) -> bool {
+    status.errors.iter().any(|error| error.contains(name))
+}
+
+impl Sampled {
+    pub fn new(rank: u8, peer: Peer, probes: Option<Probes>, metrics_urls: Vec<Url>) -> Sampled {
+        Sampled {
+            rank,
+            peer,
+            probes,
+            metrics_urls,
+            metrics_failure: None,
+            page: None,
+            history: History::default(),
+            has_failed: false,
+            leader: None,
+            leaderless: Micros(0),
+            syncing_since: None,
+            defragmenting_since: None,
+            late_since: None,
+        }
+    }
+
+    pub fn status(&self) -> Option<StatusResponse> {
+        self.probes.as_ref()?.findings().status.clone()
+    }
+
+    /// Why it counts as missing now, if it does.
+    pub fn absence(&self) -> Option<String> {
+        match &self.probes {
+            Some(probes) => probes.findings().absence(),
+            None if self.peer.client_urls.is_empty() => Some("it has not started yet".to_owned()),
+            None => Some("its client URL leads to another member".to_owned()),
+        }
+    }
+
+    /// Its committed index, as far as it has told.
+    pub fn committed(&self) -> u64 {
+        self.status().map_or(0, |status| status.raft_index)
+    }
+
+    /// The slice of `round`, if the member has answered in it. Otherwise it may be down, or
+    /// its next slice covers this time too.
+    pub fn end_slice(
+        &mut self,
+        round: &Round,
+        mut recent: Recent,
+        page: Option<Metrics>,
+        roster: &mut Roster,
+    ) -> Option<Slice> {
+        self.has_failed |= recent.has_failed;
+        if !recent.has_answered {
+            return None;
+        }
+        let has_restarted = page.as_ref().zip(self.page.as_ref()).is_some_and(|(new, old)| {
+            new.count(START_TIME).unwrap_or(0) > old.count(START_TIME).unwrap_or(u64::MAX - 1) + 1
+        });
+        let has_gap = std::mem::take(&mut self.has_failed) || has_restarted;
+        let from = self.history.end().filter(|_| !has_gap).unwrap_or(round.period.from);
+        let mut slice = std::mem::take(&mut recent.slice);
+        slice.period = Period::new(from, round.period.until);
+        self.add_statuses(&mut slice, &recent, round, roster);
+        if has_restarted {
+            let number = page.as_ref().and_then(|it| it.count(START_TIME)).unwrap_or(0) as u32;
+            let started = Event::Started { after: Ending::Unknown, number, memory_kills: None };
+            slice.events.splice(..0, [(from, started), (from + Micros(1), Event::Ready)]);
+            self.page = None;
+        }
+        if let Some((now, before)) = page.as_ref().zip(self.page.take_if(|_| page.is_some())) {
+            let others = round.ranks.iter().filter(|rank| **rank != self.rank);
+            slice.links = others.map(|rank| (*rank, Default::default())).collect();
+            let pages = Pages { now, rise: &now.since(&before) };
+            pages.fill(&mut slice, recent.reads, roster);
+            add_slow_requests(&mut slice, &pages);
+            self.add_unfinished_work(&mut slice, &pages, &before);
+        }
+        self.page = page.or(self.page.take());
+        if let Some(page) = &self.page {
+            add_levels(page, &mut slice);
+        }
+        Some(slice)
+    }
+
+    fn add_statuses(
+        &mut self,
+        slice: &mut Slice,
+        recent: &Recent,
+        round: &Round,
+        roster: &mut Roster,
+    ) {
+        let length = slice.period.length().0;
+        let each = length / recent.statuses.len().max(1) as u64;
+        for (place, (_, status)) in (1..).zip(&recent.statuses) {
+            if status.leader == 0 {
+                slice.standing.leaderless_us += each;
+                self.leaderless += Micros(each);
+                continue;
+            }
+            let (to, term) = (roster.rank_of(status.leader), status.raft_term);
+            let silence = std::mem::take(&mut self.leaderless);
+            if let Some((from, _)) = self.leader.replace((to, term)).filter(|(_, it)| *it < term) {
+                let at = slice.period.from + Micros(each * place - each / 2);
+                let change = LeaderChange {
+                    term,
+                    from,
+                    to,
+                    at,
+                    silence,
+                    has_closed: false,
+                    was_announced: round.has_moved_leader,
+                    own_cause: None,
+                    longest_wait: Micros(0),
+                };
+                slice.events.push((at, Event::LeaderChanged { change }));
+            }
+        }
+        let Some(status) = self.status() else { return };
+        slice.standing.leader = (status.leader != 0).then(|| roster.rank_of(status.leader));
+        slice.standing.no_space_us = if has_alarm(&status, "NOSPACE") { length } else { 0 };
+        slice.standing.corrupt_us = if has_alarm(&status, "CORRUPT") { length } else { 0 };
+        let size = status.db_size.unsigned_abs();
+        let free = size.saturating_sub(status.db_size_in_use.unsigned_abs());
+        slice.levels.insert(Stock::Quota, Level::new(size, status.db_size_quota.max(0) as u64));
+        slice.levels.insert(Stock::FreePages, Level::new(free, 0));
+        if !recent.statuses.is_empty() {
+            let behind = round.committed.saturating_sub(status.raft_applied_index);
+            slice.levels.insert(Stock::Backlog, Level::new(behind, 0));
+        }
+    }
+
+    /// etcd's metrics count work only when it ends. So this looks for work that should have ended.
+    fn add_unfinished_work(&mut self, slice: &mut Slice, pages: &Pages, before: &Metrics) {
+        let is_set = |page: &Metrics, name| page.count(name) > Some(0);
+        let holds = |name| is_set(before, name) && is_set(pages.now, name);
+        let moment = Period::new(slice.period.until, slice.period.until);
+        let is_defragmenting = is_set(pages.now, "etcd_disk_defrag_inflight");
+        let defragmenting = age(&mut self.defragmenting_since, is_defragmenting, moment);
+        let ended = pages.rise.work("etcd_disk_backend_defrag_duration_seconds").longest_us;
+        slice.applying.longest_us = slice.applying.longest_us.max(defragmenting).max(ended);
+
+        // A member that waits for its disk still takes messages, but sends none.
+        let is_mute = slice.links.values().all(|link| link.sent_bytes < IDLE_BYTES);
+        let is_asked = slice.links.values().any(|link| link.received_bytes >= IDLE_BYTES);
+        let has_proposals =
+            holds("etcd_server_is_leader") && holds("etcd_server_proposals_pending");
+        let is_stalled = slice.syncs.count == 0 && is_mute && (is_asked || has_proposals);
+        let syncing = age(&mut self.syncing_since, is_stalled && !is_defragmenting, slice.period);
+        slice.syncs.longest_us = slice.syncs.longest_us.max(syncing);
+
+        let slow_watchers = "etcd_debugging_mvcc_slow_watcher_total";
+        let late_us = age(&mut self.late_since, holds(slow_watchers), slice.period);
+        if late_us >= LATE_WATCHERS.0 {
+            let watchers = pages.now.count(slow_watchers).unwrap_or(0);
+            let is_blocked = is_set(pages.now, "etcd_debugging_mvcc_pending_events_total");
+            slice.late.push(LateStream { watchers, late_us, is_blocked, ..LateStream::default() });
+        }
+    }
+
+    /// Its slices from the time `since` on.
+    pub fn slices(&self, since: Micros) -> Vec<Slice> {
+        self.history.since(since).iter().map(Packed::unpack).collect()
+    }
+}
+
+/// Adds the requests that etcd calls slow.
+fn add_slow_requests(slice: &mut Slice, pages: &Pages) {
+    // Every member applies each write, but only one has its client.
+    let slow =
+        pages.rise.count("etcd_server_slow_apply_total").unwrap_or(0).min(slice.total.requests);
+    let own: u64 = slice.slow.iter().map(|row| row.count).sum();
+    if slow > own {
+        let longest_us = MemberHistory::DEFAULT_LATENCY_GOAL.0;
+        SlowRequests { wait: Wait::Leader, count: slow - own, longest_us }.add_to(&mut slice.slow);
+    }
+    slice.total.slow = slow.max(own);
+}

@@ -1,0 +1,96 @@
+//! Observations in a folder: one file for each start of each member.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use laconic_util::{private, text_file};
+
+use crate::counts::Observation;
+use crate::evidence::Evidence;
+
+const INNER: &str = "observations";
+/// The members' histories of the same time. Earlier versions read only the JSON files beside it.
+const EVIDENCE: &str = "evidence.gz";
+/// How many starts of a member are kept.
+const KEPT: u32 = 100;
+
+/// Stores `observation` in `folder`, and replaces the earlier one of its incarnation.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn save(folder: &Path, observation: &Observation) -> io::Result<()> {
+    let folder = folder.join(INNER);
+    let Observation { rank, incarnation, .. } = observation;
+    let path = |incarnation| folder.join(format!("{rank}-{incarnation}.json"));
+    fs::create_dir_all(&folder)?;
+    let new = folder.join(format!("{rank}.new"));
+    write_private(&new, &serde_json::to_vec(observation)?)?;
+    if let Some(old) = incarnation.checked_sub(KEPT) {
+        // That start may have stored nothing.
+        let _ = fs::remove_file(path(old));
+    }
+    fs::rename(new, path(*incarnation))
+}
+
+/// Stores the `evidence` for the observations in `folder`.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn save_evidence(folder: &Path, evidence: &Evidence) -> io::Result<()> {
+    write_private(&folder.join(INNER).join(EVIDENCE), &evidence.encode())
+}
+
+/// Where the evidence is in a folder that [`find`] returned, if it has any.
+pub fn find_evidence(folder: &Path) -> Option<PathBuf> {
+    Some(folder.join(EVIDENCE)).filter(|path| path.exists())
+}
+
+/// Writes a file that only its owner may read, because it names keys and clients.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?.write_all(bytes)
+}
+
+/// Makes the observations in `folder` private, also if someone has opened them to others.
+pub fn restrict(folder: &Path) {
+    private::restrict(&folder.join(INNER), "json");
+}
+
+/// Where the observations are, if `folder` is that of `laconic cluster`, or has them itself.
+pub fn find(folder: &Path) -> Option<PathBuf> {
+    [folder.join(INNER), folder.join("boxes").join(INNER)].into_iter().find(|path| path.is_dir())
+}
+
+/// The observations in a folder that [`find`] returned, and a line for each that cannot be read.
+pub fn load(folder: &Path) -> (Vec<Observation>, Vec<String>) {
+    let entries = match fs::read_dir(folder) {
+        Ok(entries) => entries,
+        Err(error) => return (Vec::new(), vec![format!("{}: {error}", folder.display())]),
+    };
+    let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
+    paths.sort();
+    let mut all = Vec::new();
+    let mut problems = Vec::new();
+    for path in paths {
+        match read(&path) {
+            Ok(observation) => all.push(observation),
+            Err(cause) => problems.push(format!("{}: {cause}", path.display())),
+        }
+    }
+    (all, problems)
+}
+
+fn read(path: &Path) -> Result<Observation, String> {
+    let text = text_file::read(path).map_err(|error| error.to_string())?;
+    let observation: Observation = serde_json::from_str(&text).map_err(|it| it.to_string())?;
+    // Every field has a default, so any JSON object would pass.
+    if observation.cluster.is_empty() {
+        return Err("not an observation of a member".to_owned());
+    }
+    Ok(observation)
+}
