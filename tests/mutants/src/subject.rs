@@ -16,7 +16,13 @@ pub struct Subject {
 /// The core, the course's replica, its controller and the budget.
 pub const CORE: Subject = Subject {
     name: "schemata",
-    crates: &["src/raft", "src/course/control", "src/course/replica", "src/profiler/budget"],
+    crates: &[
+        "src/raft",
+        "src/course/control",
+        "src/course/replica",
+        "src/profiler/basis",
+        "src/profiler/budget",
+    ],
     packages: &[],
     targets: &["lib", "consensus", "course", "budget", "program", "html_report", "project"],
 };
