@@ -47,6 +47,8 @@ const MIN_ANSWERED_SHARE: f64 = 0.95;
 /// A few slow requests decide a run's 99th percentile. So a limit on it holds on other seeds only
 /// if far fewer than 1 % of the requests reach it.
 const MAX_SLOW_SHARE: f64 = 0.001;
+/// In a run with fewer answers than this, two or three slow ones decide. That share then shrinks.
+const AMPLE_ANSWERS: f64 = 500.0;
 /// Advice stays above the course's minimum by this share, in addition to what chance needs.
 const MINIMUM_MARGIN: f64 = 0.04;
 
@@ -331,7 +333,8 @@ fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
     }
 
     let slow = |runs| mean(runs, |run| run.slow_share);
-    if slow(after) > slow(before).max(MAX_SLOW_SHARE) {
+    let allowed_share = MAX_SLOW_SHARE * (answered(after) / AMPLE_ANSWERS).min(1.0);
+    if slow(after) > slow(before).max(allowed_share) {
         return Some(Harm::NearLimit(P99_LIMIT));
     }
     more_often(|run| &run.strained).map(Harm::NearLimit)
@@ -355,4 +358,17 @@ fn latency(runs: &[Arc<Sample>], percent: usize) -> Option<f64> {
     let place = waits.len() * percent / 100;
     let (_, wait, _) = waits.select_nth_unstable(place);
     Some(wait.0 as f64)
+}
+
+#[test]
+fn a_short_run_needs_a_wider_margin_below_a_limit_on_its_p99() {
+    let run = |answers, slow_share| {
+        [Arc::new(Sample {
+            waits: vec![Default::default(); answers],
+            slow_share,
+            ..Sample::default()
+        })]
+    };
+    assert_eq!(harm(&run(500, 0.0), &run(500, 0.000_8)), None);
+    assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT)));
 }
