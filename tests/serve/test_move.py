@@ -162,10 +162,7 @@ def test_a_moved_cluster_is_healthy_can_be_restored_and_outlives_etcds_package(l
     machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
     machines.shell(blocks("back-up-and-recover", "Restore a backup"))
     machines.shell(blocks("move", "Remove etcd"))
-    # The first run may have ended before it started a member again.
-    machines.ssh("m1", "systemctl stop laconic")
-    machines.shell(blocks("move", "Remove etcd"))
-    machines.ssh("m1", "systemctl is-active laconic")
+    assert machines.shell(blocks("move", "Remove etcd")).count("detached already") == 3
     for name in NAMES:
         machines.ssh(name, "rm -rf /var/lib/etcd; userdel etcd; systemctl restart laconic")
     moving.assert_served_by("laconic")
@@ -190,6 +187,63 @@ def test_r77_a_move_keeps_the_disk_and_is_undone_by_a_late_change_of_users(lab: 
     moving.assert_served_by("laconic")
     assert machines.ssh("m1", "ls /var/lib/laconic") == ""
     machines.ssh("m2", "cd /var/lib/etcd/default; ls notes snapshot-20261229")
+
+
+@pytest.mark.parametrize("option", ["--check", "--image=laconic", "--set=ETCD_NAME=a"])
+def test_detach_refuses_the_options_of_a_move(option: str) -> None:
+    assert "detach has no" in run(SCRIPT, "detach", option, "m1", status=2)
+
+
+@pytest.mark.extended
+@pytest.mark.long
+def test_detach_refuses_what_is_unsafe_and_finishes_after_a_kill(lab: Lab) -> None:
+    moving = Moving(lab)
+    ssh, detach = moving.machines.ssh, ("detach", *NAMES)
+    assert "to-laconic` first" in moving.run(*detach, status=1)
+
+    # The data stays in etcd's folder: on m1 that is a mount, and on m2 a file is in the way.
+    ssh("m1", "mount --bind /var/lib/etcd /var/lib/etcd")
+    ssh("m2", "install -D /dev/null /var/lib/laconic/mine; touch /var/lib/etcd/default/notes")
+    moving.run("to-laconic", *NAMES, fault="open", kill=True)
+    assert "a move is unfinished" in moving.run(*detach, status=1)
+    moving.run("to-laconic", *NAMES)
+    drop_in = "/etc/systemd/system/laconic.service.d/zz-move.conf"
+    ssh("m2", f"sed -i '/^.Unit/a After=tunnel.service' {drop_in}")
+
+    processes = [ssh(name, "cat /run/laconic.pid") for name in NAMES]
+    assert "cannot move" in moving.run(*detach, status=1)
+    ssh("m1", "mount -m --bind /var/lib/etcd /var/lib/laconic")
+    assert "survey has failed on m2" in moving.run(*detach, status=1)
+    ssh("m2", "rm /var/lib/laconic/mine")
+    assert "but the cluster has m1 m2 m3" in moving.run(*detach[:-1], status=1)
+    for key, cause in ("/var/lib/etcd/key", "a purge would delete"), ("/etc/key", "cannot use"):
+        ssh("m1", f"install -m 600 -o etcd /etc/laconic/m1.key {key}")
+        ssh("m1", f"sed -i /^ETCD_KEY_FILE=/cETCD_KEY_FILE={key} /etc/default/laconic")
+        assert f"{cause} {key}" in moving.run(*detach, status=1)
+    ssh("m1", "chown laconic /etc/key")
+    assert processes == [ssh(name, "cat /run/laconic.pid") for name in NAMES]
+
+    for step in "pause", "convert":
+        moving.run(*detach, fault=step, kill=True)
+        # A boot does not start a member that is half converted.
+        ssh("m2", "systemctl start laconic; ! systemctl is-active laconic")
+    for command in "to-etcd", "undo":
+        assert "detach` is unfinished" in moving.run(command, *NAMES, status=1)
+    restore = ROOT / "deploy/laconic-restore", SCRIPT, *NAMES
+    assert "detach` is unfinished" in run(*restore, env=moving.machines.variables, status=1)
+
+    output = moving.run("detach", *reversed(NAMES), status=1)
+    assert output.index("m2: resume") < output.index("m3: pause")
+    assert "DO NOT PURGE yet" in output
+    ssh("m1", "umount /var/lib/etcd")
+    # A real disk would leave an empty folder behind.
+    ssh("m1", "mv /var/lib/etcd /var/lib/disk")
+    assert "You can purge" in moving.run(*detach)
+
+    for name in NAMES:
+        ssh(name, "rm -rf /var/lib/etcd; userdel etcd; systemctl restart laconic")
+    moving.assert_served_by("laconic")
+    ssh("m2", f"ls /var/lib/laconic/notes && grep -x After=tunnel.service {drop_in}")
 
 
 @contextlib.contextmanager
