@@ -50,7 +50,6 @@ def test_blocks_work_in_order_and_print_what_is_shown(lab: Lab) -> None:
         assert "heartbeat" in json.dumps(json.loads((lab.folder / name).read_text()))
     scraped = json.loads((lab.folder / "series.json").read_text())["data"]
     assert {series["cluster"] for series in scraped} == {"crash-4", "local"}
-    assert "For clients, the median time of a request goes from" in " ".join(output.split())
-    report = run(LACONIC, "budget", lab.folder / "runs/after", "--format=json", status=None)
-    after = json.loads(report)[0]
-    assert after["commits"] > 0 and after["limits"][0]["allowed"] == 80
+    assert "/etcdctl-check-perf/" in output, "the budget names the load"
+    trace = json.dumps(json.loads((lab.folder / "cluster.json").read_text()))
+    assert all(text in trace for text in ("m1", "m2", "m3", "append (replicate)"))
