@@ -74,7 +74,7 @@ detached_drop_in() {
     local file
     file=$(drop_ins_of laconic)/$DROP_IN
     [ ! -e "$file" ] || sed -E -e '/^User=|^Group=etcd$/d' \
-        -e "\\#$PURGED([/\" ]|$)|=var-lib-etcd(-.*)?\\.mount$#d" \
+        -e "\\#$PURGED([/\" ]|$)|=var-lib-etcd(-.*)?\\.mount\$#d" \
         -e '/^SupplementaryGroups=/s/([= ])etcd( |$)/\1/' "$file"
     printf '%s\n' '[Unit]' "RequiresMountsFor=\"$home\"" \
         '[Service]' User=laconic "ReadWritePaths=\"-$home\""

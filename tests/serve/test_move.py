@@ -196,6 +196,7 @@ def test_detach_refuses_the_options_of_a_move(option: str) -> None:
 
 @pytest.mark.extended
 @pytest.mark.long
+@pytest.mark.timeout(1200)
 def test_detach_refuses_what_is_unsafe_and_finishes_after_a_kill(lab: Lab) -> None:
     moving = Moving(lab)
     ssh, detach = moving.machines.ssh, ("detach", *NAMES)
