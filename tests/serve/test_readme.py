@@ -50,6 +50,10 @@ def test_blocks_work_in_order_and_print_what_is_shown(lab: Lab) -> None:
         assert "heartbeat" in json.dumps(json.loads((lab.folder / name).read_text()))
     scraped = json.loads((lab.folder / "series.json").read_text())["data"]
     assert {series["cluster"] for series in scraped} == {"crash-4", "local"}
-    assert "/etcdctl-check-perf/" in output, "the budget names the load"
+    observed = lab.folder / "runs/local"
+    report = run(LACONIC, "budget", observed, "--format=json", status=None)
+    assert json.loads(report)[0]["commits"] > 0
+    comparison = run(LACONIC, "budget", "diff", observed, observed)
+    assert "For clients, the median time of a request goes from" in " ".join(comparison.split())
     trace = json.dumps(json.loads((lab.folder / "cluster.json").read_text()))
     assert all(text in trace for text in ("m1", "m2", "m3", "append (replicate)"))
