@@ -17,6 +17,13 @@ lints() {
     cargo clippy --quiet --locked --workspace --all-targets -- -D warnings
 }
 
+step dependencies "" "the licences and sources of the dependencies"
+dependencies() {
+    require micromamba
+    tests/tools cargo-deny
+    target/tools/cargo-deny/bin/cargo-deny --locked check licenses sources
+}
+
 step packages "" "installs Debian's packages"
 packages() {
     local names=(btrfs-progs chromium chromium-headless-shell curl etcd-client etcd-server g++

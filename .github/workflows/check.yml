@@ -26,6 +26,17 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - run: make check
 
+  # The advisories come from the internet, so `.ci/run` leaves them out.
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      # tests/tools pins the same version.
+      - run: cargo install --locked cargo-deny@0.19.0
+      - run: cargo deny --locked check advisories licenses sources
+
   # This job has no cache, so that it sees what a newcomer sees.
   readme:
     runs-on: ubuntu-24.04

@@ -11,7 +11,7 @@ use crate::root;
 /// The project's text files, without what tools have installed or earlier releases have written.
 fn texts() -> Vec<(PathBuf, String)> {
     let folders = ".cargo .ci .github benches dashboards deploy docs examples profiles src tests";
-    let files = "CHANGELOG.md CONTRIBUTING.md Cargo.toml Makefile README.md build.rs";
+    let files = "CHANGELOG.md CONTRIBUTING.md Cargo.toml Makefile README.md SECURITY.md build.rs";
     let places = Vec::from_iter(folders.split(' ').chain(files.split(' ')));
     let is_ours = |path: &PathBuf| {
         let released = path.strip_prefix(root().join("tests/released"));
