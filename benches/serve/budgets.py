@@ -1,7 +1,7 @@
 """Budgets under a load that rises and falls, each beside a fixed batch wait: `budgets [LIMIT...]`.
 
 No figure is the store's own. A capture counts the messages, strace the syncs, and the kernel the
-bytes. It fails if a budget is not kept. docs/internals/budget-keeping.md has the result.
+bytes. It fails if a budget is not kept. docs/internals/store-design.md has the result.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
 """The race's rows for long and imperfect links: `distance [ROUNDS [CONDITION...]]`.
 
-docs/internals/speed.md describes the method.
+docs/internals/store-speed.md describes the method.
 """
 
 import itertools

@@ -1,7 +1,7 @@
 """Runs workloads alternately on fresh clusters of etcd and Laconic: `race [ROUNDS [WORKLOAD...]]`.
 
-Without names, the tables of `distance` and `neighbour` follow. docs/internals/speed.md describes
-the method.
+Without names, the tables of `distance` and `neighbour` follow. docs/internals/store-speed.md
+describes the method.
 """
 
 import os
