@@ -81,25 +81,17 @@ fn base64(value: &Value) -> Option<Vec<u8>> {
     LENIENT.decode(Vec::from_iter(standard)).ok()
 }
 
-/// A whole number. It may be in a string, and may have a fraction or an exponent, as in `1.5e18`.
+/// A whole number. In a string, it may have a fraction or an exponent, as in `1.5e18`.
 fn integer(value: &Value) -> Option<i128> {
     match value {
         Value::String(text) => exact_integer(text),
-        Value::Number(number) => {
-            let text = number.to_string();
-            // The parser has rounded a float. It prints the shortest digits that round to it, and
-            // those are surely the client's only if they are few.
-            let digits = text.split('e').next()?.replace(['-', '.'], "");
-            let is_exact = digits.trim_matches('0').len() <= f64::DIGITS as usize;
-            let is_small = number.as_f64()?.abs() <= (1_u64 << f64::MANTISSA_DIGITS) as f64;
-            if number.is_f64() && !is_exact && !is_small { None } else { exact_integer(&text) }
-        }
+        Value::Number(number) => number.as_i128(),
         _ => None,
     }
 }
 
 /// The value of a decimal number, if it is whole. No float is involved, so no digit is lost.
-fn exact_integer(text: &str) -> Option<i128> {
+pub fn exact_integer(text: &str) -> Option<i128> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     if !whole.ends_with(|letter: char| letter.is_ascii_digit()) {

@@ -3,10 +3,13 @@
 
 use std::fmt;
 
-use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
+use serde_json::value::RawValue;
+use serde_json::{Number, Value};
 
-use super::mapping::encode_scalar;
+use super::mapping::{encode_scalar, exact_integer};
 use super::schema::{Field, Name, SCHEMA};
 
 /// Encodes `json` as the message `name`. The error names the field that is wrong.
@@ -45,6 +48,11 @@ impl Expected {
         })
     }
 
+    fn is_integer(self) -> bool {
+        let Expected::Item(field) = self else { return false };
+        matches!(field.kind, "int64" | "uint64") || SCHEMA.enums.contains_key(field.kind)
+    }
+
     /// The fields, if a message is expected.
     fn fields(self) -> Option<&'static [Field]> {
         let name = match self {
@@ -60,7 +68,16 @@ impl<'de> DeserializeSeed<'de> for Expected {
     type Value = Encoded;
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Encoded, D::Error> {
-        parser.deserialize_any(self)
+        if !self.is_integer() {
+            return parser.deserialize_any(self);
+        }
+
+        // The parser would round a number with a fraction or an exponent, so this takes its text.
+        let raw = <&RawValue>::deserialize(parser)?;
+        match exact_integer(raw.get()).and_then(Number::from_i128) {
+            Some(number) => Ok(self.scalar(&number.into())),
+            None => raw.deserialize_any(self).map_err(D::Error::custom),
+        }
     }
 }
 

@@ -78,6 +78,8 @@ fn an_integer_may_be_a_string_or_have_an_exponent() {
         ("1e18", 1_000_000_000_000_000_000),
         ("-9.1e18", -9_100_000_000_000_000_000),
         ("9007199254740991.0", (1 << 53) - 1),
+        // A float cannot hold these digits, and a nearby number could be another client's lease.
+        ("1.234567890123456789e18", 1_234_567_890_123_456_789),
         ("9223372036854775807", i64::MAX),
         (r#""9.223372036854775807e18""#, i64::MAX),
     ] {
@@ -89,8 +91,8 @@ fn an_integer_may_be_a_string_or_have_an_exponent() {
         "1e19",
         "9223372036854775808",
         "-9223372036854775809",
-        // A float cannot hold these digits, and a nearby number could be another client's lease.
-        "1.234567890123456789e18",
+        "1e-400",
+        "1.00000000000000000001",
         r#""1e2147483647""#,
         r#""1.5e-2147483648""#,
         r#""""#,
