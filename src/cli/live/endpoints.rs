@@ -2,6 +2,7 @@
 
 use laconic_admin::Remote;
 use laconic_client::Credentials;
+use laconic_client::connection::NotFound;
 use laconic_sources::{Cluster, Installation};
 
 use crate::cli::endpoints::Endpoints;
@@ -14,14 +15,39 @@ pub enum Running {
     Etcd(Box<Cluster>),
 }
 
+/// The flags have led to no cluster of either product.
+pub struct NoCluster {
+    pub failure: Failure,
+    /// Whether some endpoint has not answered in time.
+    pub has_silent_endpoint: bool,
+}
+
+impl From<NotFound> for NoCluster {
+    fn from(NotFound { failure, has_silent_endpoint, .. }: NotFound) -> NoCluster {
+        NoCluster { failure: failure.into(), has_silent_endpoint }
+    }
+}
+
+impl From<Failure> for NoCluster {
+    fn from(failure: Failure) -> NoCluster {
+        NoCluster { failure, has_silent_endpoint: false }
+    }
+}
+
+impl From<NoCluster> for Failure {
+    fn from(error: NoCluster) -> Failure {
+        error.failure
+    }
+}
+
 fn identify(
     endpoints: &[String],
     metrics_urls: &[String],
     credentials: &Credentials,
-) -> Result<Running, Failure> {
+) -> Result<Running, NoCluster> {
     match Remote::find(endpoints, credentials) {
         Ok(remote) => Ok(Running::Laconic(remote.into())),
-        Err(failure) if Remote::may_be_etcd(&failure.to_string()) => {
+        Err(failure) if failure.may_be_etcd => {
             let found = Cluster::find(endpoints, metrics_urls, credentials)?;
             Ok(Running::Etcd(found.ok_or(failure)?.into()))
         }
@@ -31,10 +57,10 @@ fn identify(
 
 /// The cluster of the first endpoint that answers. Without certificates in the flags, it also tries
 /// those of kubeadm, k3s or RKE2.
-pub fn find_either(flags: &Endpoints, metrics_urls: &[String]) -> Result<Running, Failure> {
+pub fn find_either(flags: &Endpoints, metrics_urls: &[String]) -> Result<Running, NoCluster> {
     let given = credentials(flags)?;
     let first = match flags.endpoints[..] {
-        [] => Err(Failure::input("give --endpoints, a folder, a snapshot or logs")),
+        [] => Err(Failure::input("give --endpoints, a folder, a snapshot or logs").into()),
         _ => identify(&flags.endpoints, metrics_urls, &given),
     };
     let is_plaintext = flags.endpoints.iter().any(|url| url.starts_with("http://"));
@@ -49,7 +75,8 @@ pub fn find_either(flags: &Endpoints, metrics_urls: &[String]) -> Result<Running
 
 /// The cluster of Laconic, to which all endpoints must belong.
 pub fn find(flags: &Endpoints) -> Result<Remote, Failure> {
-    Ok(Remote::find(&flags.endpoints, &credentials(flags)?)?.of_one_cluster()?)
+    let remote = Remote::find(&flags.endpoints, &credentials(flags)?).map_err(|it| it.failure)?;
+    Ok(remote.of_one_cluster()?)
 }
 
 /// The certificates and the user that the flags name.

@@ -13,7 +13,7 @@ use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
 use laconic_sources::{Cluster, Input, LogSource, find_outage};
 
-use super::endpoints::{Running, credentials, find_either};
+use super::endpoints::{NoCluster, Running, credentials, find_either};
 use super::etcd::{Files, sample};
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
@@ -26,7 +26,7 @@ pub const DEFAULT_AGE: Micros = Micros::from_seconds(3_600);
 pub enum Source {
     Running(Box<Remote>),
     Stored(Box<Evidence>),
-    /// It remembers nothing, so it must be sampled.
+    /// A running etcd remembers nothing, so it must be sampled.
     Etcd(Box<Cluster>),
 }
 
@@ -89,8 +89,8 @@ fn is_of_laconic(path: &Path) -> bool {
 }
 
 /// Says what a silent port can mean: etcd serves no call until it has had a majority once.
-fn explain_silence(mut failure: Failure) -> Failure {
-    if failure.message.contains("it does not answer") {
+fn explain_silence(NoCluster { mut failure, has_silent_endpoint }: NoCluster) -> Failure {
+    if has_silent_endpoint {
         failure.message += "; an etcd that takes connections but stays silent may be waiting for \
                             a majority, so give the doctor its --metrics-urls and its log";
     }
@@ -159,14 +159,14 @@ impl Source {
             }
             Ok(Running::Etcd(cluster)) => sample_with_files(*cluster, sampling, inputs.etcd)?,
             // The files still give an answer.
-            Err(failure) if !paths.is_empty() => {
+            Err(NoCluster { failure, .. }) if !paths.is_empty() => {
                 let mut evidence = inputs.into_evidence()?;
                 evidence.problems.push(failure.message);
                 evidence
             }
             // Without a leader, members cannot check a login. They report the outage to anyone.
             Err(failure) => {
-                let Ok(access) = credentials(endpoints) else { return Err(failure) };
+                let Ok(access) = credentials(endpoints) else { return Err(failure.into()) };
                 let urls = &endpoints.endpoints;
                 let of_etcd = || find_outage(urls, sampling.metrics_urls, &access);
                 Remote::find_outage(urls, &access)

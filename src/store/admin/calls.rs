@@ -5,7 +5,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic_client::{Client, has_lost_folder, status};
+use laconic_client::connection::Cause;
+use laconic_client::{Client, status};
 use laconic_common::Failure;
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
@@ -32,11 +33,15 @@ pub fn alarms(client: &mut Client) -> Result<Vec<AlarmMember>, Failure> {
 /// A snapshot with every acknowledged write, as a temporary file in `folder`.
 fn download(client: &mut Client, folder: &Path) -> Result<NamedTempFile, Failure> {
     let failed = |error| Failure::environment(folder.display(), error);
-    match alarms(client) {
+
+    // This call goes through the log, so the member then has every acknowledged write.
+    match client.try_call::<AlarmResponse>("Maintenance/Alarm", &AlarmRequest::default()) {
+        Ok(_) => {}
         // Such a member writes no entry, but its backup may be the last chance to keep the data.
-        Err(failure) if has_lost_folder(&failure) => {}
-        listed => drop(listed?),
+        Err(error) if Cause::of(&error) == Cause::LostFolder => {}
+        Err(error) => return Err(client.failure(&error)),
     }
+
     let size = status(client)?.db_size.unsigned_abs();
     let preparation = Duration::from_secs(size / SLOW_READ_BYTES_PER_SECOND);
     let mut file = NamedTempFile::with_prefix_in("snapshot-", folder).map_err(failed)?;

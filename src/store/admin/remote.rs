@@ -1,10 +1,11 @@
 //! Finds the members of a running cluster, and fetches what they have counted and remember.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use laconic_client::connection::{Access, Answer, Error};
+use laconic_client::connection::{Access, Answer, Cause, Error, NotFound, Silence};
 use laconic_client::{Credentials, connection};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
@@ -17,9 +18,6 @@ use tokio::task::JoinSet;
 
 /// Counting the storage of a large state takes a while.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-const OLD_VERSION: &str = "is it a current version of Laconic?";
-const NEEDS_ROOT: &str = "this needs the role root: see --user";
-const FOREIGN: &str = "its answer is not from Laconic";
 const OTHER_MEMBER: &str = "its client URL leads to another member; name it in --endpoints";
 
 /// The members of a running cluster.
@@ -31,8 +29,8 @@ pub struct Remote {
     members: BTreeMap<u8, KnownMember>,
     /// The endpoints of other clusters.
     foreign: Vec<String>,
-    /// Those that did not answer, and why.
-    failed: Vec<(Url, String)>,
+    /// The endpoints that did not answer, and why.
+    failed: Vec<(Url, PageError)>,
     /// Whether the best member to count the storage leads, and its rank.
     counter: Option<(bool, u8)>,
 }
@@ -43,23 +41,78 @@ struct KnownMember {
     url: Option<Url>,
 }
 
-async fn fetch(url: &Url, access: Access, path: &str) -> Result<Answer, Error> {
-    let answer = access.get(url, path).await?;
-    match answer.status {
-        status if status.is_success() => Ok(answer),
-        StatusCode::FORBIDDEN => Err(NEEDS_ROOT.into()),
-        StatusCode::SERVICE_UNAVAILABLE => {
-            let hint = "`laconic doctor FOLDER` reads its history without a quorum";
-            Err(format!("{}; {hint}", printable(&answer.bytes)).into())
+/// Why a server has not given one of Laconic's pages.
+enum PageError {
+    /// The connection or the login has failed.
+    Connection(Error),
+    NeedsRoot,
+    /// The member cannot serve now, or a proxy cannot reach it.
+    Unavailable {
+        text: String,
+        cause: Cause,
+    },
+    /// The server lacks the page, so it is an earlier version or another product.
+    NoSuchPage(StatusCode),
+    /// The page is not in Laconic's format.
+    Foreign,
+}
+
+impl PageError {
+    fn cause(&self) -> Cause {
+        match self {
+            PageError::Connection(error) => Cause::of(error),
+            PageError::Unavailable { cause, .. } => *cause,
+            PageError::NeedsRoot | PageError::NoSuchPage(_) | PageError::Foreign => Cause::Other,
         }
-        status => Err(format!("it answers {status}; {OLD_VERSION}").into()),
+    }
+
+    fn may_be_etcd(&self) -> bool {
+        // A proxy for gRPC may also answer with an error of its own, or reset the stream.
+        matches!(self, PageError::NoSuchPage(_) | PageError::Foreign)
+            || self.cause() == Cause::StreamReset
     }
 }
 
-async fn get(url: Url, access: Access, path: String) -> Result<Answer, String> {
-    let read = tokio::time::timeout(ANSWER_TIMEOUT, fetch(&url, access, &path)).await;
-    let read = read.unwrap_or_else(|_| Err("it does not answer".into()));
-    read.map_err(|error| format!("{url}: {error}"))
+impl fmt::Display for PageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PageError::Connection(error) => write!(f, "{error}"),
+            PageError::NeedsRoot => write!(f, "this needs the role root: see --user"),
+            PageError::Unavailable { text, .. } => {
+                write!(f, "{text}; `laconic doctor FOLDER` reads its history without a quorum")
+            }
+            PageError::NoSuchPage(status) => {
+                write!(f, "it answers {status}; is it a current version of Laconic?")
+            }
+            PageError::Foreign => write!(f, "its answer is not from Laconic"),
+        }
+    }
+}
+
+/// The result of asking each member for a page.
+struct Pages<T> {
+    /// The contents of the pages that have arrived.
+    all: Vec<T>,
+    /// The members that gave no usable page.
+    absent: Vec<Absent>,
+    /// Whether some member lacks the page, as an earlier version does.
+    has_old_version: bool,
+}
+
+async fn get(url: Url, access: Access, path: String) -> Result<Answer, PageError> {
+    let read = tokio::time::timeout(ANSWER_TIMEOUT, access.get(&url, &path)).await;
+    let read = read.unwrap_or_else(|_| Err(Silence.into()));
+    let answer = read.map_err(PageError::Connection)?;
+
+    match answer.status {
+        status if status.is_success() => Ok(answer),
+        StatusCode::FORBIDDEN => Err(PageError::NeedsRoot),
+        StatusCode::SERVICE_UNAVAILABLE => {
+            let text = printable(&answer.bytes);
+            Err(PageError::Unavailable { cause: Cause::named_in(&text), text })
+        }
+        status => Err(PageError::NoSuchPage(status)),
+    }
 }
 
 /// Makes these requests at the same time.
@@ -67,7 +120,7 @@ fn get_all(
     runtime: &Runtime,
     access: &Access,
     requests: impl Iterator<Item = (Url, String)>,
-) -> Vec<Result<Answer, String>> {
+) -> Vec<Result<Answer, PageError>> {
     runtime.block_on(async {
         let mut tasks = JoinSet::new();
         for (place, (url, path)) in requests.enumerate() {
@@ -80,14 +133,14 @@ fn get_all(
     })
 }
 
-fn parse(bytes: &[u8]) -> Result<Observation, String> {
+fn parse(bytes: &[u8]) -> Result<Observation, PageError> {
     let parsed = serde_json::from_slice::<Observation>(bytes).ok();
-    parsed.filter(|it| !it.cluster.is_empty()).ok_or(FOREIGN.into())
+    parsed.filter(|it| !it.cluster.is_empty()).ok_or(PageError::Foreign)
 }
 
 /// The `failures` of these URLs in one line. A cause that several have stands once.
-fn summary(failures: &[(Url, String)]) -> String {
-    let cause = |(url, failure): &(Url, String)| failure.replacen(&format!("{url}: "), "", 1);
+fn summary(failures: &[(Url, PageError)]) -> String {
+    let cause = |(_, error): &(Url, PageError)| error.to_string();
     let parts = failures.chunk_by(|one, next| cause(one) == cause(next)).map(|same| {
         let urls = Vec::from_iter(same.iter().map(|(url, _)| url.to_string()));
         format!("{}: {}", urls.join(", "), cause(&same[0]))
@@ -96,17 +149,11 @@ fn summary(failures: &[(Url, String)]) -> String {
 }
 
 impl Remote {
-    /// Whether a `failure` of [`Remote::find`] came from a server that lacks Laconic's pages.
-    pub fn may_be_etcd(failure: &str) -> bool {
-        // A proxy for gRPC may also answer with an error of its own, or reset the stream.
-        [OLD_VERSION, FOREIGN, "stream error"].iter().any(|sign| failure.contains(sign))
-    }
-
     /// Finds the members from those at `endpoints`.
     ///
     /// # Errors
     /// If an endpoint or a file is invalid, or no member answers.
-    pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, Failure> {
+    pub fn find(endpoints: &[String], credentials: &Credentials) -> Result<Remote, NotFound> {
         let access = Access::new(credentials)?;
         let runtime = connection::runtime()?;
         let urls = endpoints.iter().map(|endpoint| access.url_of(endpoint));
@@ -123,14 +170,19 @@ impl Remote {
         let requests = urls.iter().map(|url| (url.clone(), OBSERVATION.into()));
         let answers = get_all(&remote.runtime, &remote.access, requests);
         for (url, answer) in urls.into_iter().zip(answers) {
-            match answer.map(|answer| parse(&answer.bytes)) {
-                Ok(Ok(observation)) => remote.learn(url, &observation),
-                Ok(Err(cause)) => remote.failed.push((url.clone(), format!("{url}: {cause}"))),
-                Err(failure) => remote.failed.push((url, failure)),
+            match answer.and_then(|answer| parse(&answer.bytes)) {
+                Ok(observation) => remote.learn(url, &observation),
+                Err(error) => remote.failed.push((url, error)),
             }
         }
+
         if remote.members.is_empty() {
-            return Err(Failure::Environment(summary(&remote.failed)));
+            let failed = &remote.failed;
+            return Err(NotFound {
+                failure: Failure::Environment(summary(failed)),
+                has_silent_endpoint: failed.iter().any(|(_, it)| it.cause() == Cause::Silence),
+                may_be_etcd: failed.iter().any(|(_, it)| it.may_be_etcd()),
+            });
         }
         Ok(remote)
     }
@@ -177,20 +229,26 @@ impl Remote {
         self.members.insert(observation.rank, given);
     }
 
-    /// Asks each member for its `path`. Returns the answers, and the members without one.
+    /// Asks each member for its `path`.
     fn ask<T>(
         &self,
         path: impl Fn(u8) -> String,
         read: impl Fn(u8, Answer) -> Result<T, String>,
-    ) -> (Vec<T>, Vec<Absent>) {
+    ) -> Pages<T> {
         let members = self.members.iter();
         let requests = members.filter_map(|(rank, it)| Some((it.url.clone()?, path(*rank))));
         let mut answers = get_all(&self.runtime, &self.access, requests).into_iter();
+
         let mut all = Vec::new();
         let mut absent = Vec::new();
+        let mut has_old_version = false;
         for (&rank, KnownMember { url, .. }) in &self.members {
             let answer = match url {
-                Some(_) => answers.next().expect("each member with a URL was asked"),
+                Some(url) => {
+                    let answer = answers.next().expect("each member with a URL was asked");
+                    has_old_version |= matches!(answer, Err(PageError::NoSuchPage(_)));
+                    answer.map_err(|error| format!("{url}: {error}"))
+                }
                 None => Err("it has not started yet".to_owned()),
             };
             match answer.and_then(|answer| read(rank, answer)) {
@@ -198,7 +256,7 @@ impl Remote {
                 Err(reason) => absent.push(Absent { rank, reason }),
             }
         }
-        (all, absent)
+        Pages { all, absent, has_old_version }
     }
 
     /// A line for each member that is `absent`.
@@ -231,8 +289,8 @@ impl Remote {
             }
             format!("{OBSERVATION}?{}", words.join("&"))
         };
-        let (all, absent) = self.ask(path, |rank, answer| {
-            let observation = parse(&answer.bytes)?;
+        let Pages { all, absent, .. } = self.ask(path, |rank, answer| {
+            let observation = parse(&answer.bytes).map_err(|error| error.to_string())?;
             self.check(rank, &observation).map(|()| observation)
         });
         (all, self.problems(&absent))
@@ -253,14 +311,14 @@ impl Remote {
             let storage = if counts_storage == Some(rank) { "&storage" } else { "" };
             format!("{HISTORY}?age_us={age}{storage}")
         };
-        let (members, mut absent) = self.ask(path, |rank, answer| {
+        let Pages { all: members, mut absent, has_old_version } = self.ask(path, |rank, answer| {
             let parsed = serde_json::from_slice(&answer.bytes);
-            let mut history: MemberHistory = parsed.map_err(|_| FOREIGN)?;
+            let mut history: MemberHistory = parsed.map_err(|_| PageError::Foreign.to_string())?;
             history.align(answer.made);
             self.check(rank, &history.state).map(|()| history)
         });
         let mut evidence = Evidence { members, is_live: true, ..Evidence::default() };
-        if absent.iter().any(|absent| absent.reason.ends_with(OLD_VERSION)) {
+        if has_old_version {
             evidence.add_observations(&self.observe(Detail::Summary, counts_storage).0);
             absent.retain(|absent| evidence.member(absent.rank).is_none());
         }
@@ -269,7 +327,7 @@ impl Remote {
         if absent.is_empty() {
             let is_known = |url: &Url| self.members.values().any(|it| it.url.as_ref() == Some(url));
             let dead = self.failed.iter().filter(|(url, _)| !is_known(url));
-            evidence.dead_endpoints = dead.map(|(_, failure)| failure.clone()).collect();
+            evidence.dead_endpoints = dead.map(|(url, error)| format!("{url}: {error}")).collect();
         }
         Evidence { problems: self.problems(&absent), absent, ..evidence }
     }
@@ -282,7 +340,7 @@ impl Remote {
             let records = records.filter(|all| all.iter().all(|record| record.source.0 == rank));
             records.ok_or("its records cannot be read".to_owned())
         };
-        let (all, absent) = self.ask(|_| RECORDS.into(), read);
+        let Pages { all, absent, .. } = self.ask(|_| RECORDS.into(), read);
         (all, self.problems(&absent))
     }
 }

@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use tonic::Code;
 
-use crate::connection::{self, Access, Connection, Credentials, Error, code_of};
+use crate::connection::{self, Access, Cause, Connection, Credentials, Error, Origin, code_of};
 
 /// A member may read its whole store before it answers.
 const LONGEST_SILENCE: Duration = Duration::from_secs(120);
@@ -34,12 +34,7 @@ fn may_pass(error: &Error) -> bool {
         code_of(error),
         None | Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown)
     );
-    is_temporary && !has_lost_folder(error)
-}
-
-/// Whether `error` says that the member has lost its data folder.
-pub fn has_lost_folder(error: &impl ToString) -> bool {
-    error.to_string().ends_with(&laconic_mvcc::Error::FilesGone.to_string())
+    is_temporary && Cause::of(error) != Cause::LostFolder
 }
 
 impl Client {
@@ -78,6 +73,18 @@ impl Client {
         method: &str,
         request: &impl Message,
     ) -> Result<R, Failure> {
+        self.try_call(method, request).map_err(|error| self.failure(&error))
+    }
+
+    /// Like [`Client::call`], for a caller that needs the [`Cause`] of an error.
+    ///
+    /// # Errors
+    /// If the member refuses, or cannot serve the call in time.
+    pub fn try_call<R: Message + Default>(
+        &mut self,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<R, Error> {
         let began = Instant::now();
         let silence = self.silence;
         loop {
@@ -91,7 +98,7 @@ impl Client {
                         self.connection = None;
                     }
                     if !may_pass(&error) || began.elapsed() >= self.patience {
-                        return Err(self.failure(&error));
+                        return Err(error);
                     }
                 }
             }
@@ -124,7 +131,8 @@ impl Client {
         }
     }
 
-    fn failure(&self, error: &Error) -> Failure {
+    /// The line that tells the user about `error`, with its remedy if one is known.
+    pub fn failure(&self, error: &Error) -> Failure {
         let text = error.to_string();
         if code_of(error) == Some(Code::Unimplemented) {
             return Failure::environment(
@@ -132,11 +140,10 @@ impl Client {
                 format!("{text}; it is etcd or an earlier Laconic, so upgrade it"),
             );
         }
-        if code_of(error) == Some(Code::InvalidArgument) && text.starts_with("laconic:") {
+        if code_of(error) == Some(Code::InvalidArgument) && Origin::of(error) == Origin::Laconic {
             return Failure::input(&self.url, text);
         }
-        let lacks_root = ["permission denied", "user name is empty", "user name not found"];
-        if lacks_root.iter().any(|cause| text.contains(cause)) {
+        if matches!(Cause::of(error), Cause::NoUser | Cause::Denied) {
             return Failure::input(&self.url, format!("{text}; this needs root: see --user"));
         }
         Failure::environment(&self.url, text)

@@ -6,5 +6,5 @@
 mod client;
 pub mod connection;
 
-pub use client::{Client, has_lost_folder, status};
+pub use client::{Client, status};
 pub use connection::Credentials;

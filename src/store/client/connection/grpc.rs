@@ -13,7 +13,8 @@ use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-use super::http::{Error, Sender};
+use super::cause::Error;
+use super::http::Sender;
 
 /// Carries calls that have one request each.
 pub struct Transport(pub Sender);

@@ -16,14 +16,14 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::{self, CertificateError};
 
+use super::cause::{Error, Silence};
+
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const MAX_ANSWER_BYTES: usize = 64 << 20;
 const HANG_UP: &str = "it closes the connection: check that this is a client port, that the \
                        scheme is right (https needs --cacert), and that it trusts --cert";
 
 pub type Sender = h2::client::SendRequest<Bytes>;
-/// Why a connection or a call has failed.
-pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -39,7 +39,7 @@ fn is_hang_up(error: &Error) -> bool {
 /// Opens a connection to the member at `url`.
 pub async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
     let opened = tokio::time::timeout(CONNECT_TIMEOUT, open_or_visit(url, connector)).await;
-    opened.map_err(|_| "it does not answer")?
+    opened.map_err(|_| Silence)?
 }
 
 async fn open_or_visit(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {

@@ -1,5 +1,6 @@
 //! Opens a connection to a member of Laconic or etcd as a client, and logs in.
 
+mod cause;
 mod grpc;
 mod http;
 
@@ -10,7 +11,6 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use laconic_common::tls::{check_not_expired, connector};
 use laconic_common::{Failure, Url};
-use laconic_history::counts::printable;
 use laconic_history::{Period, unix_now};
 use laconic_mvcc::api::{AuthenticateRequest, AuthenticateResponse, Bytes};
 use prost::Message;
@@ -18,10 +18,11 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Mutex;
 use tokio_rustls::TlsConnector;
 use tonic::client::Grpc;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Streaming};
 
+use cause::Refusal;
+pub use cause::{Cause, Error, NotFound, Origin, Silence, code_of};
 use grpc::{RawCodec, Transport};
-pub use http::Error;
 use http::{MAX_ANSWER_BYTES, Sender};
 
 /// The files of etcdctl's `--cacert`, `--cert` and `--key`, and its `--user`.
@@ -52,21 +53,11 @@ pub fn runtime() -> Result<Runtime, Failure> {
     runtime.map_err(|error| Failure::environment("cannot start", error))
 }
 
-/// A call has ended with an error.
-#[derive(Debug, thiserror::Error)]
-#[error("{}", printable(.0.message().as_bytes()))]
-struct Refusal(Status);
-
-/// The gRPC status of `error`; `None` if no call was made.
-pub fn code_of(error: &Error) -> Option<Code> {
-    error.downcast_ref::<Refusal>().map(|refusal| refusal.0.code())
-}
-
 /// A member's answer to a GET request.
 pub struct Answer {
-    /// Its status.
+    /// The HTTP status.
     pub status: StatusCode,
-    /// Its body.
+    /// The body.
     pub bytes: Vec<u8>,
     /// The time in which the member made it, on this machine's clock.
     pub made: Period,
@@ -176,7 +167,8 @@ impl Connection {
         let path = format!("{package}{method}").parse()?;
         let client = Grpc::with_origin(Transport(self.sender.clone()), origin);
         let mut client = client.max_decoding_message_size(MAX_ANSWER_BYTES);
-        let response = client.server_streaming(request, path, RawCodec).await.map_err(Refusal)?;
+        let response =
+            client.server_streaming(request, path, RawCodec).await.map_err(Refusal::from)?;
         Ok(Responses(response.into_inner()))
     }
 
@@ -200,7 +192,7 @@ pub struct Responses(Streaming<Bytes>);
 impl Responses {
     /// The next response; `None` after the last one of a call that has succeeded.
     pub async fn next<R: Message + Default>(&mut self) -> Result<Option<R>, Error> {
-        let bytes = self.0.message().await.map_err(Refusal)?;
+        let bytes = self.0.message().await.map_err(Refusal::from)?;
         Ok(bytes.map(R::decode).transpose()?)
     }
 }

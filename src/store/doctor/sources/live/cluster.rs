@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use laconic_client::connection::{Access, Connection, Error};
+use laconic_client::connection::{Access, Cause, Connection, Error, NotFound, Origin, Silence};
 use laconic_client::{Client, Credentials, connection, status};
 use laconic_common::{Failure, Url};
 use laconic_history::Side;
@@ -30,7 +30,7 @@ pub struct Cluster {
     /// The given endpoints that answered, each with its member's ID. They work through a tunnel.
     endpoints: Vec<(u64, Url)>,
     /// The given endpoints that did not answer, and why.
-    pub(super) failed: Vec<(Url, String)>,
+    pub(super) failed: Vec<FailedEndpoint>,
     /// The given endpoints of other clusters.
     pub(super) foreign: Vec<String>,
     /// The members at those endpoints.
@@ -39,11 +39,28 @@ pub struct Cluster {
     pub(super) metrics_urls: Vec<Url>,
 }
 
+/// A given endpoint that has not listed the members.
+#[derive(Clone)]
+pub(super) struct FailedEndpoint {
+    pub url: Url,
+    pub origin: Origin,
+    cause: Cause,
+    /// The URL and the error, for the user.
+    pub line: String,
+}
+
+impl FailedEndpoint {
+    fn new(url: Url, error: &Error) -> FailedEndpoint {
+        let line = format!("{url}: {error}");
+        FailedEndpoint { url, origin: Origin::of(error), cause: Cause::of(error), line }
+    }
+}
+
 pub async fn within<T>(
     time: Duration,
     step: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    tokio::time::timeout(time, step).await.unwrap_or_else(|_| Err("it does not answer".into()))
+    tokio::time::timeout(time, step).await.unwrap_or_else(|_| Err(Silence.into()))
 }
 
 pub async fn list_members(connection: &Connection) -> Result<MembersResponse, Error> {
@@ -76,7 +93,7 @@ impl Cluster {
         endpoints: &[String],
         metrics_urls: &[String],
         credentials: &Credentials,
-    ) -> Result<Option<Cluster>, Failure> {
+    ) -> Result<Option<Cluster>, NotFound> {
         let access = Access::new(credentials)?;
         let urls = endpoints.iter().map(|endpoint| access.url_of(endpoint));
         let urls = urls.collect::<Result<Vec<Url>, Failure>>()?;
@@ -98,13 +115,21 @@ impl Cluster {
         let runtime = connection::runtime()?;
         runtime.block_on(cluster.ask_all(urls));
         let Some((_, first)) = cluster.endpoints.first() else {
-            let line = |(url, cause): &(Url, String)| format!("{url}: {cause}");
-            let lines = Vec::from_iter(cluster.failed.iter().map(line)).join("; ");
-            let hint = if lines.contains("user name is empty") { "; see --user" } else { "" };
-            return Err(Failure::Environment(format!("{lines}{hint}")));
+            return Err(cluster.not_found());
         };
         let page = runtime.block_on(within(PAGE_TIMEOUT, cluster.access.page(first, "/metrics")));
         Ok((!page.is_ok_and(|page| page.contains("\nlaconic_"))).then_some(cluster))
+    }
+
+    /// The error for a search in which every endpoint has failed.
+    fn not_found(&self) -> NotFound {
+        let mut text = Vec::from_iter(self.failed.iter().map(|it| it.line.as_str())).join("; ");
+        if self.failed.iter().any(|it| it.cause == Cause::NoUser) {
+            text += "; see --user";
+        }
+
+        let has_silent_endpoint = self.failed.iter().any(|it| it.cause == Cause::Silence);
+        NotFound { has_silent_endpoint, ..Failure::Environment(text).into() }
     }
 
     async fn ask_all(&mut self, urls: Vec<Url>) {
@@ -136,7 +161,7 @@ impl Cluster {
                         self.foreign_sides.extend(side.await.ok());
                     }
                 }
-                Err(error) => self.failed.push((url, error.to_string())),
+                Err(error) => self.failed.push(FailedEndpoint::new(url, &error)),
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use laconic_client::connection::{Access, Connection, Error, code_of};
+use laconic_client::connection::{Access, Connection, Error, Origin, Silence, code_of};
 use laconic_common::Url;
 use laconic_history::{
     ErrorKind, Failures, MemberHistory, Operation, Processor, Slice, SlowRequests, Wait,
@@ -71,7 +71,7 @@ impl Findings {
     /// Why the member counts as missing now, if it does.
     pub fn absence(&self) -> Option<String> {
         let is_silent = self.check_age_us >= LONGEST_SILENCE_US || self.fastest_us.is_none();
-        self.failure.clone().or(is_silent.then(|| "it does not answer".to_owned()))
+        self.failure.clone().or(is_silent.then(|| Silence.to_string()))
     }
 
     /// The open connection.
@@ -124,7 +124,7 @@ impl Findings {
         let kind = match code_of(&error) {
             None | Some(Code::DeadlineExceeded) => ErrorKind::TimedOut,
             Some(Code::DataLoss) => ErrorKind::Corrupt,
-            Some(Code::Unavailable) if text.starts_with("etcdserver:") => ErrorKind::Unavailable,
+            Some(Code::Unavailable) if Origin::of(&error) == Origin::Etcd => ErrorKind::Unavailable,
             Some(Code::PermissionDenied | Code::InvalidArgument | Code::FailedPrecondition) => {
                 self.refuses_reads = true;
                 return;
@@ -255,7 +255,7 @@ impl Shared {
 
 /// Whether the member itself has sent `error`, as a learner does.
 fn is_answer(error: &Error) -> bool {
-    code_of(error) == Some(Code::Unimplemented) || error.to_string().starts_with("etcdserver:")
+    code_of(error) == Some(Code::Unimplemented) || Origin::of(error) == Origin::Etcd
 }
 
 /// Which member to call, and how.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
-use laconic_client::connection;
+use laconic_client::connection::{self, Origin};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, Peer, member_name};
 use laconic_history::{
@@ -14,7 +14,7 @@ use laconic_raft::Micros;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use super::cluster::{Cluster, list_members, within};
+use super::cluster::{Cluster, FailedEndpoint, list_members, within};
 use super::divergence::{Comparison, Position};
 use super::links;
 use super::member::{Round, Sampled};
@@ -296,7 +296,7 @@ impl State {
     /// to the others. A tunnel or a firewall often leads to just one member.
     fn is_out_of_reach(&self, member: &Sampled, evidence: &Evidence) -> bool {
         let is_given =
-            |(url, _): &(Url, String)| member.peer.client_urls.contains(&url.to_string());
+            |failed: &FailedEndpoint| member.peer.client_urls.contains(&failed.url.to_string());
         let last = evidence.members.iter().filter_map(|other| other.slices.last());
         let links = Vec::from_iter(last.filter_map(|slice| slice.links.get(&member.rank)));
         member.history.end().is_none()
@@ -346,12 +346,12 @@ impl State {
             let is_advertised = |url: &Url| {
                 self.members.iter().any(|it| it.peer.client_urls.contains(&url.to_string()))
             };
-            // A learner refuses to list the members.
-            let dead =
-                self.cluster.failed.iter().filter(|(url, cause)| {
-                    !is_advertised(url) && !cause.starts_with("etcdserver:")
-                });
-            evidence.dead_endpoints = dead.map(|(url, cause)| format!("{url}: {cause}")).collect();
+            for failed in &self.cluster.failed {
+                // A learner refuses to list the members.
+                if !is_advertised(&failed.url) && failed.origin != Origin::Etcd {
+                    evidence.dead_endpoints.push(failed.line.clone());
+                }
+            }
         }
         evidence
     }
