@@ -44,6 +44,11 @@ pub fn run(_: &BackupArguments) -> Result<ExitStatus, Failure> {
 pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
     use laconic_admin::backup::rotate;
     use laconic_admin::moving::{Move, Options, Program};
+    use rustix::fs::Mode;
+    use rustix::process::umask;
+
+    // A snapshot has all secrets of its store.
+    umask(Mode::RWXG | Mode::RWXO);
 
     // A backup reaches its member in the same way as a move.
     let member = Move::new(Options {

@@ -136,6 +136,8 @@ pub use served::run;
 mod served {
     use laconic_admin::backup;
     use laconic_admin::moving::{Move, Options, Program, Report, carry, compare_stopped};
+    use rustix::fs::Mode;
+    use rustix::process::umask;
 
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::live::credentials;
@@ -144,6 +146,9 @@ mod served {
 
     impl Store {
         fn reach(&self) -> Result<Move, Failure> {
+            // A snapshot has all secrets of its store.
+            umask(Mode::RWXG | Mode::RWXO);
+
             Ok(Move::new(Options {
                 target: match self.to {
                     Target::Laconic => Program::Laconic,

@@ -27,8 +27,6 @@ use laconic_server::for_admin::{
     Environment, Flags, Invocation, describe, environment, merged_variables, read_flags,
     restore_only, snapshot_contents, stopped_state, variables_of,
 };
-use rustix::fs::Mode;
-use rustix::process::umask;
 
 use crate::calls::{alarms, current_state, folder_of, members};
 pub use laconic_server::for_admin::{Program, carry};
@@ -61,13 +59,11 @@ pub struct Move {
 }
 
 impl Move {
-    /// Reads the settings.
+    /// Reads the settings. The steps write snapshots, so the caller should set a private umask.
     ///
     /// # Errors
     /// If they are invalid, or if the member with that PID does not answer.
     pub fn new(options: Options) -> Result<Move, Failure> {
-        // A snapshot has all secrets of its store.
-        umask(Mode::RWXG | Mode::RWXO);
         let variables = match options.pid {
             Some(pid) => variables_of(pid, options.target)?,
             None => environment(),
