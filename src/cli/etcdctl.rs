@@ -111,7 +111,10 @@ impl Etcdctl {
         let keys = state.keys.count();
         let bytes = file.metadata().map_err(|error| Failure::io(file, error))?.len();
         Ok(match self.write_out {
-            Format::Simple => format!("revision {revision}, {keys} keys, {bytes} bytes\n"),
+            Format::Simple => {
+                let noun = if keys == 1 { "key" } else { "keys" };
+                format!("revision {revision}, {keys} {noun}, {bytes} bytes\n")
+            }
             Format::Json => {
                 let status =
                     serde_json::json!({"revision": revision, "totalKey": keys, "totalSize": bytes});

@@ -78,7 +78,7 @@ def test_a_backup_gives_up_on_a_member_that_hangs_and_tries_another(lab: Lab) ->
     # Its clients' thread still answers pings, so only the silence shows that it hangs.
     with hanging.process.thread_stopped("laconic"):
         endpoints = f"--endpoints={hanging.url},{working.url}"
-        assert "1 keys" in run(LACONIC, "backup", lab.folder / "backups", endpoints)
+        assert "1 key," in run(LACONIC, "backup", lab.folder / "backups", endpoints)
 
 
 def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: Lab) -> None:

@@ -40,7 +40,7 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
         assert "--etcd-upgrade" in flags and "--patches" in flags
     assert_served(b"hello", b"world")
 
-    assert "1 keys" in machines.shell(blocks("back-up-and-recover", "Take a backup"))
+    assert "1 key," in machines.shell(blocks("back-up-and-recover", "Take a backup"))
     old_id = clients[2].call("Status").header.member_id
     machines.crash("m3")
     machines.ssh("m3", "rm -r /var/lib/laconic")

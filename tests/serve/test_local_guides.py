@@ -35,7 +35,7 @@ def test_run_a_cluster(lab: Lab) -> None:
     shown = [
         "The cluster is ready. Ctrl-C stops it.",
         "A member crashed: m1",
-        "1 keys, 0 leases, 0 users",
+        "1 key, 0 leases, 0 users",
         "hello again",
         "started, c, http://localhost:2384, http://localhost:2383, false",
         'ETCD_INITIAL_CLUSTER_STATE="existing"',
@@ -48,7 +48,7 @@ def test_run_a_cluster(lab: Lab) -> None:
 def test_secure(lab: Lab) -> None:
     denied = "1 etcdctl --user app:APP-PASSWORD put /other/", "1 etcdctl get /app/hello"
     shown = ["etcdserver: permission denied", "etcdserver: user name is empty"]
-    assert "1 keys, 0 leases, 2 users" in follow(lab, "secure", may_fail=denied, shown=shown)
+    assert "1 key, 0 leases, 2 users" in follow(lab, "secure", may_fail=denied, shown=shown)
 
 
 @pytest.mark.extended

@@ -122,7 +122,7 @@ def test_check_names_settings_members_and_the_quota(lab: Lab) -> None:
     first, second, third = lab.cluster("--max-wals=3", store="etcd")
     first.client.put(b"a", bytes(100_000))
     output = check(first)
-    for text in "ETCD_MAX_WALS is ignored", "every member answers", "revision 2, 1 keys", "about":
+    for text in "ETCD_MAX_WALS is ignored", "every member answers", "revision 2, 1 key,", "about":
         assert text in output
     assert [it.name for it in first.folder.iterdir()] == ["member"]
     stop(third)

@@ -85,13 +85,17 @@ fn without_values(path: &Path, file: File, skips_hash: bool) -> Result<State, Fa
 
 /// How much `state` has, in words.
 pub fn describe(state: &State) -> String {
-    format!(
-        "revision {}, {} keys, {} leases, {} users",
-        state.keys.revision(),
-        state.keys.count(),
-        state.leases.len(),
-        state.auth.users.len()
-    )
+    let mut words = format!("revision {}", state.keys.revision());
+    let counts = [
+        (state.keys.count(), "key"),
+        (state.leases.len(), "lease"),
+        (state.auth.users.len(), "user"),
+    ];
+    for (count, noun) in counts {
+        let ending = if count == 1 { "" } else { "s" };
+        words += &format!(", {count} {noun}{ending}");
+    }
+    words
 }
 
 struct Reader<'a> {
