@@ -5,27 +5,33 @@ use std::collections::HashMap;
 use laconic_raft::{Event, Member, Micros, RoleName};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Record, RequestId, SIMULATOR, Sink};
 use laconic_replica::Replica;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// The limit on kept states and leases, and on kept requests. Later ones are not animated.
 const MAX_KEPT: usize = 200_000;
 
-/// A replica's state from a moment on. In JSON a list, in this order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(super) struct State(
-    /// Its start time, in microseconds.
-    u64,
-    /// Follower, pre-candidate, candidate, leader, dead.
-    u8,
-    /// Its term.
-    u64,
-    /// The last index of its log.
-    u64,
-    /// Its commit index.
-    u64,
-    /// Its leader, which may be itself.
-    Option<u8>,
-);
+/// A replica's state from a moment on.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct State {
+    /// The time at which the state begins.
+    at_us: u64,
+    /// The number of the role: follower, pre-candidate, candidate, leader or [`DEAD`].
+    role: u8,
+    term: u64,
+    /// The last index of the log.
+    last_index: u64,
+    commit: u64,
+    /// The replica's leader, which may be itself.
+    leader: Option<u8>,
+}
+
+/// The page reads a state as a list in this order.
+impl Serialize for State {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let State { at_us, role, term, last_index, commit, leader } = self;
+        (at_us, role, term, last_index, commit, leader).serialize(serializer)
+    }
+}
 
 /// The role number of a dead replica in [`State`].
 const DEAD: u8 = 4;
@@ -34,31 +40,47 @@ const DEAD: u8 = 4;
 /// promise_until_us]`, 0 for none.
 type Lease = (u64, u64, u64);
 
-/// A client's request from its creation to its answer. Times are in microseconds. In JSON a list,
-/// in this order.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Request(
-    /// When it was created.
-    u64,
-    /// When its answer was read; none if there was none.
-    Option<u64>,
-    /// The replica that received it, and when.
-    Option<(u8, u64)>,
+/// A client's request from its creation to its answer.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Request {
+    created_at_us: u64,
+    /// When the client read the answer; `None` if there was none.
+    answered_at_us: Option<u64>,
+    /// The replica that received the request, and when, in microseconds.
+    taken: Option<(u8, u64)>,
     /// When a replica answered.
-    Option<u64>,
-    /// The index of a put's entry; 0 if it has none.
-    u64,
+    replied_at_us: Option<u64>,
+    /// The index of a put's entry; 0 if the request has none.
+    index: u64,
     /// `get` or `put`.
-    &'static str,
+    operation: &'static str,
     /// The kind of answer.
-    Option<&'static str>,
+    answer: Option<&'static str>,
     /// The client's ID.
-    String,
-    /// The key.
-    String,
+    client: String,
+    key: String,
     /// The replica that answered. After a crash it can be the next leader.
-    Option<u8>,
-);
+    replied_by: Option<u8>,
+}
+
+/// The page reads a request as a list in this order.
+impl Serialize for Request {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let list = (
+            self.created_at_us,
+            self.answered_at_us,
+            self.taken,
+            self.replied_at_us,
+            self.index,
+            self.operation,
+            self.answer,
+            &self.client,
+            &self.key,
+            self.replied_by,
+        );
+        list.serialize(serializer)
+    }
+}
 
 /// What is known of a request from the replicas' records.
 #[derive(Clone, Copy, Debug, Default)]
@@ -109,13 +131,15 @@ impl Stage {
         let Some(last) = states.last().copied() else {
             return;
         };
-        let mut next = State(at.0, last.1, last.2, last.3, last.4, last.5);
+
+        let mut next = State { at_us: at.0, ..last };
         let unchanged = next;
         change(&mut next);
         if next == unchanged {
             return;
         }
-        if last.0 == at.0 {
+
+        if last.at_us == at.0 {
             states.pop();
         } else if self.kept >= MAX_KEPT {
             return;
@@ -150,18 +174,18 @@ impl Stage {
         let told = |request: &ClientRequest| {
             let Seen { taken, replied, index } =
                 seen.get(&request.request).copied().unwrap_or_default();
-            Request(
-                request.invoked_at_us,
-                request.answered_at_us,
+            Request {
+                created_at_us: request.invoked_at_us,
+                answered_at_us: request.answered_at_us,
                 taken,
-                replied.map(|(_, at_us)| at_us),
+                replied_at_us: replied.map(|(_, at_us)| at_us),
                 index,
-                request.operation.name(),
-                request.answer.map(AnswerKind::name),
-                request.client.to_string(),
-                request.key.to_string(),
-                replied.map(|(rank, _)| rank),
-            )
+                operation: request.operation.name(),
+                answer: request.answer.map(AnswerKind::name),
+                client: request.client.to_string(),
+                key: request.key.to_string(),
+                replied_by: replied.map(|(rank, _)| rank),
+            }
         };
         self.requests = requests.iter().take(MAX_KEPT).map(told).collect();
     }
@@ -181,10 +205,15 @@ impl Sink for Stage {
         match fact {
             Fact::State(event) => self.change(at, source, |state| follow(state, event, source)),
             Fact::Killed { member, .. } if source == SIMULATOR => {
-                self.change(at, member, |state| (state.1, state.5) = (DEAD, None));
+                self.change(at, member, |state| {
+                    state.role = DEAD;
+                    state.leader = None;
+                });
             }
             Fact::Began { term, last, .. } => self.change(at, source, |state| {
-                *state = State(at.0, RoleName::Follower as u8, term, last, 0, None);
+                let role = RoleName::Follower as u8;
+                *state =
+                    State { at_us: at.0, role, term, last_index: last, commit: 0, leader: None };
             }),
             Fact::Asked { request, .. } if self.seen.len() < MAX_KEPT => {
                 let seen = self.seen.entry(request).or_default();
@@ -204,7 +233,7 @@ impl Sink for Stage {
 
 /// `state` after this event of the replica `own`.
 fn follow(state: &mut State, event: Event, own: Member) {
-    let State(_, role, current, last_index, commit, leader) = state;
+    let State { role, term: current, last_index, commit, leader, .. } = state;
     match event {
         Event::TermStarted { term } => {
             (*role, *current, *leader) = (RoleName::Follower as u8, term, None);
