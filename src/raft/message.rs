@@ -143,11 +143,16 @@ impl Why {
 
     /// The text for reports: `yes to replicate`.
     pub fn words(self) -> String {
-        let form = ["", "relay of ", "yes to ", "no to "][self.form() as usize];
+        let form = match self {
+            Why::Own(_) => "",
+            Why::Relay(_) => "relay of ",
+            Why::Ack(_) => "yes to ",
+            Why::Reject(_) => "no to ",
+        };
         format!("{form}{}", self.cause().name().replace('_', " "))
     }
 
-    /// The form in which the message serves that cause.
+    /// The form in which the message serves its cause.
     pub const fn form(self) -> Form {
         match self {
             Why::Own(_) => Form::Own,
@@ -222,7 +227,7 @@ pub struct Append {
     /// The leader's round. Answers repeat it, and the leader knows when it began by its own clock
     /// (rule R9).
     pub round: Round,
-    /// Why the leader sent it. Answers are charged to this cause.
+    /// The leader's reason for the append. Answers are charged to this cause.
     pub cause: Cause,
     /// Position of the entry before `entries`, for the log check (§5.3).
     pub previous: Position,
@@ -251,7 +256,8 @@ pub struct Append {
     pub wants_answer: bool,
     /// The receiver and the hops after it; empty in a datagram to everyone.
     pub route: Route,
-    /// Hops that have accepted it before this receiver (rule R14). Empty at the first hop.
+    /// The hops that have accepted the append before this receiver (rule R14). Empty at the first
+    /// hop.
     pub accepted: MemberSet,
 }
 
@@ -275,7 +281,7 @@ impl Append {
         }
     }
 
-    /// Index of its last entry; without entries, that of `previous`.
+    /// The index of the append's last entry; without entries, the index of `previous`.
     pub fn through(&self) -> Index {
         self.previous.index + self.entries.len() as Index
     }
@@ -287,7 +293,7 @@ impl Append {
 pub struct Hint {
     /// Term of the entry at `last`; 0 in an empty log.
     pub term: Term,
-    /// First index of that term.
+    /// The first index of `term`.
     pub first: Index,
     /// The index refused, or the log's last if it is shorter.
     pub last: Index,
@@ -307,9 +313,9 @@ pub struct Refusal {
 pub struct Repeated {
     /// The acknowledged round. It is older than the resend, unless it has overtaken the resend.
     pub round: Round,
-    /// Last index of that round's append.
+    /// The last index of the acknowledged append.
     pub through: Index,
-    /// Members that accepted it: the hops before the answerer, and itself.
+    /// The members that accepted the round: the answerer, and the hops before it.
     pub members: MemberSet,
 }
 
@@ -325,13 +331,13 @@ pub struct AppendReply {
     /// Last index of the append answered: `previous` + entries, never the answerer's own last
     /// index.
     pub through: Index,
-    /// Members that accepted it. If this is empty and there is no refusal, the sender has the
-    /// entries but is still a learner (rule R39).
+    /// The members that accepted the append. If this is empty and there is no refusal, the sender
+    /// has the entries but is still a learner (rule R39).
     pub members: MemberSet,
     /// Set if the answerer refused; `members` are then the hops before it.
     pub refusal: Option<Refusal>,
-    /// Set if the rest of the route holds it already, as the answerer knows from another round
-    /// (rule R32).
+    /// The acknowledgement of another round, if that shows that the rest of the route holds the
+    /// entries already (rule R32).
     pub repeated: Option<Repeated>,
 }
 
@@ -437,8 +443,8 @@ impl Message {
         }
     }
 
-    /// What it was sent for, as its sender recorded it. An append that hops have accepted before is
-    /// a relay, and an answer says yes or no.
+    /// The purpose of the message, as its sender recorded it. An append that hops have accepted
+    /// before is a relay, and an answer says yes or no.
     pub fn why(&self) -> Why {
         let answer = |yes, cause| if yes { Why::Ack(cause) } else { Why::Reject(cause) };
         match self {
@@ -452,8 +458,8 @@ impl Message {
         }
     }
 
-    /// The first index that it carries or names (for an answer, the last index of what it answers),
-    /// and how many entries it carries.
+    /// The first index that the message carries or names (for an answer, the last index of what it
+    /// answers), and how many entries it carries.
     pub fn first_and_entries(&self) -> (Index, usize) {
         match self {
             Message::Append(append) => (append.previous.index + 1, append.entries.len()),
@@ -464,7 +470,7 @@ impl Message {
         }
     }
 
-    /// The term it names.
+    /// The term that the message names.
     pub const fn term(&self) -> Term {
         match self {
             Message::Append(append) => append.term,

@@ -80,7 +80,7 @@ pub use room::Room;
 pub use snapshot::Snapshot;
 pub use volume::{ReadAt, Reads, Stamp, Volume, max_open_files, take_reads};
 
-/// Bytes of a segment. One that has no room for a batch is followed by another.
+/// The size of a segment. A batch that does not fit goes into the next segment.
 pub const SEGMENT_BYTES: usize = 4 << 20;
 
 type OnBatch<'a> = Option<&'a mut dyn FnMut(&mut Stored, (u64, usize), &Unstored)>;
@@ -130,14 +130,15 @@ pub struct Store<F> {
     /// The last batch, and its segment and offset.
     encoded: Vec<u8>,
     last: (u64, usize),
-    /// The state after that batch, without entries.
+    /// The state after the last batch, without entries.
     state: Unstored,
     /// The latest known incarnation of each member, and the value that was last written.
     incarnations: Arc<[Incarnation]>,
     written_incarnations: Arc<[Incarnation]>,
     /// The segments that are needed, oldest first, each with the last index written into it.
     segments: Vec<(u64, Index)>,
-    /// Whether the caller removes the earlier ones. Only such a log has parity, and is repaired.
+    /// Whether the caller removes the segments that the log no longer needs. Only such a log has
+    /// parity, and is repaired.
     keeps_segments: bool,
     /// The extension of the last batch that was read, and then of the batches to write.
     extension: Option<Extension>,
@@ -230,49 +231,74 @@ impl<F: Files> Store<F> {
             store.check_term_file(&mut stored)?;
             store.extension.get_or_insert(Extension { lost_through: None });
         }
+
         stored.joined_in = store.header.joined_in;
         let begun_with = store.header.owner.ids().len();
         let count = owner.ids().len();
         stored.begun_with = if begun_with < count { begun_with } else { 0 };
-        let known = stored.log.configuration(Index::MAX).map_or(0, |(_, said)| said.ranks());
-        if known > count {
-            return Err(StoreError::TooFewIds { folder: store.files.path(""), known });
-        }
-        let said = stored.log.configuration(stored.commit);
-        if said.is_some_and(|(_, said)| said.has_let_go(owner.member(), stored.joined_in)) {
-            return Err(StoreError::Dismissed { folder: store.files.path("") });
-        }
+        store.check_membership(owner, &stored)?;
+
         store.incarnation += 1;
         store.incarnations = store.written_incarnations.clone();
         if torn.is_some() {
-            // Erase the torn batch, or its rest would remain after a shorter one. Its checksum goes
-            // first, so that it still counts as torn after another power loss.
-            for length in [size_of::<u64>(), store.size - store.end] {
-                store.overwrite(store.header.segment, store.end, &vec![0; length])?;
-                store.sync()?;
-            }
+            store.erase_torn_batch()?;
         }
-        if store.parity.is_some() {
-            // The repair from parity has synced the segments. A batch that is written again could
-            // be ruined.
-            store.files.sync_folder().map_err(|source| store.failed("", source))?;
-        } else if !store.encoded.is_empty() {
-            // The last batch may exist only in the page cache, after a process crash or a failed
-            // sync. So write and sync it again.
-            let last = std::mem::take(&mut store.encoded);
-            store.overwrite(store.last.0, store.last.1, &last)?;
-            store.sync_segment(store.last.0)?;
-            store.files.sync_folder().map_err(|source| store.failed("", source))?;
-        }
+        store.make_end_durable()?;
         store.tidy()?;
+
         // Sync the new incarnation before the replica sends anything.
         store.write(&state_of(&stored))?;
         store.sync()?;
         if store.keeps_segments {
             store.begin_term_file()?;
         }
+
         let incarnation = store.incarnation;
         Ok((store, Opened { stored, life: incarnation, torn }))
+    }
+
+    /// Fails if the log in `stored` names more members than `owner` knows, or has removed `owner`
+    /// (rule R41).
+    fn check_membership(&self, owner: &Owner, stored: &Stored) -> Result<(), StoreError> {
+        let known = stored.log.configuration(Index::MAX).map_or(0, |(_, newest)| newest.ranks());
+        if known > owner.ids().len() {
+            return Err(StoreError::TooFewIds { folder: self.files.path(""), known });
+        }
+
+        if let Some((_, committed)) = stored.log.configuration(stored.commit)
+            && committed.has_let_go(owner.member(), stored.joined_in)
+        {
+            return Err(StoreError::Dismissed { folder: self.files.path("") });
+        }
+        Ok(())
+    }
+
+    /// Erases the torn last batch. Otherwise its rest would remain after a shorter batch.
+    fn erase_torn_batch(&mut self) -> Result<(), StoreError> {
+        // The checksum goes first, so that the batch still counts as torn after another power loss.
+        for length in [size_of::<u64>(), self.size - self.end] {
+            self.overwrite(self.header.segment, self.end, &vec![0; length])?;
+            self.sync()?;
+        }
+        Ok(())
+    }
+
+    /// Makes sure that the last batch which this start has read is on the disk.
+    fn make_end_durable(&mut self) -> Result<(), StoreError> {
+        if self.parity.is_some() {
+            // The repair from parity has synced the segments. A batch that is written again could
+            // be ruined.
+            self.files.sync_folder().map_err(|source| self.failed("", source))?;
+        } else if !self.encoded.is_empty() {
+            // The last batch may exist only in the page cache, after a process crash or a failed
+            // sync. So write and sync it again.
+            let batch = std::mem::take(&mut self.encoded);
+            let (segment, at) = self.last;
+            self.overwrite(segment, at, &batch)?;
+            self.sync_segment(segment)?;
+            self.files.sync_folder().map_err(|source| self.failed("", source))?;
+        }
+        Ok(())
     }
 
     /// Overwrites part of a segment, starting at `at`.
@@ -286,6 +312,7 @@ impl<F: Files> Store<F> {
         let Some((first, _)) = self.segments.first().copied() else {
             return Ok(());
         };
+
         let names = self.files.names().map_err(|source| self.failed("", source))?;
         let is_before = |number: Option<u64>| number.is_some_and(|number| number < first);
         for name in names {
@@ -301,7 +328,9 @@ impl<F: Files> Store<F> {
     /// Updates the last index of the current segment.
     fn note(&mut self, unstored: &Unstored) {
         let through = unstored.after + unstored.entries.len() as Index;
-        if let Some((_, last)) = self.segments.last_mut().filter(|_| !unstored.entries.is_empty()) {
+        if !unstored.entries.is_empty()
+            && let Some((_, last)) = self.segments.last_mut()
+        {
             *last = through.max(*last);
         }
     }
@@ -310,11 +339,12 @@ impl<F: Files> Store<F> {
     /// segment. Write it with [`Snapshot::write`], then call [`Store::retire`].
     pub fn snapshot(&self, rows: Vec<(Index, Entry)>) -> Option<Snapshot> {
         let through = rows.last().map_or(0, |(through, _)| *through);
-        let is_needed = |(_, last): &&(u64, Index)| *last > through;
-        let (needed, _) = self.segments.iter().find(is_needed).or(self.segments.last())?;
-        let is_news = self.segments.first().is_some_and(|(first, _)| first < needed);
+        let first_needed = self.segments.iter().find(|(_, last)| *last > through);
+        let (needed, _) = first_needed.or(self.segments.last())?;
+
+        let frees_segment = self.segments.first().is_some_and(|(first, _)| first < needed);
         let header = Header { segment: *needed, ..self.header.clone() };
-        is_news.then_some(Snapshot { header, rows })
+        frees_segment.then_some(Snapshot { header, rows })
     }
 
     /// Replaces the whole log with `rows`, the base of a snapshot from a member in `term` (R46).
@@ -330,8 +360,10 @@ impl<F: Files> Store<F> {
             state.term = term;
             state.voted_for = None;
         }
+
         self.write(&state)?;
         self.sync()?;
+
         let snapshot = Snapshot { header: self.header.clone(), rows };
         snapshot.write(&mut self.files)?;
         self.retire(&snapshot)

@@ -28,6 +28,8 @@ impl<F: Files> Store<F> {
         let is_protected = !self.is_unsynced || self.parity.is_none();
         assert!(is_protected, "a power loss could ruin both parity pages (rule R78)");
         self.update_term_file(unstored)?;
+
+        // A batch's bytes depend on its place in the log, so a new segment needs a new encoding.
         let mut encoded = std::mem::take(&mut self.encoded);
         let mut checksum = self.encode(unstored, false, &mut encoded);
         let is_of_earlier_version = self.header.page != self.page_for_parity();
@@ -36,6 +38,7 @@ impl<F: Files> Store<F> {
             self.begin_segment(encoded.len())?;
             checksum = self.encode(unstored, false, &mut encoded);
         }
+
         let mut written = self.append(&encoded);
         if self.was_deleted(&written) {
             self.begin_segment(encoded.len())?;
@@ -43,11 +46,14 @@ impl<F: Files> Store<F> {
             written = self.append(&encoded);
         }
         written?;
+
         self.is_unsynced = true;
         self.note(unstored);
         let after = unstored.after + unstored.entries.len() as Index;
         self.state = Unstored { after, entries: Arc::default(), ..unstored.clone() };
         self.written_incarnations.clone_from(&self.incarnations);
+
+        // The next batch follows this one, and contains its checksum.
         let bytes = encoded.len();
         self.last = (self.header.segment, self.end);
         self.encoded = encoded;
@@ -68,6 +74,7 @@ impl<F: Files> Store<F> {
     fn write_parity(&mut self, name: &str, batch: &[u8]) -> Result<(), StoreError> {
         let Some(parity) = &mut self.parity else { return Ok(()) };
         parity.add(self.end, batch);
+
         let at = parity::page_of(self.number, self.header.page).start;
         self.files.write_page(name, at, parity.bytes()).map_err(|source| self.failed(name, source))
     }
@@ -91,17 +98,15 @@ impl<F: Files> Store<F> {
         let is_needed = is_first || (!closes && self.incarnations != self.written_incarnations);
         let incarnations = if closes { &self.written_incarnations } else { &self.incarnations };
         let incarnations = if is_needed { incarnations.clone() } else { Arc::default() };
-        let incarnation = self.incarnation;
-        let number = self.number;
-        let before = self.before;
+
         let batch = Batch {
-            incarnation,
-            number,
-            before,
+            incarnation: self.incarnation,
+            number: self.number,
+            before: self.before,
             unstored: unstored.clone(),
             incarnations,
             closes,
-            extension: self.extension.filter(|_| !closes),
+            extension: if closes { None } else { self.extension },
             checksum: 0,
         };
         batch.encode(self.header.id, encoded, |bytes| torn::state_zeros(bytes, self.end))
@@ -130,6 +135,7 @@ impl<F: Files> Store<F> {
     pub fn sync_and_prepare(&mut self) -> Result<(), StoreError> {
         let (next, _) = self.next_segment(0);
         let name = SEGMENT.name(self.header.segment);
+
         self.is_unsynced = false;
         let synced = self.files.sync_during(&name, &|files| create(files, &next));
         match synced.map_err(|source| self.failed(&name, source))? {
@@ -171,8 +177,10 @@ impl<F: Files> Store<F> {
         let mut closing = Vec::new();
         let mut first = (self.number, self.before);
         if self.end + batch::CLOSING_BYTES <= self.size {
-            first = (self.number + 1, self.encode(&self.state, true, &mut closing));
+            let checksum = self.encode(&self.state, true, &mut closing);
+            first = (self.number + 1, checksum);
         }
+
         let page = self.page_for_parity();
         let size = self.segment_bytes.max(self.size_for(bytes)).next_multiple_of(page.max(1));
         let segment = self.header.segment + 1;
@@ -191,12 +199,15 @@ impl<F: Files> Store<F> {
             Some(prepared) if self.exists(&name)? => header = prepared,
             _ => create(&mut self.files, &header).map_err(|source| self.failed(&name, source))?,
         }
+
+        // The closing batch announces the next segment, which must be durable by now (rule R44).
         if !closing.is_empty() {
             let closed = self.close_segment(&closing);
             if !self.was_deleted(&closed) {
                 closed?;
             }
         }
+
         (self.number, self.before) = header.first;
         let size = header.size as usize;
         self.enter_segment(header, size);

@@ -25,41 +25,49 @@ impl Leader {
     ) -> Disposition {
         // A distant follower may be thousands of rounds behind, and no resend replaces its answers.
         let is_stream = context.core.policies.has_streams() && reply.members.len() <= 1;
-        let forgotten = || self.rounds.forgotten(reply.round, from).filter(|_| is_stream);
-        let Some(round) = self.rounds.get(reply.round).copied().or_else(forgotten) else {
-            return Disposition::Stale;
+        let round = match self.rounds.get(reply.round) {
+            Some(round) => Some(*round),
+            None if is_stream => self.rounds.forgotten(reply.round, from),
+            None => None,
         };
-        let known = round.members.contains(from) && reply.members.is_subset_of(round.members);
+        let Some(round) = round else { return Disposition::Stale };
+
         let repeated =
             reply.repeated.map(|repeated| (repeated, self.rounds.get(repeated.round).copied()));
-        let is_sound = |(repeated, round): &(Repeated, Option<SentRound>)| {
-            repeated.through <= context.core.log.last_index()
-                && repeated.round <= self.rounds.newest
-                && round.is_none_or(|round| repeated.members.is_subset_of(round.members))
-        };
-        let unsound = reply.through > context.core.log.last_index();
-        if !known || unsound || !repeated.as_ref().is_none_or(is_sound) {
+        let was_asked = round.members.contains(from) && reply.members.is_subset_of(round.members);
+        if !was_asked || reply.through > context.core.log.last_index() {
             return Disposition::Implausible;
         }
+        if let Some((repeated, round)) = repeated
+            && !self.is_plausible_repeat(context.core, repeated, round)
+        {
+            return Disposition::Implausible;
+        }
+
         if round.number > self.progress[from.rank()].heard_round {
             for member in reply.members.iter().chain([from]) {
                 let trip = &mut context.core.round_trips[member.rank()];
                 trip.sample(round.at, context.now, round.hops + 1);
             }
         }
+
+        // Such a reply comes from a member that has the entries, but does not count (rule R39).
         if reply.members.is_empty() && reply.refusal.is_none() {
             return self.on_uncounted(context, from, &round, reply.through);
         }
+
         self.progress[from.rank()].stream.on_heard(context.now);
         let was_suspect = self.progress[from.rank()].suspect;
         let mut moved = self.accept(context, &round, reply.members, reply.through);
         if let Some((repeated, Some(original))) = repeated {
+            // Each member is credited only with the round that it has accepted (rule R32).
             let Repeated { members, through, .. } = repeated;
             moved |= self.accept(context, &original, members, through);
             self.settle_repeated(&round, reply.through);
         }
         let refused =
             reply.refusal.is_some_and(|refusal| self.on_refusal(context, from, &round, refusal));
+
         self.advance_quorum(context);
         if was_suspect && !self.progress[from.rank()].suspect {
             self.ask_other_suspects(context);
@@ -68,11 +76,25 @@ impl Leader {
         self.maybe_catch_up(context);
         self.update_non_voter(context);
         self.maybe_flush(context);
+
         match (reply.refusal.is_some(), moved || refused) {
             (true, true) => Disposition::Rejected,
             (false, true) => Disposition::Accepted,
             (_, false) => Disposition::Duplicate,
         }
+    }
+
+    /// Whether this leader can have sent what `repeated` acknowledges. `round` is the round that it
+    /// names, if the leader still remembers that.
+    fn is_plausible_repeat(
+        &self,
+        core: &Core,
+        repeated: Repeated,
+        round: Option<SentRound>,
+    ) -> bool {
+        repeated.through <= core.log.last_index()
+            && repeated.round <= self.rounds.newest
+            && round.is_none_or(|round| repeated.members.is_subset_of(round.members))
     }
 
     /// Notes that `members` accepted `round` and hold the log up to `through`. Returns whether that
@@ -86,10 +108,13 @@ impl Leader {
     ) -> bool {
         let mut moved = false;
         let mut expected = 0;
-        let counts = |member: &Member| round.number >= self.progress[member.rank()].counts_from;
-        let members: MemberSet = members.iter().filter(counts).collect();
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
+            // A round from before the member lost its disk never counts (rule R39).
+            if round.number < progress.counts_from {
+                continue;
+            }
+
             let was_suspect = progress.suspect;
             if round.number > progress.answered_round {
                 moved = true;
@@ -99,6 +124,7 @@ impl Leader {
                     expected += 1;
                 }
             }
+
             let sent = progress.next;
             let was_asked = progress.awaiting.is_some();
             moved |= progress.accept(round, through, context.now);
@@ -109,10 +135,12 @@ impl Leader {
                 let is_last = was_asked && progress.awaiting.is_none();
                 progress.stream.on_acknowledged(progress.matched, is_last);
             }
+
             if was_suspect && !progress.suspect {
                 context.emit(Event::Trusted { member });
             }
         }
+
         if expected > 0 {
             // One message to each member, and the answer.
             self.loss.arrived(expected + 1);
@@ -134,12 +162,14 @@ impl Leader {
         let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].answered_at.0);
         let matched = self.held_by_quorum(core);
         let lease = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
+
         if self.lease.renew(round, Micros(began_at), context.now) {
             self.waits_since = None;
             self.touch_wanted = false;
             self.everyone = AskingEveryone::default();
         }
         self.lease.extend(Micros(lease));
+
         self.maybe_commit(context, matched);
         self.release_reads(context);
         self.note_waiting(context.core, context.now);
@@ -152,6 +182,7 @@ impl Leader {
         let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
         let matched = held_by(needed);
         let own = core.own_copy_through();
+
         if core.is_alone() {
             own
         } else if own >= matched {
@@ -170,6 +201,7 @@ impl Leader {
         if !own_term || !context.commit_through(matched) {
             return;
         }
+
         while self.batches.front().is_some_and(|last| *last <= matched) {
             self.batches.pop_front();
         }
@@ -211,6 +243,7 @@ impl Leader {
             }
             return false;
         }
+
         let was_suspect = progress.suspect;
         let hint = refusal.hint;
         let guess = hint.first.saturating_sub(1);
@@ -221,6 +254,8 @@ impl Leader {
         if was_suspect && !progress.suspect {
             context.emit(Event::Trusted { member: from });
         }
+
+        // Only a snapshot can replace the entries that this leader has dropped (rule R45).
         let dropped = context.core.snapshot_through();
         progress.needs_snapshot = refusal.refused <= dropped || hint.last < dropped;
         if progress.needs_snapshot {
@@ -243,6 +278,7 @@ impl Leader {
         if core.commit >= self.opened && self.has_lease(core, context.now) {
             return context.out.push(Output::ReadReady(ticket));
         }
+
         self.reads.push_back((ticket, self.rounds.newest + 1));
         self.confirm_wanted = true;
         self.waits_since.get_or_insert(context.now);
@@ -267,9 +303,11 @@ impl Leader {
             context.mark(Mark::RoundSharedWithBatch);
             return;
         }
+
         let round = self.rounds.newest + 1;
         let prompt = self.prompt(context.core);
         let asked = self.choose_quorum(context.core, prompt, self.batched_through);
+
         // A leader that is out of touch asks all followers, including suspects. For a read alone,
         // followers that already owe a reply are skipped, because a later round also serves.
         if self.touch_wanted || asked.len() < context.core.others_needed() {
@@ -279,6 +317,7 @@ impl Leader {
                 self.everyone.asked_at = context.now;
             }
             self.everyone.wanted = false;
+
             for member in context.core.others().iter() {
                 if self.touch_wanted || self.progress[member.rank()].awaiting.is_none() {
                     self.probe(context, member, Cause::Confirm);
@@ -286,6 +325,7 @@ impl Leader {
             }
             return;
         }
+
         for member in &asked {
             self.confirm_with(context, *member);
         }
@@ -294,9 +334,11 @@ impl Leader {
 
     /// Releases the reads for which a lease or a round proves leadership now (rule R10).
     pub fn release_reads(&mut self, context: &mut Context<'_>) {
+        // A leader serves no read before an entry of its own term has committed (§8).
         if context.core.commit < self.opened {
             return;
         }
+
         let has_lease = self.has_lease(context.core, context.now);
         while let Some((ticket, round)) = self.reads.front().copied() {
             if !has_lease && !self.lease.covers(round) {

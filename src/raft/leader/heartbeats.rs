@@ -24,16 +24,19 @@ impl Leader {
         if core.tuning.heartbeat_always {
             return self.tick_at;
         }
+
+        // A healthy follower that watches this leader must hear from it within its timeout.
         let progress = &self.progress[member.rank()];
         let told = progress.told_timeout;
         if told < NOT_WATCHING && progress.is_healthy() {
             let told = if told == Micros(0) { core.tuning.election_timeout_min() } else { told };
             return progress.addressed_at + core.tuning.heartbeat_within(told);
         }
+
         let is_needed =
             if progress.is_healthy() { self.watches(core, member) } else { self.is_starved(core) };
         if is_needed && progress.awaiting.is_some() {
-            // It is asked already, and `overdue_at` says when to ask again.
+            // The follower is asked already, and `overdue_at` says when to ask again.
             return Micros::NEVER;
         }
         if is_needed {
@@ -43,30 +46,38 @@ impl Leader {
             let soon = soon.min(core.tuning.heartbeat_interval_us);
             return progress.addressed_at + Micros(soon);
         }
+
         // A follower that is not a watcher needs no heartbeat, but a silent one is probed. A quiet
         // leader probes only for a while after its last put, because the follower may owe clients a
         // redirect (rule R1).
+        if progress.is_healthy() {
+            return Micros::NEVER;
+        }
         let again_at = progress.addressed_at + self.probe_interval(core, member);
         let while_after = Micros(core.tuning.probe_interval().0 * QUIET_PROBES);
-        let is_asked = !progress.is_healthy()
-            && (!core.tuning.quiet
-                || self.has_work(core)
-                || again_at < self.worked_at + while_after);
-        if is_asked { again_at } else { Micros::NEVER }
+        let is_probed =
+            !core.tuning.quiet || self.has_work(core) || again_at < self.worked_at + while_after;
+        if is_probed { again_at } else { Micros::NEVER }
     }
 
     /// Sends a heartbeat to every follower that was not addressed for an interval. While the lease
     /// needs it, a quorum is asked to answer (rule R15).
     pub fn maybe_heartbeat(&mut self, context: &mut Context<'_>) {
         let now = context.now;
-        let is_due = |member: &Member| now >= self.heartbeat_at(context.core, *member);
-        let due: MemberSet = context.core.others().iter().filter(is_due).collect();
+        let mut due = MemberSet::EMPTY;
+        for member in context.core.others().iter() {
+            if now >= self.heartbeat_at(context.core, member) {
+                due.insert(member);
+            }
+        }
         if due.is_empty() {
             return;
         }
+
         self.tick_at = now + context.core.tuning.heartbeat_interval();
         let watchers = self.maybe_beat_watchers(context, due);
         let due = due.without(watchers);
+
         let round = self.rounds.newest + 1;
         let answering = self.choose_answering(context.core, now, due);
         for member in due.iter() {
@@ -80,6 +91,7 @@ impl Leader {
                 self.send_append_to(context, member, Cause::Heartbeat, answering.contains(member));
             }
         }
+
         let prompt = self.prompt(context.core);
         self.expect_answers(context, prompt, round, answering);
     }
@@ -87,29 +99,37 @@ impl Leader {
     /// Chooses which heartbeats ask for a reply. Enough followers to renew the lease are asked in
     /// rotation, prompt ones first. New and slow followers are asked too, to measure them.
     fn choose_answering(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
-        let progress = |member: &Member| &self.progress[member.rank()];
         let half = Micros(core.tuning.heartbeat_interval_us / 2);
         let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
         let prompt = self.prompt(core);
+
         let mut in_turn: Vec<Member> = Vec::new();
         if everyone || !self.lease.is_fresh(now, half) {
-            // Where only watchers hear from this leader, only they renew the lease.
-            let is_asked =
-                |member: &Member| !core.tuning.is_sparse() || self.watchers.contains(member);
-            let healthy = due.iter().filter(|member| progress(member).is_healthy());
-            in_turn.extend(healthy.filter(is_asked));
+            for member in due.iter() {
+                // Where only watchers hear from this leader, only they renew the lease.
+                if self.progress[member.rank()].is_healthy()
+                    && (!core.tuning.is_sparse() || self.watchers.contains(&member))
+                {
+                    in_turn.push(member);
+                }
+            }
         }
         in_turn.sort_by_key(|member| {
-            (!prompt.contains(*member), progress(member).answered_round, *member)
+            (!prompt.contains(*member), self.progress[member.rank()].answered_round, *member)
         });
         if !everyone {
             in_turn.truncate(core.others_needed());
         }
-        let to_show = due.iter().filter(|member| {
-            let is_slow = progress(member).is_healthy() && !prompt.contains(*member);
-            !progress(member).answered || is_slow
-        });
-        in_turn.into_iter().chain(to_show).collect()
+
+        let mut answering: MemberSet = in_turn.into_iter().collect();
+        for member in due.iter() {
+            let progress = &self.progress[member.rank()];
+            let is_slow = progress.is_healthy() && !prompt.contains(member);
+            if !progress.answered || is_slow {
+                answering.insert(member);
+            }
+        }
+        answering
     }
 
     /// The election timeout that an append sets for `member`. It is long for a follower that is not
@@ -136,16 +156,19 @@ impl Leader {
         if core.tuning.heartbeat_to != HeartbeatTo::Watchers || !self.watch_set().meets(due) {
             return MemberSet::EMPTY;
         }
+
         self.maybe_relieve_a_watcher(core);
-        let is_ready = |member: &Member| {
+        let are_ready = self.watchers.iter().all(|member| {
             let progress = &self.progress[member.rank()];
             progress.is_healthy() && progress.next > self.batched_through
-        };
-        let ready = self.watchers.iter().all(is_ready);
-        let route = Route::through(self.watchers.make_contiguous());
-        let (Some(route), true, false) = (route, ready, self.is_lossy(core)) else {
+        });
+        let Some(route) = Route::through(self.watchers.make_contiguous()) else {
             return MemberSet::EMPTY;
         };
+        if !are_ready || self.is_lossy(core) {
+            return MemberSet::EMPTY;
+        }
+
         let watchers = self.watch_set();
         let round = self.rounds.newest + 1;
         let first = self.batched_through + 1;
@@ -156,6 +179,7 @@ impl Leader {
             context,
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
         );
+
         let prompt = self.prompt(context.core);
         self.expect_answers(context, prompt, round, watchers);
         watchers
@@ -169,11 +193,13 @@ impl Leader {
 
     /// Replaces unhealthy watchers. Otherwise no follower might notice a crash of this leader.
     pub fn maybe_replace_watchers(&mut self, core: &mut Core) {
-        let is_silent = |member: &Member| !self.progress[member.rank()].is_healthy();
-        if core.tuning.heartbeat_to != HeartbeatTo::Watchers || !self.watchers.iter().any(is_silent)
-        {
+        if core.tuning.heartbeat_to != HeartbeatTo::Watchers {
             return;
         }
+        if self.watchers.iter().all(|member| self.progress[member.rank()].is_healthy()) {
+            return;
+        }
+
         let mut spare = self.spare_watchers(core).into_iter();
         for place in 0..self.watchers.len() {
             let is_healthy = self.progress[self.watchers[place].rank()].is_healthy();
@@ -228,6 +254,7 @@ impl Leader {
         let PreVote { last, question, .. } = request;
         let progress = &mut self.progress[member.rank()];
         let is_healthy = progress.is_healthy();
+
         // The entries of one term begin at the same index in each log. So if this log has an entry
         // of that term at `last.index` or before, the member holds it too.
         let row = Hint { term: last.term, first: 1, last: last.index };
@@ -239,6 +266,7 @@ impl Leader {
             context.core.marks.add(Mark::BacklogSentWithLife);
             progress.next = index + 1;
         }
+
         let first = progress.next;
         let carries = is_healthy || agreement.is_some();
         let last = if carries { self.batched_through } else { first - 1 };
@@ -252,10 +280,13 @@ impl Leader {
     /// calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
     pub fn is_in_touch(&self, core: &Core, now: Micros) -> bool {
         let fixed = core.tuning.resend_timeout_us;
-        self.lease.is_in_touch(now, Micros(fixed * 2)) || core.is_alone() || {
-            let timeouts = self.prompt(core).iter().map(|member| core.resend_timeout(member, 1).0);
-            self.lease.is_in_touch(now, Micros(timeouts.max().unwrap_or(fixed) * 2))
+        if self.lease.is_in_touch(now, Micros(fixed * 2)) || core.is_alone() {
+            return true;
         }
+
+        let timeouts = self.prompt(core).iter().map(|member| core.resend_timeout(member, 1).0);
+        let longest = timeouts.max().unwrap_or(fixed);
+        self.lease.is_in_touch(now, Micros(longest * 2))
     }
 
     /// A client is waiting here. If the quorum is out of touch and the next heartbeat is far away,
@@ -274,14 +305,16 @@ impl Leader {
     /// waits an election timeout plus the time of an inquiry (rule R28). With sparse heartbeats,
     /// the time counts only while a reply is expected (rule R30).
     pub fn quorum_lost_at(&self, core: &Core) -> Micros {
+        if !core.tuning.check_quorum || core.is_alone() {
+            return Micros::NEVER;
+        }
+
         let since = if core.tuning.is_sparse() {
             self.waits_since
         } else {
             Some(self.quorum_heard_at(core))
         };
-        let Some(since) = since.filter(|_| core.tuning.check_quorum && !core.is_alone()) else {
-            return Micros::NEVER;
-        };
+        let Some(since) = since else { return Micros::NEVER };
         since + core.tuning.election_timeout_min() + core.asking_everyone_takes()
     }
 
@@ -297,16 +330,17 @@ impl Leader {
         if !core.tuning.check_quorum || core.tuning.inquiries == 0 || is_enough || core.is_alone() {
             return Micros::NEVER;
         }
+
         if times > 0 {
             return asked_at + core.everyone_gap();
         }
+
+        let timeout = core.tuning.election_timeout_min();
         if core.tuning.is_sparse() {
-            let timeout = core.tuning.election_timeout_min();
-            let at = |since: Micros| (since + timeout).min(lost_at - Micros(timeout.0 / 2));
-            self.waits_since.map_or(Micros::NEVER, at)
+            let Some(since) = self.waits_since else { return Micros::NEVER };
+            (since + timeout).min(lost_at - Micros(timeout.0 / 2))
         } else {
             // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.
-            let timeout = core.tuning.election_timeout_min();
             self.quorum_heard_at(core) + timeout - core.tuning.resend_timeout()
         }
     }

@@ -21,11 +21,13 @@ impl Leader {
     pub fn propose(&mut self, context: &mut Context<'_>, command: Arc<[u8]>) -> Index {
         let index = append(context, command);
         let due = self.lingering.add(context.core.tuning.linger_rule(), context.now);
+
         if !self.is_window_full(context.core) {
             // A new entry does not delay a batch that is already due.
             let overdue = self.flush_at.filter(|at| *at <= context.now);
             self.flush_at = Some(overdue.unwrap_or(due));
         }
+
         self.waits_since.get_or_insert(context.now);
         self.worked_at = context.now;
         index
@@ -58,9 +60,11 @@ impl Leader {
                 break;
             }
         }
+
         if self.batched_through == last {
             *self.preferred = MemberSet::EMPTY;
         }
+
         // Blocked or done. An answer, or the next proposal, sets the time again.
         self.flush_at = None;
         self.lingering.clear();
@@ -72,6 +76,7 @@ impl Leader {
         let most = self.batched_through + core.tuning.batch_most_entries;
         let end = core.log.last_index().min(most);
         let end = core.log.cut(self.batched_through + 1, end, core.tuning.batch_most_bytes);
+
         let round = self.rounds.newest + 1;
         let prompt = self.prompt(core);
         let mut quorum = self.choose_quorum(core, prompt, end);
@@ -80,17 +85,17 @@ impl Leader {
             self.make_room(context, &quorum);
             quorum = self.choose_quorum(context.core, prompt, end);
         }
-        let core = &context.core;
-        let is_quorum = quorum.len() >= core.others_needed();
-        if is_quorum {
-            self.mark_slow(context, prompt, &quorum);
-            self.send_batch(context, end, &quorum);
-            self.expect_answers(context, prompt, round, quorum.into_iter().collect());
-        } else {
+
+        if quorum.len() < context.core.others_needed() {
             context.mark(Mark::BatchWithoutQuorum);
             self.make_room(context, &quorum);
+            return false;
         }
-        is_quorum
+
+        self.mark_slow(context, prompt, &quorum);
+        self.send_batch(context, end, &quorum);
+        self.expect_answers(context, prompt, round, quorum.into_iter().collect());
+        true
     }
 
     /// Chooses the receivers of the batch up to `end`. These are the next f followers in the
@@ -98,13 +103,16 @@ impl Leader {
     /// healthy followers. A follower that lacks more than one append is left out until it has
     /// caught up.
     pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
-        let fits = |member: &Member| {
+        let mut quorum = Vec::new();
+        for member in self.healthy(core).iter() {
             let next = self.progress[member.rank()].next;
             let is_one_append = next > self.batched_through
                 || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes;
-            is_one_append && self.has_room(core, *member)
-        };
-        let mut quorum: Vec<Member> = self.healthy(core).iter().filter(fits).collect();
+            if is_one_append && self.has_room(core, member) {
+                quorum.push(member);
+            }
+        }
+
         quorum.sort_by_key(|member| self.turn(prompt, *member));
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
@@ -120,6 +128,7 @@ impl Leader {
         self.batched_through = end;
         self.batches.push_back(end);
         context.emit(Event::BatchSent { first, last: end });
+
         let everyone = context.core.tuning.fan_out == FanOut::Broadcast;
         let length = if everyone {
             quorum.len()
@@ -128,11 +137,14 @@ impl Leader {
         } else {
             self.chain_length(context.core)
         };
+
         let chains = quorum.len().div_ceil(length);
         for chain in 0..chains {
             let from = quorum.len() * chain / chains;
             let to = quorum.len() * (chain + 1) / chains;
             let hops = &quorum[from..to];
+
+            // One append serves the whole chain, so it begins at the hop that lacks the most.
             let start = hops.iter().map(|hop| self.progress[hop.rank()].next).min();
             let route = if everyone { None } else { Route::through(hops) };
             let what = AppendPlan {
@@ -153,6 +165,7 @@ impl Leader {
         if core.tuning.fan_out != FanOut::Chain {
             return 1;
         }
+
         let length = match core.tuning.chain_length as usize {
             0 => core.others_needed(),
             length => length.min(core.others_needed()),
@@ -173,11 +186,13 @@ impl Leader {
         let AppendPlan { route, first, last, cause, wants_answer, question } =
             self.without_repeats(context.core, what);
         let Context { core, now, out } = context;
+
         // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
         // leader then lost that entry in a crash, two members could never elect another.
         let is_outside = route.first().is_some_and(|to| core.is_outside(to));
         let gets_only_committed = is_outside && core.policies.caller_decides_members();
         let last = if gets_only_committed { last.min(core.commit) } else { last };
+
         // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
         let first = first.max(core.snapshot_through() + 1);
         let last = if first <= last {
@@ -187,6 +202,7 @@ impl Leader {
         } else {
             first - 1
         };
+
         let members = if route.is_empty() { core.others() } else { route.members() };
         let hops = route.len().max(1);
         // Resent entries also count as load.
@@ -194,13 +210,15 @@ impl Leader {
         let promise =
             if is_load { core.tuning.promise_under_load() } else { core.tuning.promise() };
         let round = self.rounds.begin(*now, core.tuning.lease(promise), members, hops);
-        let timeout = |member| self.stated_timeout(core, member, cause);
-        let election_timeout = members.iter().map(timeout).min().unwrap_or_default();
+
+        let timeouts = members.iter().map(|member| self.stated_timeout(core, member, cause));
+        let election_timeout = timeouts.min().unwrap_or_default();
         // Without a stated timeout a follower uses its own, which is as long as the leader's.
         let timeout_by = match election_timeout {
             Micros(0) => core.tuning.election_timeout_min(),
             told => told,
         };
+
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
             // A datagram to everyone reaches suspects too, but their answers are not waited for.
@@ -210,6 +228,7 @@ impl Leader {
             progress.sent(Leg { round, hops, place }, first, awaited, *now);
             progress.told_commit = core.commit;
             progress.tell_timeout(round, timeout_by);
+
             if core.policies.has_streams() {
                 let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
                 progress.stream.on_sent(last, bytes, awaited);
@@ -219,12 +238,16 @@ impl Leader {
                 progress.next = progress.next.max(last + 1);
             }
         }
+
         // The leader is one of the quorum that its lease counts, so it promises too (rule R7).
         core.promise(*now, promise);
+
+        // Only the leader can measure the network, so it advises its followers (rule R29).
         let loss_ppm = self.stated_loss(core);
         core.told_loss_ppm = Some(loss_ppm);
         let round_trip = self.stated_round_trip(core);
         core.take_round_trip(round_trip);
+
         let append = Append {
             term: core.term,
             leader: core.me,
@@ -257,11 +280,15 @@ impl Leader {
     /// resend timeout covers it (rule R29). Followers need it for an election, because they have
     /// not measured the links between them.
     pub fn stated_round_trip(&self, core: &Core) -> Micros {
-        let trip = |member: Member| {
-            let known = core.round_trips[member.rank()].smoothed();
-            known.filter(|_| self.progress[member.rank()].is_healthy())
-        };
-        let longest = core.others().iter().filter_map(trip).max().unwrap_or_default();
+        let mut longest = Micros(0);
+        for member in core.others().iter() {
+            if let Some(round_trip) = core.round_trips[member.rank()].smoothed()
+                && self.progress[member.rank()].is_healthy()
+            {
+                longest = longest.max(round_trip);
+            }
+        }
+
         let is_told = longest > SHORTEST_RESEND && core.tuning.resend_from == ResendFrom::RoundTrip;
         if is_told { longest } else { Micros(0) }
     }
@@ -321,6 +348,7 @@ impl Leader {
             } else {
                 progress.awaiting.is_none()
             };
+
             if may_send && progress.next <= self.batched_through {
                 context.mark(Mark::BacklogSentFirst);
                 self.send_append_to(context, member, Cause::CatchUp, true);
@@ -328,8 +356,8 @@ impl Leader {
         }
     }
 
-    /// Sends entries to those outside the quorums that lag too far: one append at a time, or as
-    /// many as a stream's window takes.
+    /// Sends entries to the followers outside the quorums that lag too far: one append at a time,
+    /// or as many as a stream's window takes.
     pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
         if context.core.policies.has_streams() {
             for member in context.core.others().iter() {
@@ -337,6 +365,7 @@ impl Leader {
             }
             return;
         }
+
         for member in self.healthy(context.core).iter() {
             let progress = &self.progress[member.rank()];
             if progress.awaiting.is_none() && self.lags(context.core, member) {
@@ -350,10 +379,12 @@ impl Leader {
     pub fn lags(&self, core: &Core, member: Member) -> bool {
         let next = self.progress[member.rank()].next;
         let lag = (self.batched_through + 1).saturating_sub(next);
-        lag > core.tuning.lag_most_entries
-            || (lag > 0
-                && core.log.encoded_bytes(next, self.batched_through)
-                    > core.tuning.batch_most_bytes / 2)
+        if lag > core.tuning.lag_most_entries {
+            return true;
+        }
+
+        let most_bytes = core.tuning.batch_most_bytes / 2;
+        lag > 0 && core.log.encoded_bytes(next, self.batched_through) > most_bytes
     }
 
     /// Sends `member` the commit index and the entries up to `last` that it lacks.
@@ -375,6 +406,7 @@ impl Leader {
         if !std::mem::take(&mut self.commit_unannounced) {
             return;
         }
+
         for member in self.healthy(context.core).iter() {
             if self.progress[member.rank()].told_commit < context.core.commit {
                 self.send_append_to(context, member, Cause::Commit, true);
