@@ -32,16 +32,17 @@ const fn limit_of(balance: &Balance) -> Limit {
     (balance.resource, balance.allowed)
 }
 
-/// Names the one of the `settings` that keeps writes from waiting longer than `wait`.
+/// Advice that names the setting which keeps writes from waiting longer than `wait`.
 fn remedy_for_wait(wait: Micros, settings: &Settings) -> &'static str {
     // A write may wait for half of the latency goal, and for about a quarter of the timeout.
     let suits_latency = 2 * wait.0 < settings.latency_goal.0;
     let is_near_timeout = 5 * wait.0 >= settings.election_timeout.0;
+
     if wait >= Budget::MAX_WAIT {
         "Raise the budget, because no setting lets writes wait longer."
     } else if wait == settings.goals.batch_wait && wait > Micros(0) {
         "Raise the budget, or let writes wait longer by removing `--batch-wait`."
-    } else if !(suits_latency && is_near_timeout) {
+    } else if !suits_latency || !is_near_timeout {
         "Raise the budget, or let writes wait longer with `--latency-goal`."
     } else if settings.goals.failover.is_some() {
         "Raise the budget, or let writes wait longer with `--failover-goal`."
@@ -80,16 +81,22 @@ fn count_in(slice: &Slice, resource: Resource) -> u64 {
     }
 }
 
+/// The rate at which `member` has spent `resource` in `period`; `None` if it has no slice there.
+fn rate_of(member: &MemberHistory, period: Period, resource: Resource) -> Option<f64> {
+    let slices = member.during(period);
+    let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
+    let count: f64 = slices.iter().map(|slice| count_in(slice, resource) as f64).sum();
+    (seconds > 0.0).then(|| count / seconds * resource.seconds())
+}
+
 /// What the cluster has spent of `resource` in `period`; `None` if no member remembers that.
 pub fn spending(evidence: &Evidence, period: Period, resource: Resource) -> Option<f64> {
-    let of_member = |member: &MemberHistory| {
-        let slices = member.during(period);
-        let seconds: f64 = slices.iter().map(|slice| slice.period.seconds()).sum();
-        let count: f64 = slices.iter().map(|slice| count_in(slice, resource) as f64).sum();
-        (seconds > 0.0).then(|| count / seconds * resource.seconds())
-    };
-    let rates = evidence.members.iter().filter_map(of_member);
-    if resource == Resource::Bytes { rates.reduce(f64::max) } else { rates.reduce(|a, b| a + b) }
+    let rates = evidence.members.iter().filter_map(|member| rate_of(member, period, resource));
+    match resource {
+        // The limit on bytes holds for each disk, so the busiest disk counts.
+        Resource::Bytes => rates.reduce(f64::max),
+        Resource::Messages | Resource::Syncs => rates.reduce(|sum, rate| sum + rate),
+    }
 }
 
 /// The longest time for which a leader let writes wait in `period`.
@@ -101,9 +108,9 @@ pub fn batch_wait_us(evidence: &Evidence, period: Period) -> u64 {
 /// Something that a leader has said about the budget.
 #[derive(Clone, Debug, Serialize)]
 pub struct NewsRow {
-    /// When, in Unix microseconds.
+    /// The time of the news, in Unix microseconds.
     pub at_us: u64,
-    /// That leader.
+    /// The leader's name.
     pub member: String,
     /// A `decision` or an `outlook`.
     #[serde(flatten)]
@@ -118,6 +125,7 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
             let Event::Budget { news } = *event else { continue };
             match news {
                 BudgetNews::Decision(it) if it.measured_saving.is_some() => {
+                    // The measurement repeats an earlier decision, and replaces that row's news.
                     let writes_per_second = (it.writes_per_second.0, None);
                     let made = BudgetDecision { measured_saving: None, writes_per_second, ..it };
                     let made = BudgetNews::Decision(made);
@@ -129,6 +137,7 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
             }
         }
     }
+
     rows.sort_by_key(|row| row.at_us);
     rows
 }
@@ -136,7 +145,7 @@ pub fn news(evidence: &Evidence, period: Period) -> Vec<NewsRow> {
 /// A part of the report's period.
 #[derive(Clone, Debug, Serialize)]
 pub struct Step {
-    /// That part.
+    /// The time that the step covers.
     pub period: Period,
     /// What was spent, in the order of [`Keeping::limits`]; `None` for a limit not in force.
     pub spent: Vec<Option<f64>>,
@@ -176,6 +185,7 @@ fn total(all: &[Observation], resource: Resource) -> f64 {
     let written_by = |one: &Observation| {
         all.iter().filter(|it| it.rank == one.rank).map(|it| it.spent.bytes_written).sum::<u64>()
     };
+
     let count = match resource {
         Resource::Messages => totals.sent.iter().map(|row| row.messages).sum(),
         Resource::Syncs => totals.spent.syncs,
@@ -221,16 +231,23 @@ fn steps(evidence: &Evidence, period: Period, limits: &[(Limit, Vec<Period>)]) -
     let Some(known) = slices.map(|slice| slice.period).reduce(Period::joined) else {
         return Vec::new();
     };
+
     let count = (known.length().0 / SHORTEST_STEP.0).clamp(1, MAX_STEPS);
-    let start = |place| known.from + Micros(known.length().0.div_ceil(count).saturating_mul(place));
-    let step = |place| {
-        let period = Period::new(start(place), start(place + 1));
-        let spent = limits
-            .iter()
-            .map(|((resource, _), periods)| spending_within(evidence, period, periods, *resource));
-        Step { period, spent: spent.collect(), batch_wait_us: batch_wait_us(evidence, period) }
-    };
-    (0..count).map(step).collect()
+    let length = known.length().0.div_ceil(count);
+
+    let mut steps = Vec::new();
+    for place in 0..count {
+        let from = known.from + Micros(length.saturating_mul(place));
+        let until = known.from + Micros(length.saturating_mul(place + 1));
+        let period = Period::new(from, until);
+
+        let mut spent = Vec::new();
+        for ((resource, _), periods) in limits {
+            spent.push(spending_within(evidence, period, periods, *resource));
+        }
+        steps.push(Step { period, spent, batch_wait_us: batch_wait_us(evidence, period) });
+    }
+    steps
 }
 
 /// The month, the day and the time, without the year and the zone.
@@ -245,8 +262,10 @@ fn spender(rows: &[Share], resource: Resource) -> Option<(&Share, String)> {
         Resource::Syncs => row.syncs,
         Resource::Bytes => row.bytes_written,
     };
+
     let top = rows.iter().max_by(|one, other| spent(one).total_cmp(&spent(other)))?;
-    (spent(top) > 0.0).then(|| (top, percent(spent(top) / rows.iter().map(spent).sum::<f64>())))
+    let total: f64 = rows.iter().map(spent).sum();
+    (spent(top) > 0.0).then(|| (top, percent(spent(top) / total)))
 }
 
 impl Keeping {
@@ -300,7 +319,10 @@ impl Keeping {
         prefixes: &[Share],
         settings: &Settings,
     ) -> Vec<Finding> {
-        let finding = |balance: &Balance| {
+        let mut findings = Vec::new();
+        for balance in &self.limits {
+            let Some(shortfall) = balance.shortfall else { continue };
+
             let outlook = outlook_words(balance);
             let mut words = if self.unmet_now.contains(&limit_of(balance)) {
                 capital(&outlook) + "."
@@ -308,18 +330,17 @@ impl Keeping {
                 format!("This is over, but for a while the leader said: {outlook}.")
             };
             for (kind, rows) in [("client", clients), ("prefix", prefixes)] {
-                if let Some((row, share)) =
-                    spender(rows, balance.resource).filter(|it| it.0.is_named())
+                if let Some((row, share)) = spender(rows, balance.resource)
+                    && row.is_named()
                 {
                     words += &format!(" The {kind} {} spends {share}.", row.name);
                 }
             }
-            if let Some(shortfall) = balance.shortfall {
-                words += &format!(" {}", remedy(shortfall.obstacle, balance.resource, settings));
-            }
-            Finding::new("budget_not_met", words)
-        };
-        self.limits.iter().filter(|it| it.shortfall.is_some()).map(finding).collect()
+            words += &format!(" {}", remedy(shortfall.obstacle, balance.resource, settings));
+
+            findings.push(Finding::new("budget_not_met", words));
+        }
+        findings
     }
 
     /// Explains why a limit does not cover the whole period, if the budget has changed.
@@ -336,35 +357,42 @@ impl Keeping {
         self.news.last().map(NewsRow::line)
     }
 
+    /// The row of `step` in the table over time.
+    fn cells(&self, step: &Step) -> Vec<String> {
+        let mut cells = vec![short_time(step.period.from)];
+        for (&Balance { resource, allowed, .. }, spent) in self.limits.iter().zip(&step.spent) {
+            let allowed = amount(resource, allowed);
+            cells.push(match *spent {
+                Some(spent) => format!("{} of {allowed}", amount(resource, spent)),
+                None => "-".into(),
+            });
+        }
+
+        let wait = step.batch_wait_us;
+        cells.push(if wait > 0 { time(wait as f64) } else { "-".into() });
+        cells
+    }
+
     /// The spending beside the limits and the decisions, step by step.
     pub(super) fn document(&self) -> Vec<Block> {
         if self.steps.is_empty() {
             return Vec::new();
         }
-        let row = |step: &Step| {
-            let mut cells = vec![short_time(step.period.from)];
-            for (&Balance { resource, allowed, .. }, spent) in self.limits.iter().zip(&step.spent) {
-                let allowed = amount(resource, allowed);
-                cells.push(
-                    spent.map_or("-".into(), |it| format!("{} of {allowed}", amount(resource, it))),
-                );
-            }
-            let wait = step.batch_wait_us;
-            cells.push(if wait > 0 { time(wait as f64) } else { "-".into() });
-            cells
-        };
+
         let units = self.limits.iter().map(|it| match it.resource {
             Resource::Messages => "messages/s",
             Resource::Syncs => "syncs/s",
             Resource::Bytes => "busiest disk/day",
         });
         let head = Vec::from_iter(["from (UTC)"].into_iter().chain(units).chain(["max. wait"]));
-        let rows = self.steps.iter().map(row).collect();
+        let rows = self.steps.iter().map(|step| self.cells(step)).collect();
         let mut blocks = vec![heading("The budget over time"), table(&head, 1, rows)];
+
         if self.lacks_voter {
             let caveat = "This report lacks a voter, so the cluster has spent more than it shows.";
             blocks.push(Block::Paragraph(caveat.to_owned()));
         }
+
         let latest = &self.news[self.news.len().saturating_sub(SHOWN_DECISIONS)..];
         if !latest.is_empty() {
             blocks.push(Block::List(latest.iter().map(NewsRow::line).collect()));

@@ -27,17 +27,17 @@ const CLEAR_GROWTH: Percent = Percent(5);
 struct Pile {
     stock: Stock,
     kind: Kind,
-    /// What they are.
+    /// The name of the things in the pile, in the plural.
     things: &'static str,
     height: Height,
-    /// The flag that sets their limit.
+    /// The flag that sets the pile's limit.
     flag: Option<&'static str>,
-    /// What a client does to get one more, if the history counts that.
+    /// The operation by which a client adds to the pile, if the history counts it.
     action: Option<Operation>,
-    /// What clients get at the limit.
+    /// The errors that clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
-    /// The trouble and the advice if no client has much of it.
+    /// The trouble and the advice if no client holds much of the pile.
     spread: (Kind, &'static str),
 }
 
@@ -95,7 +95,7 @@ const PILES: [Pile; 4] = [
     },
 ];
 
-/// Who was granted the most leases in `period`. No member knows who holds one.
+/// The client that was granted the most leases in `period`. No member knows who holds one.
 pub fn lease_holder(context: &Context, period: Period) -> Option<Holder> {
     let sources = context.sum(period).sources;
     let grants = sources.into_iter().filter(|source| source.operation == Operation::LeaseGrant);
@@ -116,15 +116,16 @@ fn are_renewed(context: &Context, leases: u64, period: Period) -> bool {
 /// A pile at its highest in the period.
 struct Peak<'a> {
     level: &'a Level,
-    /// When it was high, or growing.
+    /// The time in which the pile was high, or growing.
     period: Period,
-    /// Its growth, if that lasted to the end of that time.
+    /// The pile's growth, if that lasted to the end of `period`.
     growth: Option<Growth>,
     holder: Option<Holder>,
-    /// Whether many clients hold it, and none a large part.
+    /// Whether many clients hold the pile, and none a large part.
     is_spread: bool,
     is_nearly_full: bool,
-    /// How many new ones its holder takes in a second, if only their ends keep it from growing.
+    /// The number of things that the holder adds in a second, if the pile stays level only because
+    /// older things end.
     inflow: Option<f64>,
 }
 

@@ -25,31 +25,32 @@ const MAX_JSON_BYTES: u64 = 256 << 20;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MemberHistory {
-    /// Its name, its role and its settings, as they were last. The counts are empty.
+    /// The member's latest name, role and settings. The counts are empty.
     pub state: Observation,
-    /// The version of its program.
+    /// The version of the member's program.
     pub version: String,
     /// A request that takes longer than this is slow.
     pub latency_goal: Micros,
-    /// Within how long it compacts the history by itself, if it does.
+    /// The time within which the member compacts the history by itself, if it does.
     pub compacts_within: Option<Micros>,
-    /// Whether it takes clients only on loopback, although it advertises another address.
+    /// Whether the member takes clients only on loopback, although it advertises another address.
     pub is_only_local: bool,
-    /// Its limit on open files, if that allows fewer connections than `--max-connections`.
+    /// The limit on open files, if that allows fewer connections than `--max-connections`.
     pub open_files: Option<u64>,
-    /// The time on the clock of its slices when it handed them out.
+    /// The time on the clock of the slices when the member handed them out.
     pub now: Micros,
-    /// How far its machine's time of day is ahead of the reader's, in microseconds.
+    /// How far the member's time of day is ahead of the reader's, in microseconds.
     pub clock_ahead_us: i64,
     /// When a client last suffered before these slices.
     pub suffered_before: Option<Micros>,
-    /// When it last sent a whole backup.
+    /// When the member last sent a whole backup.
     pub last_backup: Option<Micros>,
     /// The limits by prefix.
     pub prefix_limits: Vec<PrefixLimit>,
-    /// Its next process compares this count, to learn whether it was killed.
+    /// The machine's count of kills. The next process compares it, to learn whether this process
+    /// was killed.
     pub machine_kills: Option<MachineKills>,
-    /// Its slices, in order. It did not run in a gap, or has lost that part in a crash.
+    /// The slices, in order. In a gap the member did not run, or a crash has lost that part.
     pub slices: Vec<Slice>,
 }
 
@@ -67,16 +68,29 @@ impl MemberHistory {
     /// Moves all times to the reader's clock, on which the member answered during `asked`.
     pub fn align(&mut self, asked: Period) {
         let shift = self.now.clamp(asked.from, asked.until).0 as i64 - self.now.0 as i64;
-        let moved = |time: &mut Micros| time.0 = time.0.saturating_add_signed(shift);
         self.clock_ahead_us -= shift;
-        moved(&mut self.now);
-        self.suffered_before.iter_mut().for_each(moved);
-        self.last_backup.iter_mut().for_each(moved);
-        for slice in &mut self.slices {
-            moved(&mut slice.period.from);
-            moved(&mut slice.period.until);
-            slice.events.iter_mut().for_each(|(at, _)| moved(at));
+
+        let move_time = |time: &mut Micros| time.0 = time.0.saturating_add_signed(shift);
+        move_time(&mut self.now);
+        if let Some(at) = &mut self.suffered_before {
+            move_time(at);
         }
+        if let Some(at) = &mut self.last_backup {
+            move_time(at);
+        }
+
+        for slice in &mut self.slices {
+            move_time(&mut slice.period.from);
+            move_time(&mut slice.period.until);
+            for (at, _) in &mut slice.events {
+                move_time(at);
+            }
+        }
+    }
+
+    /// Whether the times of the slices never go back.
+    fn is_in_order(&self) -> bool {
+        self.slices.iter().flat_map(|slice| [slice.period.from, slice.period.until]).is_sorted()
     }
 }
 
@@ -84,7 +98,7 @@ impl MemberHistory {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Absent {
-    /// Its rank.
+    /// The member's rank.
     pub rank: u8,
     /// What the attempt ended with.
     pub reason: String,
@@ -104,9 +118,9 @@ pub struct Evidence {
     pub dead_endpoints: Vec<String>,
     /// Whether the members were running, so that their states are those at the end.
     pub is_live: bool,
-    /// The period that it was fetched for. Its slices begin earlier, for comparison.
+    /// The period that the evidence was fetched for. The slices begin earlier, for comparison.
     pub asked: Option<Period>,
-    /// Why it is incomplete.
+    /// The reasons why the evidence is incomplete.
     pub problems: Vec<String>,
     /// Set if the cluster is etcd.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,12 +148,13 @@ impl Evidence {
 
     /// The member whose list of members and settings count: the leader, or else the latest.
     pub fn authority(&self) -> Option<&MemberHistory> {
-        // A member that was forced to go on alone leads too.
-        let led = |member: &MemberHistory| {
-            (self.is_live && member.state.is_leader).then_some(member.state.members.len())
-        };
-        let is_member = |member: &MemberHistory| member.state.rank != Etcd::SNAPSHOT_RANK;
-        self.members.iter().max_by_key(|member| (is_member(member), led(member), member.now))
+        self.members.iter().max_by_key(|member| {
+            let is_member = member.state.rank != Etcd::SNAPSHOT_RANK;
+            // A member that was forced to go on alone leads too, so the larger cluster wins.
+            let leads = self.is_live && member.state.is_leader;
+            let led_members = leads.then_some(member.state.members.len());
+            (is_member, led_members, member.now)
+        })
     }
 
     /// When each member saw a removal, and the rank and the name of the removed one.
@@ -157,6 +172,7 @@ impl Evidence {
         if let Some(knower) = knowers.find(|member| member.state.members.contains_key(&rank)) {
             return knower.state.name_of(rank);
         }
+
         let removal = self.removals().filter(|(_, removed, _)| *removed == rank).last();
         removal.map_or("a former member", |(.., name)| name).to_owned()
     }
@@ -166,16 +182,18 @@ impl Evidence {
         let version = if self.etcd.is_some() { VERSION } else { 1 };
         let saved = Saved { laconic_evidence: version, evidence: self };
         let json = serde_json::to_vec(&saved).expect("its maps have simple keys");
+
         let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(&json).and_then(|()| encoder.finish()).expect("memory has room")
     }
 
-    /// Reads such a file, also after it was unpacked.
+    /// Reads a file that [`Evidence::encode`] has made, also after it was unpacked.
     ///
     /// # Errors
-    /// Why it is none, in words.
+    /// The reason why `input` is no such file, in words.
     pub fn decode(mut input: impl io::BufRead) -> Result<Evidence, String> {
         const FOREIGN: &str = "not a file of `laconic doctor --out`";
+
         let is_packed = input.fill_buf().map_err(|it| it.to_string())?.starts_with(&GZIP_MAGIC);
         let input: Box<dyn Read> =
             if is_packed { Box::new(MultiGzDecoder::new(input)) } else { Box::new(input) };
@@ -184,6 +202,7 @@ impl Evidence {
         read.map_err(|error| format!("cannot be read to its end: {error}"))?;
         let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&json);
 
+        // The version is read alone, because the rest of a later format may not parse.
         #[derive(Deserialize)]
         struct Head {
             laconic_evidence: u32,
@@ -192,13 +211,10 @@ impl Evidence {
         if head.laconic_evidence > VERSION {
             return Err("was saved by a later version of Laconic".to_owned());
         }
+
         let evidence: Evidence =
             serde_json::from_slice(json).map_err(|error| format!("{FOREIGN}: {error}"))?;
-        let is_in_order = |member: &MemberHistory| {
-            let times = member.slices.iter().flat_map(|it| [it.period.from, it.period.until]);
-            times.is_sorted()
-        };
-        if evidence.members.is_empty() || !evidence.members.iter().all(is_in_order) {
+        if evidence.members.is_empty() || !evidence.members.iter().all(MemberHistory::is_in_order) {
             return Err(format!("{FOREIGN}: it has no members, or their times go back"));
         }
         Ok(evidence)

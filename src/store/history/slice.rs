@@ -33,7 +33,7 @@ pub fn bucket(time: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Wait {
-    /// Its turn.
+    /// The request's turn in a queue.
     Queue,
     /// The leader's answer, or an election.
     Leader,
@@ -43,7 +43,7 @@ pub enum Wait {
     Follower(u8),
     /// Any quorum.
     Quorum,
-    /// The entries before it.
+    /// The entries that must be applied before the request.
     Apply,
     /// Reading keys.
     Read,
@@ -56,16 +56,16 @@ pub enum Wait {
 /// The slow requests that waited for the same thing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowRequests {
-    /// That thing.
+    /// The thing that the requests waited for.
     pub wait: Wait,
-    /// How many.
+    /// The number of requests.
     pub count: u64,
-    /// The time of the slowest.
+    /// The time of the slowest request.
     pub longest_us: u64,
 }
 
 impl SlowRequests {
-    /// Adds these to the row with the same wait, or to a new row.
+    /// Adds these requests to the row with the same wait, or to a new row.
     pub fn add_to(self, rows: &mut Vec<SlowRequests>) {
         match rows.iter_mut().find(|row| row.wait == self.wait) {
             Some(row) => {
@@ -100,24 +100,24 @@ impl StatedBudget {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Slice {
-    /// That period.
+    /// The period that the slice covers.
     pub period: Period,
-    /// All requests that ended in it.
+    /// All requests that ended in the period.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub total: Tally,
-    /// How many took up to each time, and longer than the time before.
+    /// The number of requests in each bucket of latency, by the bucket's upper end.
     #[serde(skip_serializing_if = "is_default")]
     pub latencies: BTreeMap<u64, u64>,
-    /// Those that took longer than the latency goal.
+    /// The requests that took longer than the latency goal.
     #[serde(skip_serializing_if = "is_default")]
     pub slow: Vec<SlowRequests>,
-    /// Those that failed, and the connections that were rejected.
+    /// The requests that failed, and the connections that were rejected.
     #[serde(skip_serializing_if = "is_default")]
     pub errors: Vec<Failures>,
     /// The watch streams that were late.
     #[serde(skip_serializing_if = "is_default")]
     pub late: Vec<LateStream>,
-    /// The locks of its clients that others have long waited for.
+    /// The locks of this member's clients that other clients have long waited for.
     #[serde(skip_serializing_if = "is_default")]
     pub locks: Vec<HeldLock>,
     /// The kernel's figures for the addresses of clients whose network was slow, full or lossy.
@@ -142,33 +142,33 @@ pub struct Slice {
     /// What the member has spent.
     #[serde(serialize_with = "Spent::without_zeros")]
     pub spent: Spent,
-    /// The messages that it has sent.
+    /// The messages that the member has sent.
     #[serde(skip_serializing_if = "is_default")]
     pub sent: Vec<Sent>,
-    /// Its place in the cluster.
+    /// The member's place in the cluster.
     pub standing: Standing,
-    /// Whether it got to run.
+    /// The figures that show whether the process got to run.
     pub processor: Processor,
-    /// The writes of its log, each with its sync.
+    /// The writes of the log, each with its sync.
     pub syncs: Work,
-    /// The rest about its disk.
+    /// The disk's reads, and whether the member lacks room or its folder.
     pub disk: Disk,
-    /// Its jobs that apply entries.
+    /// The jobs that apply entries.
     pub applying: Work,
-    /// Its connection to each other rank.
+    /// The connection to each other rank.
     pub links: BTreeMap<u8, Link>,
     /// What can pile up or run out.
     pub levels: BTreeMap<Stock, Level>,
-    /// The member's budget at that time. Versions up to 0.4.0 did not record it.
+    /// The member's budget in the period. Versions up to 0.4.0 did not record it.
     #[serde(skip_serializing_if = "is_default")]
     pub budget: Option<StatedBudget>,
-    /// Its events, oldest first.
+    /// The member's events, oldest first.
     #[serde(skip_serializing_if = "is_default")]
     pub events: Vec<(Micros, Event)>,
 }
 
 impl Slice {
-    /// One slice for all of these. Its lists can be longer than a history keeps them.
+    /// The sum of `slices`. Its lists can be longer than a history keeps them.
     pub fn sum<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Slice {
         let mut slices = slices.into_iter();
         let mut sum = slices.next().cloned().unwrap_or_default();
@@ -179,7 +179,8 @@ impl Slice {
     }
 
     /// A slice that has only the event of a start, and ends where the first real slice will begin.
-    /// It stands in the file until that real slice is saved, so that an early crash leaves a trace.
+    /// The marker stands in the file until that real slice is saved, so that an early crash leaves
+    /// a trace.
     pub fn start_marker(until: Micros, started: Event) -> Slice {
         let period = Period::new(until.since(Micros(1)), until);
         Slice { period, events: vec![(period.from, started)], ..Slice::default() }
@@ -192,17 +193,39 @@ impl Slice {
 
     fn merge(&mut self, later: &Slice) {
         self.period = self.period.joined(later.period);
+        self.merge_requests(later);
+        self.merge_tables(later);
+        self.merge_resources(later);
+        self.events.extend(later.events.iter().cloned());
+    }
+
+    fn merge_requests(&mut self, later: &Slice) {
         self.total.add(&later.total);
         for (limit, count) in &later.latencies {
             *self.latencies.entry(*limit).or_default() += count;
         }
-        later.slow.iter().for_each(|row| row.add_to(&mut self.slow));
-        later.errors.iter().for_each(|row| row.clone().add_to(&mut self.errors));
-        later.late.iter().for_each(|row| row.clone().add_to(&mut self.late));
-        later.locks.iter().for_each(|row| row.clone().add_to(&mut self.locks));
-        for (own, added) in self.tables_mut().into_iter().zip(later.tables()) {
-            added.iter().for_each(|row| row.add_to(own));
+
+        for row in &later.slow {
+            row.add_to(&mut self.slow);
         }
+        for row in &later.errors {
+            row.clone().add_to(&mut self.errors);
+        }
+        for row in &later.late {
+            row.clone().add_to(&mut self.late);
+        }
+        for row in &later.locks {
+            row.clone().add_to(&mut self.locks);
+        }
+    }
+
+    fn merge_tables(&mut self, later: &Slice) {
+        for (own, added) in self.tables_mut().into_iter().zip(later.tables()) {
+            for row in added {
+                row.add_to(own);
+            }
+        }
+
         // Each addition searches its list, so endless names must not make that long.
         if self.sources.len() > 2 * SUMMED_ROWS {
             Use::fold_smallest(&mut self.sources, SUMMED_ROWS);
@@ -210,14 +233,21 @@ impl Slice {
         for rows in self.tables_mut().into_iter().filter(|rows| rows.len() > 2 * SUMMED_ROWS) {
             Use::keep_largest(rows, SUMMED_ROWS);
         }
+    }
+
+    fn merge_resources(&mut self, later: &Slice) {
         self.spent.add(&later.spent);
-        later.sent.iter().for_each(|row| row.clone().add_to(&mut self.sent));
+        for row in &later.sent {
+            row.clone().add_to(&mut self.sent);
+        }
         self.budget = later.budget.or(self.budget);
+
         self.standing.merge(&later.standing);
         self.processor.merge(&later.processor);
         self.syncs.merge(&later.syncs);
         self.disk.merge(&later.disk);
         self.applying.merge(&later.applying);
+
         for (rank, link) in &later.links {
             self.links.entry(*rank).or_default().merge(link);
         }
@@ -227,7 +257,6 @@ impl Slice {
         for (stock, level) in &later.levels {
             self.levels.entry(*stock).or_default().merge(level);
         }
-        self.events.extend(later.events.iter().cloned());
     }
 
     const fn tables(&self) -> [&Vec<Use>; 5] {
@@ -257,11 +286,14 @@ impl Slice {
         let mut links = Vec::from_iter(std::mem::take(&mut self.client_links));
         links.sort_by_key(|(_, link)| Reverse(link.tcp_segments));
         self.client_links.extend(links.into_iter().take(4));
+
         Use::keep_largest(&mut self.operations, 16);
         Use::keep_largest(&mut self.clients, 8);
         Use::keep_largest(&mut self.prefixes, 24);
         Use::fold_smallest(&mut self.sources, 12);
         Use::keep_largest(&mut self.keys, 8);
+
+        // The newest events of each kind stay, so they are counted from the end.
         let mut seen = HashMap::new();
         self.events.reverse();
         self.events.retain(|(_, event)| {
@@ -278,7 +310,7 @@ impl Slice {
         is_overdue || !(self.slow.is_empty() && self.errors.is_empty() && self.late.is_empty())
     }
 
-    /// Whether a diagnosis may need to know exactly when this was.
+    /// Whether a diagnosis may need to know the exact time of this slice.
     pub fn is_notable(&self) -> bool {
         let longest = self.processor.longest_pause_us.max(self.syncs.longest_us);
         let has_bad_link = self.links.values().any(|link| link.down_us + link.closes > 0);
@@ -296,14 +328,19 @@ impl Slice {
         self.links.iter().filter(move |(_, link)| is_suspicious(link)).map(|(rank, _)| *rank)
     }
 
-    /// At most three slices for these: the notable time, and the calm before and after it.
+    /// At most three sums of `slices`: the notable time, and the calm before and after it.
     pub fn condense(slices: &[Slice]) -> Vec<Slice> {
         let first = slices.iter().position(Slice::is_notable).unwrap_or(slices.len());
         let end = slices.iter().rposition(Slice::is_notable).map_or(first, |last| last + 1);
-        let parts = [&slices[..first], &slices[first..end], &slices[end..]];
-        let mut sums =
-            Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty()).map(Slice::sum));
-        sums.iter_mut().for_each(Slice::trim);
+
+        let mut sums = Vec::new();
+        for part in [&slices[..first], &slices[first..end], &slices[end..]] {
+            if !part.is_empty() {
+                let mut sum = Slice::sum(part);
+                sum.trim();
+                sums.push(sum);
+            }
+        }
         sums
     }
 
@@ -315,11 +352,14 @@ impl Slice {
     /// The time within which `share` of the requests were answered.
     pub fn latency(&self, share: f64) -> Option<Micros> {
         let wanted = (self.latencies.values().sum::<u64>() as f64 * share).max(1.0);
+
         let mut seen = 0;
-        let enough = self.latencies.iter().find(|(_, count)| {
-            seen += **count;
-            seen as f64 >= wanted
-        });
-        enough.map(|(limit, _)| Micros(*limit))
+        for (limit, count) in &self.latencies {
+            seen += count;
+            if seen as f64 >= wanted {
+                return Some(Micros(*limit));
+            }
+        }
+        None
     }
 }

@@ -103,10 +103,12 @@ impl Watchers {
         if !in_range(&request.key, &request.key, &request.range_end) {
             return refusal(keys, "mvcc: watcher range is empty");
         }
+
         let key_bytes = request.key.len() + request.range_end.len();
         let Some(share) = self.index.key_budget().take(key_bytes) else {
             return refusal(keys, "too many watchers with long keys");
         };
+
         if request.watch_id == 0 {
             request.watch_id = self.free_id();
         } else if self.watchers.contains_key(&request.watch_id) {
@@ -118,6 +120,7 @@ impl Watchers {
             request.start_revision = keys.revision() + 1;
         }
         let first = request.start_revision;
+
         let range = Arc::new(KeyRange::new(&request.key, &request.range_end));
         let trigger = self.index.set(&self.listener, id, &range);
         self.add_due(id, Span { first, last: trigger.after });
@@ -192,18 +195,20 @@ impl Watchers {
     /// The result of [`Watchers::poll_within`], if it takes little time and memory (rule R62).
     pub fn poll_if_quick(&mut self, keys: &Keys, has_room: HasRoom) -> Option<Vec<WatchResponse>> {
         let through = self.collect_hits(keys);
+
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
         // A watcher that is still due catches up, and may read old values from the disk.
         if !self.due.is_empty() || self.hits.len() + ticking > QUICK_WATCHERS {
             return None;
         }
+
         let oldest = self.hits.iter().map(|hit| hit.first).min();
         let is_far_behind = oldest.is_some_and(|first| keys.changes_since(first) > QUICK_CHANGES);
         if is_far_behind {
-            None
-        } else {
-            self.respond(keys, through, Patience::None, has_room).ok()
+            return None;
         }
+
+        self.respond(keys, through, Patience::None, has_room).ok()
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
@@ -222,6 +227,7 @@ impl Watchers {
         has_room: HasRoom,
     ) -> Result<Vec<WatchResponse>, PollError> {
         self.schedule();
+
         let mut responses = Vec::new();
         let mut bytes = 0;
         // Each watcher gets at most one response in a call.
@@ -242,6 +248,7 @@ impl Watchers {
                 // The next poll meets this obstacle first.
                 Err(_) => break,
             };
+
             let may_split = watcher.request.fragment;
             self.served = id;
             if watcher.next > span.last {
@@ -249,6 +256,7 @@ impl Watchers {
             } else {
                 self.due.insert(id, Span { first: span.first.max(watcher.next), ..span });
             }
+
             let Some(response) = response else { continue };
             if response.canceled {
                 self.cancel(keys, id);
@@ -263,6 +271,7 @@ impl Watchers {
                 break;
             }
         }
+
         if responses.is_empty() {
             responses.extend(self.progress(keys, through));
         }
@@ -277,12 +286,16 @@ impl Watchers {
     fn schedule(&mut self) {
         for Hit { id, serial, first } in std::mem::take(&mut self.hits) {
             // The watcher may be cancelled, and another may have its ID.
-            let watcher = self.watchers.get_mut(&id).filter(|it| it.trigger.serial == serial);
-            let Some(watcher) = watcher else { continue };
+            let Some(watcher) = self.watchers.get_mut(&id) else { continue };
+            if watcher.trigger.serial != serial {
+                continue;
+            }
+
             watcher.trigger = self.index.set(&self.listener, id, &watcher.range);
             let span = Span { first: first.max(watcher.next), last: watcher.trigger.after };
             self.add_due(id, span);
         }
+
         if std::mem::take(&mut self.has_ticked) {
             for (id, watcher) in &mut self.watchers {
                 watcher.owes_progress = watcher.request.progress_notify && !watcher.is_active;
@@ -316,6 +329,7 @@ impl Watchers {
         if through < wanted {
             return None;
         }
+
         self.progress_wanted = None;
         Some(response(NO_WATCH, through))
     }

@@ -79,10 +79,10 @@ pub fn save(snapshot: &Snapshot) -> Result<Saved, StoreError> {
 }
 
 impl SaveJob {
-    /// See [`save`].
+    /// Saves the snapshot as [`save`] does, and frees as much space as the job's purpose asks for.
     ///
     /// # Errors
-    /// As there.
+    /// Any I/O error, or too little space. The other files remain valid.
     pub fn run(&self) -> Result<Saved, StoreError> {
         save_for(&self.snapshot, self.purpose)
     }
@@ -93,11 +93,14 @@ fn save_for(snapshot: &Snapshot, purpose: Purpose) -> Result<Saved, StoreError> 
     let files = storage.files();
     let failed =
         |name: &str, source| StoreError::System { file: files.volume().path_of(name), source };
+
     let copied = copy_values(storage, &snapshot.state.keys, purpose);
     let mut saved = copied.map_err(|source| failed("", source))?;
+
     let written = state_file::write(files, snapshot);
     saved.bytes += written.map_err(|source| failed(&STATE.name(snapshot.state.index), source))?;
     files.current().close();
+
     // Retiring would remove the older state files too. But that takes time, which the log's thread
     // does not have.
     state_file::remove_before(files, snapshot.state.index).map_err(|source| failed("", source))?;
@@ -133,6 +136,8 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     for (version, value) in unplaced.iter().chain(&repaired) {
         copier.add([version], value)?;
     }
+
+    // The repaired values were just copied from memory, so they are not read from their files.
     let repaired_names = BTreeSet::from_iter(repaired.iter().map(|(version, _)| version.digest()));
     let mut moved = versions_in(keys, &plan.files);
     moved.retain(|(_, version)| !repaired_names.contains(&version.digest()));
@@ -148,6 +153,7 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
         (true, true) => SaveResult::MoreToFree,
         (true, false) => SaveResult::NoRoom,
     };
+
     let is_rescued = |file: &FileId| plan.files.contains(file) || !usage.contains_key(file);
     let rescued = condemned.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
@@ -174,6 +180,7 @@ fn move_values(
     for sharing in moved.chunk_by(|(one, _), (other, _)| one == other) {
         let (place, first) = sharing[0];
         let versions = sharing.iter().map(|(_, version)| *version);
+
         value.resize(first.numbers().value_bytes as usize, 0);
         let read = storage.files().read(place, &mut value);
         let error = match &read {
@@ -182,8 +189,11 @@ fn move_values(
             Err(error) => Some(storage.finding(place, error)),
         };
         if let Some(finding) = error {
-            versions.clone().for_each(|version| storage.report(version, Some(finding.clone())));
+            for version in versions.clone() {
+                storage.report(version, Some(finding.clone()));
+            }
         }
+
         if read.is_ok() {
             // Even damaged bytes are copied, so that their file can go. The checksum stays.
             copier.add(versions, &value)?;
@@ -205,6 +215,7 @@ pub(crate) fn versions_in<'a>(
     if files.is_empty() {
         return found;
     }
+
     for version in keys.readable() {
         if let Some(place) = version.place()
             && files.contains(&place.file())

@@ -120,6 +120,7 @@ impl<F: Files> Disk<F> {
         let count = FileCount::new(used.len(), &log);
         let (first_segment, _) = log.segments();
         values.current().set_older(first_segment, used.clone());
+
         let last_write = empty_write(stored);
         let is_in_doubt = Flag::Doubt.is_raised(log.files());
         let is_in_doubt = is_in_doubt.map_err(|source| failed(log.files(), "", source))?;
@@ -135,6 +136,7 @@ impl<F: Files> Disk<F> {
             installs: Installs::default(),
             is_in_doubt,
         };
+
         // A crash may have left files that the last snapshot had replaced. No view needs them.
         disk.remove(|name| {
             let is_replaced = STATE.number(name).is_some_and(|index| index != saved_index);
@@ -142,6 +144,7 @@ impl<F: Files> Disk<F> {
         })?;
         let unused = disk.unused_files(used)?;
         disk.remove(|name| FileId::of(name).is_some_and(|file| unused.contains(&file)))?;
+
         values.space().restore_reserve();
         disk.measure()?;
         Ok(disk)
@@ -156,33 +159,40 @@ impl<F: Files> Disk<F> {
             Some(snapshot) => self.install(snapshot)?,
             None => 0,
         };
+
         self.plan_segment(&job.unstored)?;
         self.log.set_lives(&job.incarnations);
         let after = job.unstored.after + job.unstored.entries.len() as Index;
         self.last_write = Unstored { after, entries: Arc::default(), ..job.unstored };
         let ends_recovery = self.log.lost_through().is_some() && job.lost_through.is_none();
         self.log.set_lost_through(job.lost_through);
+
         let (_, segment_before) = self.log.segments();
         let log_bytes = self.log.write(&job.unstored)?;
         self.recent_bytes =
             log_bytes.max(self.recent_bytes - self.recent_bytes / WRITES_PER_SEGMENT);
+
         let (_, segment) = self.log.segments();
         if segment != segment_before {
             let counted = std::mem::take(&mut self.prepared_bytes);
             self.values.space().count_added(self.log.segment_size().saturating_sub(counted) as u64);
             self.note_last_segment();
         }
+
         if ends_recovery {
             // What was kept for the recovery may go only when its end is durable.
             self.log.sync()?;
             damaged::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
         }
+
+        // The flag may go only when the entries with which the member has caught up are durable.
         if self.is_in_doubt && job.has_caught_up {
             self.log.sync()?;
             let lowered = Flag::Doubt.lower(self.log.files());
             lowered.map_err(|source| failed(self.log.files(), "", source))?;
             self.is_in_doubt = false;
         }
+
         note_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)
     }
@@ -194,12 +204,13 @@ impl<F: Files> Disk<F> {
         if bytes <= self.log.room_in_segment() {
             return Ok(());
         }
+
         let smallest = self.values.segment_bytes();
         let free = self.values.space().make_room((bytes + smallest) as u64);
         let free = free.map_err(|source| failed(self.log.files(), "", source))?;
-        self.log.set_segment_bytes(
-            self.segment_bytes(bytes.max(self.recent_bytes), free).max(smallest),
-        );
+
+        let size = self.segment_bytes(bytes.max(self.recent_bytes), free);
+        self.log.set_segment_bytes(size.max(smallest));
         Ok(())
     }
 
@@ -224,17 +235,22 @@ impl<F: Files> Disk<F> {
         let (first, last) = self.log.segments();
         let saved_index = self.saved_index;
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
+
         for name in [STATE.name(saved_index), SNAPSHOT.name(first)] {
             // A new store has neither file.
             if let Ok(file) = OpenFile::open(self.values.volume(), &name) {
                 self.values.current().set_open(&name, file);
             }
         }
+
         let measured = self.values.space().measure(|| {
             let with_values = self.values.list_needed()?;
-            // A segment after the last one has no values yet, and may be made anew.
-            let is_begun = |file: &&FileId| !file.is_segment() || file.number() <= last;
-            with_values.iter().filter(is_begun).for_each(|file| self.values.keep_open(*file));
+            for file in &with_values {
+                // A segment after the last one has no values yet, and may be made anew.
+                if !file.is_segment() || file.number() <= last {
+                    self.values.keep_open(*file);
+                }
+            }
             Ok(with_values.into_iter().map(FileId::name).chain([STATE.name(saved_index)]).collect())
         });
         measured.map_err(|source| failed(self.log.files(), "", source))
@@ -246,6 +262,7 @@ impl<F: Files> Disk<F> {
         let saved = save(snapshot)?;
         self.log.replace_log(snapshot.base.last().term, snapshot.rows())?;
         self.give_up_replaced_files(snapshot, &saved)?;
+
         // The entries that follow will be applied to the snapshot's state.
         self.positions = storage(snapshot).positions().clone();
         Ok(saved.bytes)
@@ -269,6 +286,7 @@ impl<F: Files> Disk<F> {
                 return self.log.sync_and_prepare();
             }
         }
+
         self.log.sync()
     }
 
@@ -320,14 +338,18 @@ impl<F: Files> Disk<F> {
             self.log.remove_prepared()?;
             self.prepared_bytes = 0;
         }
+
         let (_, last) = self.log.segments();
         let smallest = self.values.segment_bytes();
-        let space = self.values.space();
-        let has_room = || space.make_room(smallest as u64).is_ok_and(|it| it >= smallest as u64);
         let is_damaged = saved.rescued.contains(&FileId::segment(last));
         let is_stretched = self.log.segment_size() > MAX_GROWTH * smallest;
         let is_in_the_way = is_stretched && saved.purpose != Purpose::ShortenLog;
-        if (is_damaged || is_in_the_way) && has_room() {
+        if !is_damaged && !is_in_the_way {
+            return Ok(());
+        }
+
+        let free = self.values.space().make_room(smallest as u64);
+        if free.is_ok_and(|free| free >= smallest as u64) {
             self.log.set_segment_bytes(smallest);
             self.log.end_segment()?;
             if is_in_the_way {
@@ -351,22 +373,26 @@ impl<F: Files> Disk<F> {
             // The last list may name files of this snapshot, if it was arriving when that was made.
             // So the list must go now, even if a step below fails.
             self.values.clear_unused();
+
             if let Some(front) = &saved.front {
                 self.log.retire(front)?;
             } else if let Some(front) = self.log.snapshot(snapshot.rows()) {
                 front.write(self.log.files())?;
                 self.log.retire(&front)?;
             }
+
             let (first_segment, _) = self.log.segments();
             // A rescued file is still used only for values that cannot be read from it.
             self.values.current().set_older(first_segment, &saved.used - &saved.rescued);
             let unused = self.unused_files(&saved.used)?;
             let revision = snapshot.state.keys.revision();
             self.values.set_unused(storage.generation(), revision, unused);
+
             self.count = FileCount::new(saved.used.len(), &self.log);
             has_more = saved.rescued.iter().any(|file| self.is_in_log(*file));
             storage.damage().on_emptied(saved.rescued.iter().copied());
         }
+
         let newest = self.saved_index;
         self.remove(|name| STATE.number(name).is_some_and(|index| index < newest))?;
         self.measure()?;

@@ -11,21 +11,22 @@ use crate::frame::Body;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Purpose {
-    /// It carries new entries to a quorum, or acknowledges them.
+    /// New entries for a quorum, or their acknowledgement.
     Write,
-    /// It confirms the leader for a read.
+    /// The confirmation of the leader for a read.
     Confirm,
-    /// It passes writes to the leader.
+    /// Writes on their way to the leader.
     Forward,
-    /// It passes a read or a renewal to the leader, or answers one.
+    /// A read or a renewal on its way to the leader, or the leader's answer.
     Ask,
-    /// It tells a follower what is committed, or the leader which commits a follower waits for.
+    /// A notice that tells a follower what is committed, or tells the leader which commits a
+    /// follower waits for.
     Notice,
-    /// It shows that a member is alive.
+    /// A sign that a member is alive.
     Heartbeat,
-    /// It brings a follower up to date.
+    /// Data that brings a follower up to date.
     CatchUp,
-    /// It elects a leader, looks for a better one, or checks on a silent member.
+    /// An election, the search for a better leader, or a check on a silent member.
     Election,
 }
 
@@ -55,37 +56,37 @@ impl Purpose {
 /// Some messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// How many.
+    /// The number of messages.
     pub messages: u64,
-    /// Their size together.
+    /// The total size of the messages.
     pub bytes: u64,
 }
 
 /// What a member has spent since its start.
 #[derive(Clone, Debug, Default)]
 pub struct Costs {
-    /// The messages that it has sent.
+    /// The messages that the member has sent.
     pub sent: BTreeMap<(Purpose, Kind, Why), Traffic>,
-    /// The messages for writes and confirmations that it has caused as the leader, by asking more
-    /// followers than a quorum needs (rule R90). They include those followers' answers.
+    /// The messages for writes and confirmations that the member has caused as the leader, by
+    /// asking more followers than a quorum needs (rule R90). They include those followers' answers.
     pub spare_messages: u64,
-    /// The syncs of its log.
+    /// The syncs of the log.
     pub syncs: u64,
-    /// The time of those syncs together.
+    /// The total time of the log's syncs.
     pub sync_time: Micros,
-    /// The bytes that it has written to its log.
+    /// The bytes that were written to the log.
     pub written: u64,
-    /// The writes that it has committed as the leader.
+    /// The writes that the member has committed as the leader.
     pub commits: u64,
-    /// How many writes arrived at it as the leader while another was not committed yet.
+    /// The writes that reached the member as the leader while another was not committed yet.
     pub overlaps: u64,
-    /// The leases that it has let expire as the leader.
+    /// The leases that the member has let expire as the leader.
     pub expired_leases: u64,
-    /// Those of them that it had renewed before.
+    /// The expired leases that the member had renewed before.
     pub lapsed_leases: u64,
-    /// Those of the latter that had no key.
+    /// The lapsed leases that had no key.
     pub lapsed_without_keys: u64,
-    /// Its part of the cluster's minimum.
+    /// The member's part of the cluster's minimum.
     pub minimum: Minimum,
 }
 

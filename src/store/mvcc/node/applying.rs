@@ -19,6 +19,7 @@ impl Node {
         if !self.applier.is_ready(self.now) {
             return;
         }
+
         let last = self.raft.commit().min(self.state.index + MAX_JOB_ENTRIES);
         let has_entries = last > self.state.index;
         // A job without entries still frees what is compacted.
@@ -27,6 +28,7 @@ impl Node {
         if !has_entries && !has_memory_to_free {
             return;
         }
+
         let entries = self.raft.log().range(self.state.index + 1, last);
         let job = self.applier.begin(self.now, self.origin, self.state.clone(), entries);
         self.outbox.push(Action::Apply(Box::new(job)));
@@ -41,12 +43,14 @@ impl Node {
             applied.state.keys.revision() >= self.state.keys.revision(),
             "a revision goes back"
         );
+
         let term_before = self.applied_term();
         self.saver.count(&self.raft.log().range(self.state.index + 1, applied.state.index));
         self.measures.on_applied(&self.state, &applied.state, !applied.results.is_empty());
         if self.raft.is_leader() {
             self.leadership.notices.on_applied(&self.state, &applied.state);
         }
+
         self.state = applied.state;
         if let Some(version) = applied.blocked {
             self.on_blocked(version);
@@ -80,6 +84,7 @@ impl Node {
         if is_requested || self.state.has_alarm(alarm::CORRUPT) {
             return;
         }
+
         // Two digests do not show which member is wrong, so the alarm names none (rule R51).
         let request =
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };

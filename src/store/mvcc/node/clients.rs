@@ -21,11 +21,11 @@ const READ_HOLD: Micros = Micros::from_millis(5);
 /// How a request ends.
 #[derive(Clone, Copy)]
 pub(super) enum Ending {
-    /// It is a write, and its entry at this index was applied. Its result may still be an error.
+    /// A write's entry at this index was applied. The write's result may still be an error.
     Applied(Index),
-    /// It is a read, and a state is recent enough for it.
+    /// A state is recent enough for the read.
     Read,
-    /// It was refused, or has timed out.
+    /// The request was refused, or has timed out.
     Failed,
 }
 
@@ -48,8 +48,8 @@ impl Node {
         self.start(now, Work::Read)
     }
 
-    /// Starts such a read for a watch request. Only late notices make it necessary (rule R75), so
-    /// it adds nothing to the minimum.
+    /// Starts a linearizable read for a watch request. Only late notices make that read necessary
+    /// (rule R75), so it adds nothing to the minimum.
     pub fn catch_up(&mut self, now: Micros) -> RequestId {
         self.start(now, Work::CatchUp)
     }
@@ -63,6 +63,7 @@ impl Node {
     pub fn withdraw(&mut self, has_left: impl Fn(RequestId) -> bool) {
         let mut withdrawn = Vec::from_iter(self.requests.unsent().filter(|id| has_left(*id)));
         withdrawn.extend(self.leadership.proposals.withdraw(self.origin, has_left));
+
         for id in withdrawn {
             self.fail(id, Error::Timeout);
         }
@@ -114,6 +115,7 @@ impl Node {
     fn start(&mut self, now: Micros, work: Work) -> RequestId {
         let is_write = work.is_write();
         let id = self.add_request(now, work);
+
         if self.raft.has_diverged() {
             self.fail(id, Error::Corrupt);
         } else if is_write && self.writer.has_lost_folder() {
@@ -131,6 +133,7 @@ impl Node {
             request: request_number(self.origin, id),
             operation,
         });
+
         if self.requests.is_overloaded() {
             self.fail(id, Error::TooManyRequests);
         }
@@ -145,6 +148,7 @@ impl Node {
             self.requests.prune_unsent();
             return;
         };
+
         let dispatch = Dispatch {
             now: self.now,
             term: self.raft.term(),
@@ -153,6 +157,7 @@ impl Node {
             incarnation: self.origin.incarnation,
         };
         let outgoing = self.requests.dispatch(&dispatch);
+
         if dispatch.is_local {
             self.enqueue(leader, outgoing.commands);
             for ask in outgoing.asks {
@@ -160,6 +165,7 @@ impl Node {
             }
             return;
         }
+
         if !outgoing.commands.is_empty() {
             self.send(leader, Body::Forward(outgoing.commands));
         }
@@ -177,13 +183,16 @@ impl Node {
         let is_on_its_way = sent_at + READ_HOLD < self.requests.confirmation_overdue_at();
         let may_overlap = is_on_its_way && self.settings.goals.budget.messages_per_second.is_none();
         let hold = if may_overlap { READ_HOLD } else { self.settings.tuning.resend_timeout() };
-        Some(sent_at + hold).filter(|until| costs_messages && self.now < *until)
+        let until = sent_at + hold;
+        (costs_messages && self.now < until).then_some(until)
     }
 
     /// When the reads that are held must leave.
     pub(super) fn held_reads_deadline(&self) -> Micros {
-        let first_unsent = self.requests.unsent().next();
-        first_unsent.and_then(|_| self.reads_held_until()).unwrap_or(Micros::NEVER)
+        if self.requests.unsent().next().is_none() {
+            return Micros::NEVER;
+        }
+        self.reads_held_until().unwrap_or(Micros::NEVER)
     }
 
     /// The leader of `term` has answered a read or a query.
@@ -255,6 +264,7 @@ impl Node {
         {
             self.fail(id, Error::Timeout);
         }
+
         if self.now >= self.requests.deadline(&self.settings) {
             self.requests.prune_confirmed();
             self.requests.repeat_reads(self.now);

@@ -28,15 +28,19 @@ impl Node {
         if self.announced_by_leader().is_some() {
             return false;
         }
+
         self.subscription.on_progress_request(now, self.raft.commit());
         self.subscription.gets_all(self.raft.term())
     }
 
-    /// Sends a follower's topics to its leader, if that does not know them.
+    /// Sends a follower's topics to its leader, unless the leader knows them.
     pub(super) fn announce_topics(&mut self) {
         // A learner gets each commit anyway.
-        let follows = !self.raft.is_leader() && self.raft.may_vote();
-        let Some(leader) = self.raft.trusted_leader().filter(|_| follows) else { return };
+        if self.raft.is_leader() || !self.raft.may_vote() {
+            return;
+        }
+        let Some(leader) = self.raft.trusted_leader() else { return };
+
         if let Some(topics) = self.subscription.take_due(self.now, self.raft.term()) {
             self.send(leader, Body::Watching(topics));
         }
@@ -47,10 +51,12 @@ impl Node {
         if !self.raft.is_leader() {
             return;
         }
+
         let now = self.now;
         self.note_commits();
         self.send_announcements();
         self.note_who_is_behind();
+
         for follower in self.raft.lacks_commit().iter() {
             if now >= self.notice_due_at(follower) {
                 self.drive(|raft, out| raft.send_commit(now, follower, out));
@@ -64,10 +70,12 @@ impl Node {
         let commit = self.raft.commit();
         let mut writes = 0;
         while let Some((index, write)) = self.leadership.proposals.pop_committed(commit) {
+            // The write's client waits at its origin, so that member must hear of it at once.
             self.leadership.notices.hurry(write.origin, index);
             self.measures.on_write_committed(self.now, &self.raft, write);
             writes += 1;
         }
+
         self.leadership.search.on_writes(self.now, writes);
         let is_idle = self.leadership.proposals.is_idle();
         self.leadership.notices.on_commit(self.now, commit, writes, is_idle);

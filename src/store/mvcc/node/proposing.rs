@@ -20,6 +20,7 @@ impl Node {
         assert!(self.raft.is_leader(), "a follower queues writes");
         let until = self.now + self.settings.request_timeout;
         let Leadership { proposals, notices, steering, .. } = &mut self.leadership;
+
         for command in commands {
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_announcement {
@@ -34,6 +35,7 @@ impl Node {
                     steering.pacer.on_write(self.now, overlaps);
                 }
             }
+
             notices.on_write(self.now);
             proposals.push(proposal);
         }
@@ -46,16 +48,19 @@ impl Node {
             if !pacer.release(self.now, || proposals.fills_a_batch(&self.settings.tuning)) {
                 return;
             }
+
             // Under a budget, each decision has its own report.
             let is_on = pacer.has_patience();
             if self.settings.goals.budget.is_empty() && proposals.note_batching(is_on) {
                 self.on_batching_changed(is_on);
             }
         }
+
         while self.leadership.proposals.has_queued() && self.can_append() {
             let proposal = self.leadership.proposals.pop().expect("a write is queued");
             self.append(proposal);
         }
+
         if self.leadership.proposals.has_queued() {
             self.leadership.proposals.drop_expired(self.now);
             // The core may lack a sign of its quorum, and asks for one only if a client waits.
@@ -74,6 +79,7 @@ impl Node {
         let log = self.raft.log();
         let applied = self.state.index;
         let done = self.raft.synced_through().map_or(applied, |synced| synced.min(applied));
+
         let has_few_entries = log.last_index() < applied + MAX_UNAPPLIED;
         let has_few_bytes =
             log.encoded_bytes(done + 1, log.last_index()) < self.settings.backlog_bytes;
@@ -83,15 +89,18 @@ impl Node {
     fn append(&mut self, proposal: Proposal) {
         let Proposal { command, origin, request, revokes, since, changes_only_keys, .. } = proposal;
         let write = LeaderWrite { origin: origin.member, since, changes_only_keys };
+
         // The entry names its request, so the core's ticket is not needed.
         let handled = self.step(Input::Propose { ticket: 0, command });
         let Some(Handled::Put(index)) = handled else { return };
+
         self.record(Fact::Taken {
             client: client_address(origin.member),
             request: request_number(origin, request),
             index,
             term: self.raft.term(),
         });
+
         self.leadership.proposals.on_appended(index, write);
         self.prefer_origin(origin.member);
         if origin == self.origin {

@@ -41,12 +41,15 @@ impl Node {
         if self.writer.in_progress().is_some() {
             return;
         }
+
+        // Once all state is synced, no message needs to wait any longer (rule R34).
         if self.raft.is_stored() {
             self.writer.end_delay();
             let released = self.writer.release_all();
             self.send_released(released);
             return;
         }
+
         if self.must_apply_first() {
             // The end of the apply job brings the next turn, so no timer is needed.
             self.writer.end_delay();
@@ -58,16 +61,24 @@ impl Node {
                 return;
             }
         }
-        if let Some(unstored) = self.raft.take_unstored() {
-            let snapshot = self.writer.begin_write(self.now, &unstored);
-            self.measures.on_write_begun(&unstored);
-            let incarnations = self.raft.lives().clone();
-            let lost_through = self.raft.loss().map(|loss| loss.through);
-            let has_caught_up = self.raft.has_caught_up();
-            let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
-            if !self.writer.has_lost_folder() {
-                self.outbox.push(Action::Write(Box::new(job)));
-            }
+
+        self.start_write();
+    }
+
+    /// Hands the core's unsynced state to the caller, which writes it.
+    fn start_write(&mut self) {
+        let Some(unstored) = self.raft.take_unstored() else { return };
+        let snapshot = self.writer.begin_write(self.now, &unstored);
+        self.measures.on_write_begun(&unstored);
+
+        let incarnations = self.raft.lives().clone();
+        let lost_through = self.raft.loss().map(|loss| loss.through);
+        let has_caught_up = self.raft.has_caught_up();
+        let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
+
+        // Without a folder the write never ends, as if the disk had stalled (rule R89).
+        if !self.writer.has_lost_folder() {
+            self.outbox.push(Action::Write(Box::new(job)));
         }
     }
 
@@ -90,6 +101,7 @@ impl Node {
         if is_awaited || !self.is_unhurried_follower() {
             return false;
         }
+
         let Some(synced) = self.raft.synced_through() else { return false };
         let log = self.raft.log();
         log.encoded_bytes(synced + 1, log.last_index()) < MAX_DELAYED_BYTES
@@ -113,6 +125,7 @@ impl Node {
     pub fn on_folder_lost(&mut self, now: Micros) {
         self.now = now;
         self.writer.on_folder_lost();
+
         // No other member can commit the writes in progress, so they need not wait for a timeout.
         if self.raft.configuration().voters == MemberSet::only(self.origin.member) {
             for id in self.requests.sent_writes() {
@@ -132,6 +145,7 @@ impl Node {
         if self.writer.has_lost_folder() {
             return;
         }
+
         let (write, released) = self.writer.end_write();
         self.timers.on_synced(now, written.took);
         self.placement.on_delay(now, written.took);
@@ -141,6 +155,8 @@ impl Node {
         }
         let bytes = written.bytes as u32;
         self.record(Fact::Stored { entries: write.entries, bytes, took: written.took });
+
+        // The held messages may leave now (rule R34), and a leader's own copy counts (rule R35).
         self.send_released(released);
         self.drive(|raft, out| raft.on_stored(now, out));
     }
@@ -149,6 +165,7 @@ impl Node {
     /// leader then knows that it still has its quorum.
     fn give_sign_of_life(&mut self) {
         self.writer.on_sign_of_life();
+
         // An acknowledgement of the synced part also confirms reads, so it is the better sign.
         if let Some((to, reply)) = self.writer.newest_acknowledgement()
             && reply.term == self.raft.term()
@@ -204,6 +221,7 @@ impl Node {
         if !self.raft.is_leader() {
             return Micros::NEVER;
         }
+
         match write.lateness {
             Lateness::OnTime => {
                 // Round trips include the followers' syncs. If those are as slow, nothing helps.
@@ -220,11 +238,13 @@ impl Node {
     pub(super) fn check_own_write(&mut self) {
         let now = self.now;
         let Some(write) = self.writer.in_progress() else { return };
+
         let is_due = now >= self.stall_deadline();
         self.writer.on_commit(self.raft.commit(), now + self.settings.stall_time());
         if !is_due {
             return;
         }
+
         match write.lateness {
             Lateness::OnTime => {
                 self.writer.on_overdue();
@@ -234,6 +254,7 @@ impl Node {
                 // Writes pause during a transfer, so a failed one is not repeated at once.
                 let pause = self.settings.request_timeout + self.settings.stall_time();
                 self.writer.postpone_handover(now + pause);
+
                 let patience = self.settings.tuning.election_timeout_min();
                 self.measures.evidence_mut().on_stall_handover(now, patience);
                 self.hand_over(now, MemberSet::all(RANKS));

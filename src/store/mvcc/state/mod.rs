@@ -143,10 +143,12 @@ impl State {
         // The ranges are counted while they run. The comparisons must be counted before.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
         self.alarms.check_readable()?;
+
         if let Request::Range(request) = request {
             let response = range::read(&self.keys, request, &mut loader)?;
             return Ok(Draft::new(Response::Range(response), &self.keys, loader, Vec::new()));
         }
+
         let mut keys = self.keys.clone();
         let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), OnLoss::Wait);
         match txn.run(request).map_err(ApplyError::on_a_view)? {
@@ -171,6 +173,7 @@ impl State {
             }
             Request::Put(_) | Request::Range(_) | Request::DeleteRange(_) => {}
         }
+
         found.retain(|version| keys.values().in_memory(version).is_none());
         found
     }
@@ -179,7 +182,7 @@ impl State {
     /// its ranges. This needs only the index, and never waits for the disk.
     ///
     /// # Errors
-    /// If it would.
+    /// If the request would read too much.
     pub fn check_cost(&self, request: &Request) -> Result<RangeSizes, Error> {
         RangeSizes::of(&self.keys, request)
     }
@@ -191,6 +194,7 @@ impl State {
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
         let applied = self.apply_entry(write, Source::default(), Client::Here, OnLoss::Wait);
         let mut outcome = applied.map_err(ApplyError::on_a_view)?;
+
         if let Outcome::Keys(draft) = &mut outcome {
             draft.read().map_err(Error::after_effect)?;
         }
@@ -243,6 +247,7 @@ impl State {
                 Arc::make_mut(&mut self.auth).change(change)?;
             }
         }
+
         Ok(Outcome::Done(self.keys.revision()))
     }
 
@@ -260,6 +265,7 @@ impl State {
         if self.limits.exceeded_by(&self.keys, request).is_some() {
             return Err(Error::PrefixFull.into());
         }
+
         // While a clone exists, each change copies its nodes. So most requests do without one.
         let before = looks_back(request).then(|| self.keys.clone());
         let loader = (client == Client::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
@@ -272,6 +278,7 @@ impl State {
             assert!(!self.keys.has_open_revision(), "a failed request has changed a key");
         }
         let answer = result?;
+
         self.close_revision(source);
         match answer {
             Answer::Built(draft) => Ok(Outcome::Keys(draft)),
@@ -298,6 +305,7 @@ impl State {
         if self.leases.get(lease.id).is_some() {
             return Err(Error::LeaseExists);
         }
+
         self.leases.insert(lease);
         Ok(())
     }
@@ -313,6 +321,7 @@ impl State {
 
     fn delete_lease(&mut self, id: i64) -> Result<(), Error> {
         self.leases.remove(id).ok_or(Error::LeaseNotFound)?;
+
         let keys = self.keys.of_lease(id, &[]);
         for key in Vec::from_iter(keys.map(Bytes::copy_from_slice)) {
             self.keys.delete(key);

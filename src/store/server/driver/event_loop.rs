@@ -57,11 +57,12 @@ const UNREPAIRED: &str = "a repair has not ended in time, so the next start may 
 
 /// Why a member has stopped without a failure.
 pub enum Exit {
-    /// A signal or its supervisor has asked for that.
+    /// A signal or the supervisor has asked the member to stop.
     Stopped,
-    /// It is no longer part of the cluster.
+    /// The member is no longer part of the cluster.
     Removed,
-    /// It must start again: its folder is outdated (rule R80), or was away and is back (rule R89).
+    /// The member must start again: its folder is outdated (rule R80), or was away and is back
+    /// (rule R89).
     StartAgain,
 }
 
@@ -94,14 +95,15 @@ pub struct Driver {
     recent: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
     own_results: Vec<DriverEvent>,
-    /// How it was asked to end. It does so after the events that have arrived with that one.
+    /// The requested end. The driver first handles the events that arrived with that request.
     exit: Option<Exit>,
-    /// When it exits, if this member was removed.
+    /// The time of the exit, if this member was removed.
     leave_at: Option<Micros>,
     /// When this thread last ran, or when it has asked to be woken.
     awake_at: Micros,
-    /// When the history last got the node's figures, and how late this thread has been since.
+    /// When the history last got the node's figures.
     read_at: Micros,
+    /// The longest delay of this thread since `read_at`.
     longest_turn: Micros,
 }
 
@@ -118,6 +120,7 @@ impl Driver {
         let clock = profiler.clock;
         let instruments = Instruments::open(&handle, &flags, clock);
         let contact = Contact::new(handle.identity.me(), clock.now(), flags.last_survivor);
+
         Ok(Driver {
             tracer: Box::new(Tracer::new(&flags, &node, clock)),
             node,
@@ -153,13 +156,16 @@ impl Driver {
         let mut arrived = Vec::new();
         // What the start has written must not count for the first window of a budget.
         self.node.on_disk_counted(kernel::disk_meter());
+
         loop {
             if let Some(exit) = self.exit.take() {
                 self.flush().await?;
                 return Ok(exit);
             }
+
             self.check_pause();
             self.turn();
+
             if let Some(flag) = self.node.objection() {
                 return self.accept_objection(flag).await;
             }
@@ -167,6 +173,7 @@ impl Driver {
                 tracing::warn!("this member was removed from the cluster");
                 return Ok(Exit::Removed);
             }
+
             self.handle_next(&mut arrived).await?;
         }
     }
@@ -176,7 +183,11 @@ impl Driver {
     async fn handle_next(&mut self, arrived: &mut Vec<DriverEvent>) -> Result<(), Failure> {
         self.receive(arrived).await;
         self.check_pause();
-        arrived.drain(..).try_for_each(|event| self.handle(event))
+
+        for event in arrived.drain(..) {
+            self.handle(event)?;
+        }
+        Ok(())
     }
 
     /// Makes the folder remember that another member knows a later state of it.
@@ -184,6 +195,7 @@ impl Driver {
         let values = self.handle.value_files().expect("a member's state has files");
         let raised = tasks::blocking(move || flag.raise(&mut values.volume().files()?)).await;
         raised.transpose().map_err(|error| self.failure(error))?;
+
         if flag == Flag::Forked {
             return Err(self.failure(format!("{FORKED}: {REPLACE}")));
         }
@@ -201,16 +213,20 @@ impl Driver {
         if raft.is_dismissed() && has_applied_all {
             self.on_removed();
         }
+
         self.leave_at.is_some_and(|at| self.clock.now() >= at)
     }
 
     fn on_removed(&mut self) {
-        if self.leave_at.is_none() {
-            self.leave_at = Some(self.clock.now() + LEAVE_AFTER);
-            // It may not have applied its removal.
-            let (rank, name) = (self.handle.identity.me().0, self.flags.name.clone());
-            self.telemetry.profiler.record(Event::Removed { rank, name });
+        if self.leave_at.is_some() {
+            return;
         }
+        self.leave_at = Some(self.clock.now() + LEAVE_AFTER);
+
+        // This member may not have applied its own removal.
+        let rank = self.handle.identity.me().0;
+        let name = self.flags.name.clone();
+        self.telemetry.profiler.record(Event::Removed { rank, name });
     }
 
     /// Fills `arrived` with the events of the next turn. It stays empty if a timer comes first.
@@ -219,6 +235,7 @@ impl Driver {
         let deadline = self.node.deadline().min(self.leave_at.unwrap_or(Micros::NEVER));
         self.awake_at = deadline.clamp(now, now + LONGEST_SLEEP);
         let wait = Duration::from_micros(self.awake_at.since(now).0);
+
         if !self.own_results.is_empty() || !self.events.is_empty() {
             // The peers' connections run on this thread too, and must not starve.
             tokio::task::coop::consume_budget().await;
@@ -228,8 +245,12 @@ impl Driver {
         } else {
             let _ = timeout(wait, self.handle.inbox.until_filled(&self.events)).await;
         }
+
         arrived.append(&mut self.own_results);
-        arrived.extend(std::iter::from_fn(|| self.events.try_recv().ok()).take(TURN_EVENTS));
+        for _ in 0..TURN_EVENTS {
+            let Ok(event) = self.events.try_recv() else { break };
+            arrived.push(event);
+        }
     }
 
     /// Tells the node if this thread has run much later than it should. Returns the time.
@@ -238,6 +259,7 @@ impl Driver {
         let pause = now.since(self.awake_at);
         self.awake_at = now;
         self.longest_turn = self.longest_turn.max(pause);
+
         if pause >= SHORTEST_PAUSE {
             self.node.on_pause(now, pause);
             self.telemetry.profiler.note(NotableEvent::Paused(pause));
@@ -256,16 +278,19 @@ impl Driver {
             self.node.send_clients_away();
         }
         self.node.set_audience(self.audience.watch_index.audience());
+
         let actions = self.node.turn(self.clock.now());
         // An answered client must find its result in the view.
         self.publisher.publish(&self.node);
         for action in actions {
             self.perform(action);
         }
+
         self.tracer.after_turn(&self.node);
         self.waiting.flush();
         self.instruments.flush();
         self.telemetry.meters.set_oldest_request(self.node.oldest_request_at());
+
         if self.awake_at >= self.read_at + READING_PAUSE && !self.telemetry.profiler.is_off {
             self.read_node(self.awake_at);
         }
@@ -277,12 +302,15 @@ impl Driver {
         if !self.node.goals().budget.is_empty() {
             self.node.on_disk_counted(kernel::disk_meter());
         }
+
         let mut reading = NodeReading::of(&self.node, now);
         if !self.handle.view().is_ready {
             reading.forget_requests();
         }
         reading.observation.message_times = spans::message_times();
-        self.telemetry.meters.set_node(reading.clone(), std::mem::take(&mut self.longest_turn));
+
+        let longest_turn = std::mem::take(&mut self.longest_turn);
+        self.telemetry.meters.set_node(reading.clone(), longest_turn);
         reading
     }
 
@@ -297,11 +325,14 @@ impl Driver {
             let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
             folder = repaired.map_err(|_| self.failure(UNREPAIRED))??;
         }
+
         if matches!(folder, FolderState::Lost | FolderState::ReturnedWithoutFiles) {
             return Ok(());
         }
+
         let synced = timeout(FLUSH_TIMEOUT, self.run_until_synced()).await;
         synced.map_err(|_| self.failure(STALLED))??;
+
         let sealed = timeout(FLUSH_TIMEOUT, self.workers.seal(self.node.raft().commit())).await;
         Ok(sealed.map_err(|_| self.failure(STALLED))??)
     }
@@ -326,6 +357,7 @@ impl Driver {
                 self.turn();
                 self.handle_next(&mut arrived).await?;
             }
+
             let folder = self.workers.folder_state(&self.handle).await;
             let has_ended = match folder {
                 FolderState::ReturnedWithoutFiles => {
@@ -345,6 +377,7 @@ impl Driver {
             for event in std::mem::take(&mut self.own_results) {
                 self.handle(event)?;
             }
+
             let event = self.events.recv().await.expect("the driver's own handle has a sender");
             self.handle(event)?;
         }
@@ -420,7 +453,7 @@ impl Driver {
         }
     }
 
-    /// A small job is quicker here than the way to another thread and back.
+    /// Starts `job`. A small job runs here, which is quicker than the way to a worker and back.
     fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
         if job.is_quick() {
@@ -473,6 +506,7 @@ impl Driver {
             self.recent.pop_front();
         }
         self.recent.push_back(record);
+
         self.tracer.on_record(&self.node, &record);
         self.instruments.record(&record, &self.node);
     }
@@ -493,6 +527,7 @@ impl Driver {
                 }
             }
         }
+
         self.telemetry.profiler.note(NotableEvent::Adjusted(adjustment));
     }
 }

@@ -51,7 +51,7 @@ pub enum FolderState {
     LacksIdentity,
     /// A needed file was deleted, replaced or truncated, and its repair has not ended.
     LacksFiles,
-    /// The same, in a folder that was away. The log has stopped, so no save can help.
+    /// A folder that was away lacks needed files. The log has stopped, so no save can help.
     ReturnedWithoutFiles,
     Lost,
 }
@@ -81,7 +81,8 @@ fn spawn<J: Send + 'static>(
 ) -> Result<Sender<J>, Failure> {
     let (queue, jobs) = channel();
     let spawned = thread::Builder::new().name(name.to_owned()).spawn(|| work(jobs));
-    spawned.map(|_| queue).map_err(|error| Failure::environment("cannot start a thread", error))
+    spawned.map_err(|error| Failure::environment("cannot start a thread", error))?;
+    Ok(queue)
 }
 
 /// Runs `job`, and lets `meter` show it while it runs.
@@ -103,6 +104,7 @@ pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
 fn check_room(folder: &Folder, handle: &Handle) {
     let Ok(room) = folder.room() else { return };
     let view = handle.view();
+
     let least = RESERVED_BYTES.min(room.size / 8);
     // A clean-up in progress will give back what it has taken.
     let borrowed = view.state.keys.files().map_or(0, |files| files.space().borrowed_bytes());
@@ -110,6 +112,7 @@ fn check_room(folder: &Folder, handle: &Handle) {
     if !is_nearly_full || view.state.has_alarm(alarm::NO_SPACE) {
         return;
     }
+
     let voters = view.configured.voters;
     let others =
         voters.iter().filter(|it| view.connected.contains(*it) && *it != handle.identity.me());
@@ -134,10 +137,12 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     let bytes = disk.write(job)?;
     disk.sync()?;
     let took = began.elapsed();
+
     if took >= SLOW_WRITE {
         let took_us = took.as_micros() as u64;
         tracing::warn!(took_us, bytes, "the disk took {took:.1?} for a write of {bytes} bytes");
     }
+
     let syncs = if job.snapshot.is_some() {
         &SERIES.catch_up_syncs
     } else if job.unstored.entries.is_empty() {
@@ -178,6 +183,7 @@ fn keep_log(
                 if is_lost(folder, handle) {
                     break;
                 }
+
                 let event = DriverEvent::call(move |node, now| node.on_written(now, written));
                 handle.inbox.blocking_send(event);
                 unchecked += written.bytes;
@@ -197,12 +203,25 @@ fn keep_log(
                 let _ = done.send(retired);
             }
         }
+
         if unchecked >= CHECKED_BYTES {
             unchecked = 0;
             check_room(disk.files(), handle);
         }
     }
     Ok(())
+}
+
+/// Stops the member, because the disk's content is unknown after a failed write.
+fn on_log_failed(error: StoreError, folder: &OwnFolder, handle: &Handle) {
+    // Without its folder the member goes on: its open files may be the last copy of the store.
+    if is_lost(folder, handle) {
+        return;
+    }
+
+    // A deleted segment may have caused the failure, and the exit would close it.
+    repair_files(folder, handle, LogState::Stopped);
+    handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
 }
 
 fn save(
@@ -214,6 +233,7 @@ fn save(
     let saved = job.run()?;
     SERIES.snapshot_syncs.increment(1);
     tracing::info!(index = job.snapshot.state.index, bytes = saved.bytes, "saved a snapshot");
+
     // Only the log's thread decides about the log's files. If it has stopped, the save fails.
     let (done, begun) = channel();
     let _ = log.send(LogJob::BeginRetiring(job.clone(), saved, done));
@@ -221,6 +241,7 @@ fn save(
     if let Some(front) = front {
         front.write(values, &mut saved);
     }
+
     let (done, retired) = channel();
     let _ = log.send(LogJob::Retire(job.clone(), saved, done));
     let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
@@ -263,8 +284,12 @@ fn repair_files(folder: &OwnFolder, handle: &Handle, log: LogState) -> bool {
     if !restore_identity(folder, handle) {
         return false;
     }
+
     let repaired = folder.needed_files.repair(&handle.view().state.keys, log);
-    repaired.inspect_err(|error| tracing::warn!("cannot copy a deleted file back: {error}")).is_ok()
+    if let Err(error) = &repaired {
+        tracing::warn!("cannot copy a deleted file back: {error}");
+    }
+    repaired.is_ok()
 }
 
 fn folder_state(folder: &OwnFolder, handle: &Handle) -> FolderState {
@@ -273,6 +298,7 @@ fn folder_state(folder: &OwnFolder, handle: &Handle) -> FolderState {
         let needs_copies = folder.has_returned() && !(folder.has_identity() && has_files());
         return if needs_copies { FolderState::ReturnedWithoutFiles } else { FolderState::Lost };
     }
+
     if !folder.has_identity() {
         FolderState::LacksIdentity
     } else if has_files() {
@@ -297,6 +323,7 @@ fn keep_identity(folder: &OwnFolder, handle: &Handle) {
     if is_lost(folder, handle) || !restore_identity(folder, handle) {
         return;
     }
+
     let view = handle.view();
     // Until it has caught up, its state may be older than its identity.
     if view.is_ready {
@@ -318,8 +345,10 @@ fn keep_snapshots(
             check_folder(folder, handle);
             check_at = Instant::now() + REMOVAL_PAUSE;
         }
+
         let lost_values = handle.view().state.keys.lost().len() as u64;
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
+
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
         keep_identity(folder, handle);
         let job = match next {
@@ -335,15 +364,15 @@ fn keep_snapshots(
             }
             Err(RecvTimeoutError::Disconnected) => return,
         };
+
         let result = save(job.into(), &values, log).unwrap_or_else(|error| {
             tracing::warn!("cannot save a snapshot: {error}");
             SaveResult::of_error(&error)
         });
-        let (result, removal) = match remove_unused(&values, REMOVAL_PATIENCE) {
-            Some(removal) => (result, removal),
-            None => (SaveResult::Failed, Removal::Done),
-        };
-        report_save(handle, result, removal);
+        match remove_unused(&values, REMOVAL_PATIENCE) {
+            Some(removal) => report_save(handle, result, removal),
+            None => report_save(handle, SaveResult::Failed, Removal::Done),
+        }
     }
 }
 
@@ -357,9 +386,9 @@ fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
         let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
         drop(span);
-        handle
-            .inbox
-            .blocking_send(DriverEvent::call(move |node, now| node.on_repair_done(now, result)));
+
+        let event = DriverEvent::call(move |node, now| node.on_repair_done(now, result));
+        handle.inbox.blocking_send(event);
     }
 }
 
@@ -388,24 +417,28 @@ impl Workers {
         let values = handle.value_files().expect("a member's state has files");
         let opened = OwnFolder::at(folder.clone(), handle.identity.clone(), values);
         let folder = Arc::new(opened.map_err(|it| Failure::environment(folder.display(), it))?);
-        let (own, timing, watched) = (handle.clone(), telemetry.clone(), folder.clone());
-        let log = spawn("log", move |jobs| {
-            // After a failed write the disk's content is unknown, so the member must stop. Without
-            // its folder it goes on, because its open files may be the last copy of the store.
-            if let Err(error) = keep_log(disk, jobs, &own, &timing, &watched)
-                && !is_lost(&watched, &own)
-            {
-                // A deleted segment may have caused the failure, and the exit would close it.
-                repair_files(&watched, &own, LogState::Stopped);
-                own.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
+
+        let log = spawn("log", {
+            let (handle, telemetry, folder) = (handle.clone(), telemetry.clone(), folder.clone());
+            move |jobs| {
+                if let Err(error) = keep_log(disk, jobs, &handle, &telemetry, &folder) {
+                    on_log_failed(error, &folder, &handle);
+                }
             }
         })?;
-        let (own, retire, watched) = (handle.clone(), log.clone(), folder.clone());
-        let save = spawn("snapshot", move |jobs| keep_snapshots(&jobs, &retire, &own, &watched))?;
-        let (own, timing) = (handle.clone(), telemetry.clone());
-        let apply = spawn("apply", move |jobs| keep_applying(jobs, &own, &timing))?;
-        let own = handle.clone();
-        let repair = spawn("repair", move |jobs| keep_repairing(jobs, &own))?;
+        let save = spawn("snapshot", {
+            let (handle, log, folder) = (handle.clone(), log.clone(), folder.clone());
+            move |jobs| keep_snapshots(&jobs, &log, &handle, &folder)
+        })?;
+        let apply = spawn("apply", {
+            let (handle, telemetry) = (handle.clone(), telemetry.clone());
+            move |jobs| keep_applying(jobs, &handle, &telemetry)
+        })?;
+        let repair = spawn("repair", {
+            let handle = handle.clone();
+            move |jobs| keep_repairing(jobs, &handle)
+        })?;
+
         Ok(Workers { log, save, repair, apply, folder })
     }
 

@@ -74,11 +74,11 @@ struct Sampler {
     started: Micros,
     /// When the last slice ended, on the member's clock.
     sampled_at: Micros,
-    /// The node's figures at that time.
+    /// The node's figures at the end of the last slice.
     reading: NodeReading,
-    /// The pauses since then.
+    /// The pauses since the last slice.
     pauses: Processor,
-    /// Whether it has looked for the locks from before the start.
+    /// Whether the sampler has looked for the locks from before the start.
     has_adopted_locks: bool,
     /// The time of the last backup that the schedule knows of.
     known_backup: Option<Micros>,
@@ -150,6 +150,7 @@ impl Sampler {
                 self.tick = ALERT_TICK;
                 self.peers.probe_all();
             }
+
             match request {
                 Ok(HistoryRequest::Read { age, reply }) => {
                     if self.now() >= self.sampled_at + SHORTEST_SLICE {
@@ -185,6 +186,7 @@ impl Sampler {
         let now = self.now();
         let due = self.next_slice_at().clamp(now, now + self.tick);
         let request = requests.recv_timeout(Duration::from_micros(due.since(now).0));
+
         let late = self.now().since(due);
         if late >= SHORTEST_PAUSE {
             let pause =
@@ -200,12 +202,15 @@ impl Sampler {
         let slice = self.measure();
         self.tick = self.tick_after(&slice);
         self.peers.probe_suspicious(&slice, self.flags.latency_goal());
+
         self.history.push(Packed::of(&slice));
         self.schedule.add(slice);
         let backup = self.telemetry.meters.last_backup();
-        if std::mem::replace(&mut self.known_backup, backup) != backup {
+        if self.known_backup != backup {
+            self.known_backup = backup;
             self.schedule.on_backup();
         }
+
         self.collect_save(Duration::ZERO);
         if !self.keeper.is_busy()
             && let Some(save) = self.schedule.due()
@@ -232,6 +237,7 @@ impl Sampler {
         let now = self.now();
         let period = Period::new(self.started + self.sampled_at, self.started + now);
         self.sampled_at = now;
+
         let rejections = take_rejections();
         let mut slice = profiler.with_usage(|usage| {
             for (from, error, count) in rejections {
@@ -256,6 +262,7 @@ impl Sampler {
         slice.processor.merge(&std::mem::take(&mut self.pauses));
         slice.levels.insert(Stock::Memory, memory);
         measure_disk(&mut slice);
+
         self.adopt_locks();
         self.measure_holdings(now, &mut slice);
         let state = self.handle.view().state.clone();
@@ -275,12 +282,14 @@ impl Sampler {
     fn measure_holdings(&self, now: Micros, slice: &mut Slice) {
         let meters = &self.telemetry.meters;
         let flags = &self.flags;
+
         let revision = self.handle.view().state.keys.revision();
         let census = meters.holdings.census(now, revision, flags.latency_goal());
         gauge!(families::SLOW_WATCHERS.name).set(census.late_watchers as f64);
         slice.late = census.late;
         slice.locks = meters.locks.census(now, || self.handle.view().state.keys.clone());
         slice.levels.extend(census.levels);
+
         let limits = [
             (Stock::Watchers, flags.max_watchers.into()),
             (Stock::Connections, self.max_connections),
@@ -288,13 +297,17 @@ impl Sampler {
         for (stock, limit) in limits {
             slice.levels.entry(stock).or_default().limit = limit;
         }
-        let (streams, limit) = (census.most_streams.amount, flags.max_concurrent_streams.into());
+
+        let streams = census.most_streams.amount;
+        let limit = flags.max_concurrent_streams.into();
         if limit > 0 && 2 * streams >= limit {
             let level = Level { holders: vec![census.most_streams], ..Level::new(streams, limit) };
             slice.levels.insert(Stock::Streams, level);
         }
-        let certificate = meters.certificate_level(census.client_certificate);
-        slice.levels.extend(certificate.map(|level| (Stock::Certificate, level)));
+
+        if let Some(level) = meters.certificate_level(census.client_certificate) {
+            slice.levels.insert(Stock::Certificate, level);
+        }
     }
 
     /// What the member is, without its slices.
@@ -304,6 +317,7 @@ impl Sampler {
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
         state.limits = self.flags.profile().limits();
         let is_short_of_files = self.max_connections < self.flags.max_connections.into();
+
         MemberHistory {
             state,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -320,7 +334,7 @@ impl Sampler {
         }
     }
 
-    /// The state, and the slices of this last time.
+    /// The member's state, and its slices up to this `age`.
     fn excerpt(&self, age: Micros) -> (MemberHistory, Vec<Packed>) {
         let mut state = self.state();
         let from = state.now.since(age);
@@ -364,6 +378,7 @@ impl Sampler {
         self.telemetry.profiler.record(event);
         self.sample();
         self.collect_save(SAVE_PATIENCE);
+
         if !self.keeper.is_busy() {
             let save = self.schedule.last();
             self.save(save);
@@ -375,11 +390,16 @@ impl Sampler {
 /// Whether the member takes clients only on loopback, although it advertises another IP address. A
 /// name may stand for loopback.
 fn is_only_local(flags: &Flags) -> bool {
-    let is_loopback =
-        |url: &Url| url.host.parse().ok().map(|address: IpAddr| address.is_loopback());
     let mut listened = flags.listen_client_urls.iter();
+    let mut advertised = flags.advertise_client_urls.iter();
     listened.all(|url| url.host == "localhost" || is_loopback(url) == Some(true))
-        && flags.advertise_client_urls.iter().any(|url| is_loopback(url) == Some(false))
+        && advertised.any(|url| is_loopback(url) == Some(false))
+}
+
+/// Whether `url` has a loopback address; `None` if its host is a name.
+fn is_loopback(url: &Url) -> Option<bool> {
+    let address: IpAddr = url.host.parse().ok()?;
+    Some(address.is_loopback())
 }
 
 /// Marks the written keys with which another key begins. A limit on `job1` would hit `job10` too.
@@ -397,6 +417,7 @@ fn measure_client_links(latency_goal: Micros, slice: &mut Slice) {
     for (address, link) in observed.links {
         slice.add_client_link(address.to_string(), link, latency_goal);
     }
+
     for (address, silence) in observed.cuts {
         let (who, silent_us) = (address.to_string(), silence.as_micros() as u64);
         slice.events.push((slice.period.from, Event::StreamsCut { who, silent_us }));
@@ -413,10 +434,10 @@ fn measure_disk(slice: &mut Slice) {
         lacks_room: figures.lacks_room_for_snapshot.into(),
         lacks_folder: figures.lacks_folder.into(),
     };
+
     if let Some(room) = figures.room {
-        slice
-            .levels
-            .insert(Stock::Disk, Level::new(room.size.saturating_sub(room.free), room.size));
+        let used = room.size.saturating_sub(room.free);
+        slice.levels.insert(Stock::Disk, Level::new(used, room.size));
     }
     if figures.lost_values > 0 {
         slice.levels.insert(Stock::LostValues, Level::new(figures.lost_values, 0));

@@ -101,14 +101,15 @@ impl Handle {
         self.until(View::are_all_connected).await.is_ok() && self.view().do_all_speak(version)
     }
 
-    /// Sends the driver an `event` that has a reply, and waits for that.
+    /// Sends the driver an `event` that has a reply, and waits for the reply.
     pub async fn ask<T>(&self, event: impl FnOnce(Reply<T>) -> DriverEvent) -> Result<T, Error> {
         let (reply, answer) = reply::channel();
         self.inbox.send(event(reply)).await;
         answer.await
     }
 
-    /// Sends the driver the request that `event` makes for the current call, and waits for that.
+    /// Sends the driver the request that `event` makes for the current call, and waits for its
+    /// result.
     async fn request<T>(
         &self,
         ticket: Option<Ticket>,
@@ -117,6 +118,7 @@ impl Handle {
         let (reply, answer) = reply::channel();
         let payer = account::current().map_or(Payer::Member, Payer::Call);
         let waiter = Waiter { reply, payer, ticket };
+
         if waiter.is_client() {
             self.inbox.send_in_batch(event(waiter)).await;
         } else {
@@ -125,7 +127,7 @@ impl Handle {
         answer.await
     }
 
-    /// Has the driver run `call`, which must be quick. It does not wait for that.
+    /// Has the driver run `call`, which must be quick, without waiting for the call's end.
     pub fn tell_node(
         &self,
         call: impl FnOnce(&mut Node, Micros) + Send + 'static,
@@ -169,6 +171,7 @@ impl Handle {
                 served.key = write.summary().1;
             }
         });
+
         self.request(ticket, |waiter| DriverEvent::Write(write, caller, waiter)).await
     }
 
@@ -215,7 +218,8 @@ impl Handle {
         }
     }
 
-    /// Even a leader can be behind: a follower may apply a commit and answer its client first.
+    /// Waits until the view has the newest commit that this member knows of. Even a leader can be
+    /// behind: a follower may apply a commit and answer its client first.
     async fn apply_known_commits(&self) -> Result<(), Error> {
         let newest = self.with_node(|node, _| node.newest_index()).await?;
         self.until(|view| view.state.index >= newest).await

@@ -29,7 +29,7 @@ use crate::tasks::locked;
 const LOG_PAUSE: Micros = Micros::from_seconds(1);
 /// A request is slow after this time, if the flag is 0. It is etcd's default.
 const DEFAULT_SLOW_AFTER: Micros = Micros::from_millis(300);
-/// A read that takes this long is named by those that wait for it.
+/// A read that takes this long is named by the requests that wait for it.
 const LONG_SCAN: Micros = Micros::from_millis(10);
 /// A list of more keys should have pages.
 const PAGE_KEYS: u64 = 1_000;
@@ -59,6 +59,7 @@ pub fn update(change: impl FnOnce(&mut ServedRequest)) {
 pub async fn hashing_password<T>(work: impl Future<Output = T>) -> T {
     let Some(account) = current() else { return work.await };
     let clock = account.profiler.clock;
+
     let began = clock.now();
     let result = work.instrument(stage_of!(account.span, "password")).await;
     account.served().spend(Stage::Password, clock.now().since(began));
@@ -126,6 +127,7 @@ impl SlowLog {
             self.skipped += 1;
             return None;
         }
+
         self.next_at = now + LOG_PAUSE;
         Some(std::mem::take(&mut self.skipped))
     }
@@ -138,6 +140,7 @@ impl Profiler {
             time => time,
         };
         let usage = Usage::new(flags.latency_goal());
+
         Profiler {
             clock,
             controllers: Controllers::default(),
@@ -238,6 +241,7 @@ impl Profiler {
                 runs: spans::take_runs(span),
             });
         }
+
         let skipped = skipped?;
         let line = served.explain(name);
         state.usage.note(now, NotableEvent::Slow(line.clone()));
@@ -253,15 +257,15 @@ fn as_huge(served: &ServedRequest) -> Option<NotableEvent> {
     let has_many_keys = served.keys >= HUGE_KEYS;
     let reads_much = served.tally.bytes_returned >= HUGE_READ_BYTES;
     let writes_much = served.tally.bytes_written >= HUGE_WRITE_BYTES;
-    if served.tally.bytes_returned > USUAL_LIMIT_BYTES
-        && !served.is_go_client
-        && served.tally.commits == 0
-    {
+    let is_write = served.tally.commits > 0;
+    let may_be_refused = served.tally.bytes_returned > USUAL_LIMIT_BYTES && !served.is_go_client;
+
+    if may_be_refused && !is_write {
         let limit = "whose response is above the 4 MiB that most gRPC clients accept by default";
         Some(NotableEvent::HugeRead(format!("{}, {limit},", served.words())))
     } else if !(has_many_keys || reads_much || writes_much) {
         None
-    } else if served.tally.commits > 0 {
+    } else if is_write {
         Some(NotableEvent::HugeWrite(served.words()))
     } else {
         Some(NotableEvent::HugeRead(served.words()))
@@ -322,13 +326,13 @@ pub struct ScanWait {
 pub struct Account {
     profiler: Arc<Profiler>,
     served: Mutex<ServedRequest>,
-    /// When its response was ready.
+    /// When the response was ready.
     answered_at: Mutex<Option<Micros>>,
-    /// How long its client waits for one response.
+    /// How long the client waits for one response.
     timeout: OnceLock<Micros>,
-    /// The memory of its request.
+    /// The memory of the request.
     request_bytes: AtomicU64,
-    /// It is disabled unless the call is sampled.
+    /// The call's span, which is disabled unless the call is sampled.
     span: tracing::Span,
 }
 
@@ -349,11 +353,13 @@ impl Account {
             ..ServedRequest::default()
         };
         served.tally.requests = 1;
+
         let is_timed = timing == Timing::Timed && !profiler.is_off;
         let parent =
             if is_timed { profiler.sample(caller) } else { caller.filter(Parent::is_exported) };
         let span = parent.map_or_else(tracing::Span::none, |it| request_span(&it, operation));
         spans::keep_runs(&span, profiler.clock);
+
         Arc::new(Account {
             profiler: profiler.clone(),
             served: Mutex::new(served),
@@ -369,11 +375,13 @@ impl Account {
         let behind = if wait.was_behind_others { self.profiler.last_scan() } else { None };
         let result = self.span.in_scope(|| stage_of!(self.span, "read").in_scope(read));
         let took = self.profiler.clock.now().since(wait.admitted_at);
+
         let mut served = self.served();
         served.behind_read = behind;
         served.spend(Stage::Queue, wait.admitted_at.since(wait.asked_at));
         served.spend(Stage::Read, took);
         served.tally.read_us += took.0;
+
         if took > LONG_SCAN {
             self.profiler.note_scan(served.words());
         }
@@ -419,6 +427,7 @@ impl Account {
     fn missed_deadline(&self, took: Micros) -> Option<RequestError> {
         // The client's timer started before ours.
         let timeout = self.timeout.get().filter(|timeout| took.0 >= timeout.0 / 10 * 8)?;
+
         let is_short = *timeout < self.profiler.latency_goal;
         let kind = if is_short { ErrorKind::ShortDeadline } else { ErrorKind::TimedOut };
         let text = format!("deadline of {:.1?} exceeded", Duration::from_micros(timeout.0));
@@ -437,6 +446,7 @@ impl Drop for Account {
         if self.profiler.is_off {
             return;
         }
+
         let now = self.profiler.clock.now();
         let mut served = locked(&self.served);
         if let Some(at) = *locked(&self.answered_at) {
@@ -444,10 +454,12 @@ impl Drop for Account {
         } else if served.error.is_none() && served.timing == Timing::Timed {
             served.error = self.missed_deadline(now.since(served.began));
         }
+
         if let Some(line) = self.profiler.finish(now, &mut served, &self.span) {
             let took_us = served.tally.busy_us;
             tracing::warn!(operation = served.operation.name(), took_us, "slow request: {line}");
         }
+
         if !self.span.is_disabled() {
             // An exported span ends when it was last left.
             self.span.in_scope(|| complete(&self.span, &served, self.profiler.hides_prefixes));
@@ -470,10 +482,12 @@ pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Respo
         served.tally.unpaged = 1;
         served.tally.unpaged_keys = served.keys;
     }
+
     // Kubernetes and etcdctl read such a key to see that the cluster answers.
     if asked.key.rsplit(|byte| *byte == b'/').next() == Some(b"health") {
         return;
     }
+
     // Any change in the range changes its count or its newest revision, so no value is hashed.
     let newest = answer.kvs.iter().map(|version| version.mod_revision).max();
     let question =

@@ -29,12 +29,12 @@ const LONGEST_PAUSE: Micros = Micros::from_seconds(300);
 /// The life of a snapshot. It goes through these stages in order, and only one exists at a time.
 #[derive(Debug)]
 enum Stage {
-    /// There is none. One is taken when it is due, between two apply jobs.
+    /// No snapshot exists. The next is taken when it is due, between two apply jobs.
     None,
-    /// It is taken, but the log is not synced up to its index. The state file will point to values
-    /// in the log, so it must not reach the disk before they do (rule R60).
+    /// The snapshot is taken, but the log is not synced up to its index. The state file will point
+    /// to values in the log, so it must not reach the disk before they do (rule R60).
     WaitingForSync(Box<SaveJob>),
-    /// The caller is saving it, and removing the files that it replaces.
+    /// The caller is saving the snapshot, and removing the files that it replaces.
     Saving(Purpose),
 }
 
@@ -59,7 +59,7 @@ pub struct Saver {
     stage: Stage,
     /// The entries that were applied since the last snapshot was taken.
     growth: LogGrowth,
-    /// The state's running total of values without a place, at that time.
+    /// The state's running total of values without a place, when the last snapshot was taken.
     unplaced_bytes: u64,
     request: Option<Request>,
     /// Whether a repair waits for the end of a clean-up.
@@ -162,7 +162,8 @@ impl Saver {
     /// How the last defragmentation has ended; `None` while one is requested or in progress.
     pub fn defragmented(&self) -> Option<Result<(), Error>> {
         let purposes = [self.request.map(|request| request.purpose), self.purpose()];
-        (!purposes.contains(&Some(Purpose::Defragment))).then_some(self.defragmented)
+        let is_pending = purposes.contains(&Some(Purpose::Defragment));
+        if is_pending { None } else { Some(self.defragmented) }
     }
 
     fn purpose(&self) -> Option<Purpose> {
@@ -189,6 +190,7 @@ impl Saver {
         if !matches!(self.stage, Stage::None) || state.index == 0 {
             return None;
         }
+
         let keys = &state.keys;
         if let Some(request) = self.request
             && now >= self.paused_until
@@ -196,6 +198,7 @@ impl Saver {
         {
             return Some(request.purpose);
         }
+
         let state_file_bytes = keys.state_file_bytes() + state.leases.len() as u64 * LEASE_BYTES;
 
         // The next start would replay too many bytes. Values that wait in memory for a snapshot
@@ -213,6 +216,7 @@ impl Saver {
     /// Keeps a snapshot that was just taken, until the log is synced up to it.
     pub fn on_taken(&mut self, snapshot: Snapshot, purpose: Purpose) {
         assert!(matches!(self.stage, Stage::None), "two snapshots are on their way to the disk");
+
         self.count_from(&snapshot.state.keys);
         if purpose != Purpose::ShortenLog {
             self.request = None;
@@ -229,6 +233,7 @@ impl Saver {
         if !is_synced {
             return None;
         }
+
         let saving = Stage::Saving(job.purpose);
         match std::mem::replace(&mut self.stage, saving) {
             Stage::WaitingForSync(job) => Some(job),
@@ -242,14 +247,21 @@ impl Saver {
         let Stage::Saving(purpose) = std::mem::replace(&mut self.stage, Stage::None) else {
             unreachable!("only a save that has begun can end")
         };
+
         // Copying more while the old files stay would only fill the disk.
         if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
             return self.repeat(purpose.max(Purpose::CleanUp), state.keys.history_from());
         }
+
         self.is_storing_repair = false;
         if purpose == Purpose::Defragment {
             self.defragmented = verdict(state, result, removal);
         }
+        self.pause_after(now, purpose, result);
+    }
+
+    /// Decides how long the next requested snapshot waits, after a save with this `result`.
+    fn pause_after(&mut self, now: Micros, purpose: Purpose, result: SaveResult) {
         let pause = if result == SaveResult::Done {
             self.next_pause = SHORTEST_PAUSE + SHORTEST_PAUSE;
             SHORTEST_PAUSE
@@ -259,6 +271,7 @@ impl Saver {
             self.next_pause = (pause + pause).min(LONGEST_PAUSE);
             pause
         };
+
         if purpose == Purpose::ShortenLog && result == SaveResult::Done {
             // Otherwise frequent snapshots would put a clean-up off for ever.
             self.paused_until = self.paused_until.min(now + pause);
@@ -285,6 +298,7 @@ impl Saver {
             }
             self.stage = Stage::None;
         }
+
         self.count_from(keys);
     }
 

@@ -17,11 +17,12 @@ impl Keys {
     /// Hides the versions that were replaced at or before `revision`.
     ///
     /// # Errors
-    /// If that is done already, or the revision is in the future.
+    /// If `revision` is compacted already, or is in the future.
     pub fn compact(&mut self, revision: Revision) -> Result<(), Error> {
         if revision <= self.compacted {
             return Err(Error::Compacted);
         }
+
         self.resolve(revision)?;
         self.compacted = revision;
         Ok(())
@@ -54,6 +55,7 @@ impl Keys {
         if !self.needs_sweep() {
             return;
         }
+
         for _ in 0..steps {
             // The history tells which versions to drop, so it must go last.
             if let Some(change) = self.next_compacted_change() {
@@ -63,6 +65,7 @@ impl Keys {
                     let old = self.replaced.remove(position);
                     self.count_dropped(&old.version);
                 }
+
                 self.compacted_deletion_bytes += deletion_bytes;
                 self.swept += 1;
             } else if self.has_released_change() {
@@ -78,6 +81,7 @@ impl Keys {
                 break;
             }
         }
+
         self.values.next_generation();
     }
 

@@ -51,16 +51,18 @@ pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
     Ok(HeaderResponse { header: api.header_at(revision) })
 }
 
-/// Refuses a write that would be too much for the other members (rule R56). Returns it, and
-/// the size of its ranges.
+/// Refuses a write that would be too much for the other members (rule R56). Returns the request,
+/// and the size of its ranges.
 async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes), Error> {
     if request.is_deep() && !api.node.view().not_upgraded().is_empty() {
         return Err(Error::TooManyOps);
     }
+
     let (request, cost) = cost_of(api, request).await?;
     if let Ok(sizes) = cost {
         return Ok((request, sizes));
     }
+
     // The keys may just have been deleted at another member.
     Box::pin(api.node.catch_up_if_behind()).await;
     let (request, cost) = cost_of(api, request).await?;
@@ -91,7 +93,8 @@ async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
 
     let cost = tasks::aside_if_many(searches, || cost_to_apply(request, keys)).await;
     let looks = searches + cost as usize;
-    (cost, tasks::aside_if_many(looks, || written_value_bytes(request, keys)).await)
+    let value_bytes = tasks::aside_if_many(looks, || written_value_bytes(request, keys)).await;
+    (cost, value_bytes)
 }
 
 async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
@@ -101,10 +104,14 @@ async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
         served.key = request.first_key().cloned().unwrap_or_default();
         served.controller = controller;
     });
+
     request.check(api.flags.max_txn_ops)?;
-    if let Request::Txn(_) = request {
-        account::current().inspect(|it| it.set_request_bytes(memory_of(&request)));
+    if let Request::Txn(_) = request
+        && let Some(account) = account::current()
+    {
+        account.set_request_bytes(memory_of(&request));
     }
+
     if request.writes() { write_keys(api, request).await } else { read_keys(api, request).await }
 }
 
@@ -135,6 +142,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
         SERIES.count_put_bytes(&request);
         check_quota(api, bytes).await?;
     }
+
     let dependencies = if request.needs_values() {
         Box::pin(values::check_dependencies(&api.node, &request)).await?
     } else {
@@ -150,6 +158,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let outcome = outcome?;
     drop(dependencies);
+
     if let Some(key) = candidate {
         api.meters.locks.add(key, account::client());
     }
@@ -188,6 +197,7 @@ fn record_large_deletion(api: &Api, first_key: &[u8], response: &Response) {
         Response::Txn(txn) if keys >= MANY_KEYS => &txn.header,
         _ => return,
     };
+
     api.profiler.record(laconic_history::Event::Deleted {
         who: printable(account::client().as_bytes()),
         what: printable(longest_prefix(first_key)),

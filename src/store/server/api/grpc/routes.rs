@@ -175,6 +175,7 @@ impl Route {
             ServerStream(_) => Shape::ServerStream,
             BidiStream(_) => Shape::BidiStream,
         };
+
         let series = OnceLock::new();
         let method = Method {
             path,
