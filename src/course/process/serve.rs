@@ -87,9 +87,11 @@ pub(super) fn serve(
         encoded: Vec::new(),
         cut_off: None,
     };
+
     let launcher = getppid();
     let mut is_orphan = false;
     let mut chores_due = clock.now() + CHORES_INTERVAL;
+
     // Send the hello before any step. The first `report_unread` shows the replica that it will get
     // such reports.
     service.send_all();
@@ -99,10 +101,12 @@ pub(super) fn serve(
     }
     service.report_unread();
     service.publish_disk_space();
+
     loop {
         service.send_all();
         service.store()?;
         service.send_if_blocked();
+
         if service.replica.raft().is_dismissed() {
             tracing::info!("this replica was removed from the cluster and exits");
             return Ok(Ended::Done);
@@ -110,12 +114,14 @@ pub(super) fn serve(
         if let Some((by, incarnation)) = service.replica.raft().outdated() {
             return Ok(Ended::Outdated { by: service.replica.members().address(by), incarnation });
         }
+
         let left = service.due().min(chores_due).since(clock.now());
         let woken = waiting.wait(service.open_socket(), left).map_err(refused)?;
         if waiting.should_stop() {
             service.hand_over();
             return Ok(Ended::Done);
         }
+
         if woken.by_waker {
             service.publish_if_wanted();
         }
@@ -123,6 +129,7 @@ pub(super) fn serve(
             service.receive(woken.by_socket);
         }
         service.run_commands();
+
         let now = clock.now();
         if chores_due <= now {
             chores_due = now + CHORES_INTERVAL;
@@ -136,6 +143,7 @@ pub(super) fn serve(
             if is_orphan && service.cut_off.is_some_and(|since| now >= since + waits) {
                 return Ok(Ended::Done);
             }
+
             service.reconnect();
             service.publish_disk_space();
             service.instruments.spans.flush();
@@ -154,12 +162,11 @@ pub(super) struct Link {
 /// # Errors
 /// If the socket cannot be opened.
 pub(super) fn connect(port: u16) -> Result<Link, ServiceError> {
-    let connected = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| {
-        socket.connect((Ipv4Addr::LOCALHOST, port))?;
-        socket.set_nonblocking(true)?;
-        Ok(socket)
-    });
-    let socket = connected.map_err(|source| ServiceError::Port { port, source })?;
+    let failed = |source| ServiceError::Port { port, source };
+    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(failed)?;
+    socket.connect((Ipv4Addr::LOCALHOST, port)).map_err(failed)?;
+    socket.set_nonblocking(true).map_err(failed)?;
+
     // A smaller buffer only loses more datagrams under load.
     let _ = set_socket_recv_buffer_size(&socket, INBOX_BYTES);
     Ok(Link { port, socket })
@@ -206,12 +213,14 @@ impl Service<'_> {
         let Some(since) = self.cut_off.take() else {
             return;
         };
+
         self.outgoing.push(self.replica.hello());
         self.send_all();
         if self.is_refused() {
             self.cut_off = Some(since);
             return;
         }
+
         tracing::info!("a simulator listens on port {} again", self.port);
         self.unread = Unread::of(self.port, self.socket).ok();
         self.report_unread();
@@ -232,6 +241,7 @@ impl Service<'_> {
         if !self.inbox.is_empty() {
             return Micros(0);
         }
+
         let now = self.clock.now();
         let admin_due = self.admin.as_ref().map_or(Micros::NEVER, AdminSocket::due);
         let looks = self.unread.is_some() && self.replica.waits_for_room(now);
@@ -289,6 +299,7 @@ impl Service<'_> {
             }
             return;
         }
+
         let received = std::mem::take(&mut self.received);
         self.handle(&received[..length]);
         self.received = received;
@@ -306,6 +317,7 @@ impl Service<'_> {
             };
             self.handle(&request);
             self.inbox.free(request);
+
             since_check += 1;
             if since_check.max(self.outgoing.len()) >= LOOK_AFTER {
                 since_check = 0;
@@ -328,6 +340,7 @@ impl Service<'_> {
         let decode = self.instruments.spans.decode();
         let (arrival, named) = Arrival::and_named(self.replica.members(), bytes);
         drop(decode);
+
         self.step(arrival);
         if let Some(named) = named {
             let now = self.clock.now();
@@ -340,11 +353,16 @@ impl Service<'_> {
         let Some(unread) = &self.unread else {
             return;
         };
-        let bytes =
-            unread.bytes().inspect_err(|error| tracing::debug!(%error, "sock_diag failed")).ok();
-        if bytes.is_none() {
-            self.unread = None;
-        }
+
+        let bytes = match unread.bytes() {
+            Ok(bytes) => Some(bytes),
+            Err(error) => {
+                tracing::debug!(%error, "sock_diag failed");
+                self.unread = None;
+                None
+            }
+        };
+
         self.step(Arrival::Unread { bytes });
         self.send_all();
     }
@@ -363,10 +381,12 @@ impl Service<'_> {
         if !self.outgoing.is_empty() {
             self.replica.leave(self.clock.now());
         }
+
         for (place, datagram) in self.outgoing.drain(..).enumerate() {
             let span = self.instruments.spans.encode(place, &datagram);
             encode(self.replica.members(), &datagram, &mut self.encoded);
             drop(span);
+
             // The span lasts while the socket is full: the thread has no other task, and waiting is
             // part of sending.
             let _send = self.instruments.spans.send(self.encoded.len());
@@ -389,6 +409,7 @@ impl Service<'_> {
             let now = self.clock.now();
             self.replica.on_stored(now, written, &mut self.outgoing, self.instruments);
             self.send_all();
+
             if let Some(disk) = &mut self.disk {
                 disk.clean(now, self.replica);
             }

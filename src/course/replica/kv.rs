@@ -18,9 +18,15 @@ pub struct Command<'a>(
     /// The client's ID: four hex digits.
     #[serde(borrow)]
     Cow<'a, str>,
-    #[serde(borrow)] Cow<'a, str>,
-    #[serde(borrow)] Cow<'a, str>,
-    #[serde(borrow)] Cow<'a, str>,
+    /// The request's MID.
+    #[serde(borrow)]
+    Cow<'a, str>,
+    /// The key.
+    #[serde(borrow)]
+    Cow<'a, str>,
+    /// The value.
+    #[serde(borrow)]
+    Cow<'a, str>,
 );
 
 impl<'a> Command<'a> {
@@ -48,6 +54,8 @@ impl<'a> Command<'a> {
         if bytes.iter().fold(false, |found, byte| found | is_escaped(*byte)) {
             return None;
         }
+
+        // Without escapes, each string ends at the next quote.
         let mut rest = std::str::from_utf8(bytes).ok()?.strip_prefix('[')?;
         let mut string = |end: char| {
             let inside = rest.strip_prefix('"')?;
@@ -104,6 +112,8 @@ impl Put {
             value_bytes: value.len() as u32,
             unescaped: None,
         };
+
+        // Escapes make the command's bytes differ from the texts, which then need a copy.
         if put.texts() != Some((key.as_bytes(), value.as_bytes())) {
             put.unescaped = Some(Box::new((key.into(), value.into())));
         }
@@ -112,10 +122,13 @@ impl Put {
 
     /// Key and value as slices of the command; `None` if it is too short.
     fn texts(&self) -> Option<(&[u8], &[u8])> {
-        let (rest, _) = self.command.split_at_checked(self.command.len().checked_sub(END)?)?;
-        let (rest, value) = rest.split_at(rest.len().checked_sub(self.value_bytes as usize)?);
-        let (rest, _) = rest.split_at(rest.len().checked_sub(BETWEEN)?);
-        Some((rest.get(rest.len().checked_sub(self.key_bytes as usize)?..)?, value))
+        // The command ends with `KEY","VALUE"]`, so the places count from its end.
+        let value_end = self.command.len().checked_sub(END)?;
+        let value_start = value_end.checked_sub(self.value_bytes as usize)?;
+        let key_end = value_start.checked_sub(BETWEEN)?;
+        let key_start = key_end.checked_sub(self.key_bytes as usize)?;
+
+        Some((&self.command[key_start..key_end], &self.command[value_start..value_end]))
     }
 
     fn key(&self) -> &[u8] {
@@ -142,7 +155,7 @@ fn hash(key: &[u8]) -> u64 {
 /// The store: the result of all committed puts.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
-    /// By key.
+    /// The latest put of each key.
     puts: HashTable<Put>,
 }
 

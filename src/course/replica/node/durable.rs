@@ -30,6 +30,7 @@ impl Replica {
         let mut replica = Replica::new(members, tuning, seed, now);
         replica.number = numbers_before(incarnation);
         replica.store.make_room(raft.log().entries().len());
+
         // These entries were applied and answered before the restart.
         for (_, entry) in raft.log().rows(raft.commit()) {
             if let Some(command) = Command::decode(&entry.command) {
@@ -37,6 +38,7 @@ impl Replica {
             }
             replica.applied_term = entry.term;
         }
+
         replica.applied = raft.commit();
         replica.taken = Taken::of(raft.log());
         replica.raft = raft;
@@ -50,11 +52,14 @@ impl Replica {
 
     /// Records the restored state. Call this before the first step.
     pub fn tell_begin(&self, now: Micros, incarnation: u32, sink: &mut impl Sink) {
-        let (term, last) = (self.raft.term(), self.raft.log().last_index());
-        let mut tell = |fact| sink.record(&Record { at: now, source: self.members.me(), fact });
-        tell(Fact::Began { life: incarnation, term, last });
-        let said = self.raft.log().configuration(Index::MAX);
-        said.into_iter().for_each(|(_, now_in)| tell(Fact::State(now_in.event())));
+        let source = self.members.me();
+        let last = self.raft.log().last_index();
+        let fact = Fact::Began { life: incarnation, term: self.raft.term(), last };
+        sink.record(&Record { at: now, source, fact });
+
+        if let Some((_, configuration)) = self.raft.log().configuration(Index::MAX) {
+            sink.record(&Record { at: now, source, fact: Fact::State(configuration.event()) });
+        }
     }
 
     /// Sends a datagram to other replicas, or queues it until the next sync. A leader's own appends
@@ -75,6 +80,7 @@ impl Replica {
         let mut unstored = self.raft.take_unstored()?;
         // After a restart, all puts up to the stored commit index count as answered (rule R3).
         unstored.commit = self.answered_through(unstored.commit);
+
         self.unsent.covered = self.unsent.waiting.len();
         self.unsent.entries = unstored.entries.len() as u32;
         Some(unstored)
@@ -90,7 +96,9 @@ impl Replica {
     /// Returns the remaining rows, each with its last index.
     pub fn clean_log_keeping(&mut self, least: u64, max_kept: u64) -> Option<Vec<(Index, Entry)>> {
         let Replica { raft, store, .. } = self;
-        let (before, left) = (raft.log().cleaned_through(), raft.log().cleaned().len() as u64);
+        let before = raft.log().cleaned_through();
+        let left = raft.log().cleaned().len() as u64;
+
         let kept_from = match max_kept {
             0 => self.applied + 1,
             _ => raft.log().back_from(self.applied, max_kept, taken::MAX_BYTES),
@@ -99,9 +107,12 @@ impl Replica {
         if forgotten < before + least.max(left) {
             return None;
         }
+
         let through = raft.clean(forgotten, |entry| store.needs(&entry.command));
-        let rows = raft.log().cleaned().map(|(last, entry)| (last, entry.clone()));
-        (through > before).then(|| rows.collect())
+        if through <= before {
+            return None;
+        }
+        Some(raft.log().cleaned().map(|(last, entry)| (last, entry.clone())).collect())
     }
 
     /// Transfers leadership, if this replica leads and has a healthy follower (rule R38). Call this
@@ -137,6 +148,7 @@ impl Replica {
     ) {
         let me = self.members.me();
         let mut context = StepContext { now, me, has_begun: false, out, sink };
+
         let mut outputs = std::mem::take(&mut self.scratch);
         order(&mut self.raft, &mut outputs);
         self.perform_all(&mut outputs, &mut context);
@@ -155,10 +167,12 @@ impl Replica {
     ) {
         let covered = std::mem::take(&mut self.unsent.covered);
         out.extend(self.unsent.waiting.drain(..covered));
+
         let me = self.members.me();
         let mut context = StepContext { now, me, has_begun: false, out, sink };
         let (entries, bytes) = (self.unsent.entries, written.bytes as u32);
         context.begin(Fact::Stored { entries, bytes, took: written.took });
+
         let mut outputs = std::mem::take(&mut self.scratch);
         self.raft.on_stored(now, &mut outputs);
         self.perform_all(&mut outputs, &mut context);

@@ -86,10 +86,11 @@ impl Replica {
         context: &mut StepContext<'_, impl Sink>,
     ) {
         while self.pacer.allows(context.now) {
-            let is_their_turn = self.served_since_refusal >= SERVED_PER_REFUSAL;
-            if is_their_turn && self.send_overload_refusal(context) {
+            let is_refusal_due = self.served_since_refusal >= SERVED_PER_REFUSAL;
+            if is_refusal_due && self.send_overload_refusal(context) {
                 continue;
             }
+
             if let Some(Pending { client, mid, operation }) = self.dead.pop_front() {
                 if self.is_asked_again(client, &mid, &operation) {
                     // The put is in the log again, and that entry may be committed.
@@ -108,7 +109,10 @@ impl Replica {
             } else {
                 return;
             }
-            self.served_since_refusal += u32::from(!self.turned_away.is_empty());
+
+            if !self.turned_away.is_empty() {
+                self.served_since_refusal += 1;
+            }
         }
     }
 
@@ -134,6 +138,7 @@ impl Replica {
         };
         let (term, bytes) = (entry.term, entry.command.clone());
         let command = Command::decode(&bytes);
+
         let mid = command.as_ref().map_or("", Command::mid);
         context.sink.begin(Work::Apply { index, term, mid });
         if let Some(command) = &command {
@@ -142,6 +147,7 @@ impl Replica {
                 self.writes.remove(command.key());
             }
         }
+
         self.settle(index, term, command.as_ref(), context);
         for request in self.blocked_reads.remove(&index).unwrap_or_default() {
             self.blocked -= 1;
@@ -163,6 +169,7 @@ impl Replica {
             self.applied_term = term;
             self.drop_lost_puts(index, term);
         }
+
         let own_term = term == self.raft.term();
         let mut accepted_here = None;
         while let Some(found) = self.pending.range((index, 0)..=(index, Term::MAX)).next() {
@@ -178,9 +185,12 @@ impl Replica {
                 self.dead.push_back(pending);
             }
         }
+
+        // Only a leader answers `ok` (rule R2).
         if !self.raft.is_leader() {
             return;
         }
+
         let place = Some((index, term));
         match (accepted_here, command) {
             (Some(pending), _) if own_term => {
@@ -198,11 +208,13 @@ impl Replica {
         }
     }
 
-    /// Rule R22: terms never decrease along a log. A log that holds an entry of `term` at `index`
-    /// holds no lower term from there on, so puts of lower terms there never take effect.
+    /// Queues the redirects of the puts that can no longer commit (rule R22). Terms never decrease
+    /// along a log, so after an entry of `term` at `index`, no put of a lower term takes effect.
     fn drop_lost_puts(&mut self, index: Index, term: Term) {
         let beyond = self.pending.range((index, 0)..).map(|(place, _)| *place);
         let dead: Vec<(Index, Term)> = beyond.filter(|place| place.1 < term).collect();
-        self.dead.extend(dead.iter().filter_map(|place| self.pending.remove(place)));
+        for place in dead {
+            self.dead.extend(self.pending.remove(&place));
+        }
     }
 }

@@ -23,6 +23,7 @@ impl Replica {
         if self.waiting_requests() >= self.raft.tuning().waiting_most_requests as usize {
             return self.turn_away(request, context);
         }
+
         let heard = self.raft.times_heard();
         if let Some(request) = self.try_serve(request, heard, context) {
             self.hold(request, context);
@@ -41,6 +42,8 @@ impl Replica {
     /// others arrive soon.
     fn turn_away(&mut self, request: Request, context: &mut StepContext<'_, impl Sink>) {
         let Request { client, mid, operation, .. } = request;
+
+        // A put that may still commit must never be answered with `fail` (rule R42).
         if self.is_asked_again(client, &mid, &operation) {
             return;
         }
@@ -48,6 +51,7 @@ impl Replica {
             self.refuse(client, mid, Garbage::Overload, 0, context);
             return;
         }
+
         self.turned_away.push_back((client, mid));
         if self.turned_away.len() > MAX_TURNED_AWAY {
             self.turned_away.pop_front();
@@ -100,20 +104,24 @@ impl Replica {
                 }
             };
         }
+
+        // A put that is in this log must not be redirected (rules R1 and R42).
         if self.is_asked_again(request.client, &request.mid, &request.operation) {
             return None;
         }
-        match self.raft.live_leader(context.now) {
-            Some(leader) if !self.has_come_back(&request, heard_then, leader, context.now) => {
-                if !self.pacer.allows(context.now) {
-                    self.held.known = None;
-                    return Some(request);
-                }
-                self.redirect(request, context);
-                None
-            }
-            _ => Some(request),
+
+        let Some(leader) = self.raft.live_leader(context.now) else { return Some(request) };
+        if self.has_come_back(&request, heard_then, leader, context.now) {
+            return Some(request);
         }
+
+        // A redirect is an answer, so it waits for the pacer too (rule R27).
+        if !self.pacer.allows(context.now) {
+            self.held.known = None;
+            return Some(request);
+        }
+        self.redirect(request, context);
+        None
     }
 
     /// Whether the client seems to have tried `leader` already: the request names it, or repeats a
@@ -144,6 +152,7 @@ impl Replica {
             self.blocked += 1;
             return;
         }
+
         let ticket = self.ticket_for(request);
         self.drive(Input::Read { ticket }, context);
     }
@@ -172,9 +181,12 @@ impl Replica {
             let Request { client, mid, .. } = request;
             return self.refuse(client, mid, Garbage::LongCommand, command.len(), context);
         }
+
+        // A repeated put is appended only once (rule R42).
         if self.is_taken(&command) {
             return;
         }
+
         self.writes.insert(key.clone(), self.raft.log().last_index() + 1);
         self.next_ticket += 1;
         let input = Input::Propose { ticket: self.next_ticket, command };
@@ -192,10 +204,11 @@ impl Replica {
         context: &mut StepContext<'_, impl Sink>,
     ) {
         let Request { client, mid, operation, .. } = request;
-        let (request, term) = (request_id(&mid), self.raft.term());
-        let taken = Fact::Taken { client, request, index, term };
+        let term = self.raft.term();
+        let taken = Fact::Taken { client, request: request_id(&mid), index, term };
         context.record(taken);
         self.observe(taken, context);
+
         // A copy of the request may wait to be refused.
         self.turned_away.retain(|one| *one != (client, mid.clone()));
         self.pending.insert((index, term), Pending { client, mid, operation });
@@ -215,21 +228,21 @@ impl Replica {
         }
     }
 
-    /// Rule R10: the answer has the value of the moment in which it is given.
+    /// Answers the oldest ready read, with the value that its key has now (rule R10).
     pub(super) fn answer_ready_read(&mut self, context: &mut StepContext<'_, impl Sink>) {
         let Some((_, request)) = self.ready_reads.pop_front() else {
             return;
         };
-        if let Operation::Get { key } = &request.operation {
-            let value = self.store.get(key);
-            match self.length_if_too_long(&request, &value) {
-                None => {
-                    let outcome = Outcome::Ok(Some(value));
-                    self.answer(request.client, request.mid, outcome, None, context);
-                }
-                Some(bytes) => {
-                    self.refuse(request.client, request.mid, Garbage::LongAnswer, bytes, context);
-                }
+        let Operation::Get { key } = &request.operation else { return };
+
+        let value = self.store.get(key);
+        match self.length_if_too_long(&request, &value) {
+            None => {
+                let outcome = Outcome::Ok(Some(value));
+                self.answer(request.client, request.mid, outcome, None, context);
+            }
+            Some(bytes) => {
+                self.refuse(request.client, request.mid, Garbage::LongAnswer, bytes, context);
             }
         }
     }
@@ -240,6 +253,7 @@ impl Replica {
         if (request.mid.len() + value.len()) * 6 < MAX_DATAGRAM_BYTES - 1_000 {
             return None;
         }
+
         let (mid, outcome) = (request.mid.clone(), Outcome::Ok(Some(value.clone())));
         let datagram = self.datagram(request.client, Payload::Answer { mid, outcome });
         let bytes = encoded_length(&self.members, &datagram);
@@ -255,7 +269,8 @@ impl Replica {
         bytes: usize,
         context: &mut StepContext<'_, impl Sink>,
     ) {
-        let (request, bytes) = (request_id(&mid), bytes.try_into().unwrap_or(u32::MAX));
+        let request = request_id(&mid);
+        let bytes = bytes.try_into().unwrap_or(u32::MAX);
         context.record(Fact::Refused { client, request, reason, bytes });
         self.answer(client, mid, Outcome::Fail, None, context);
     }
@@ -267,12 +282,14 @@ impl Replica {
         }
     }
 
-    /// Rule R2: reads end with the leadership in which they were asked.
+    /// Holds the waiting reads again, because the leadership in which they were asked has ended
+    /// (rule R2).
     pub(super) fn release_reads(&mut self, context: &mut StepContext<'_, impl Sink>) {
         self.writes.clear();
         for (_, request) in std::mem::take(&mut self.ready_reads) {
             self.hold(request, context);
         }
+
         self.blocked = 0;
         for request in std::mem::take(&mut self.blocked_reads).into_values().flatten() {
             self.hold(request, context);
@@ -284,6 +301,7 @@ impl Replica {
         if self.held.queue.is_empty() {
             return;
         }
+
         let accepts = self.raft.accepts_proposals(context.now);
         let known = (accepts, self.raft.live_leader(context.now), self.raft.times_heard());
         let blocked =
@@ -291,6 +309,7 @@ impl Replica {
         if self.held.known == Some(known) || blocked {
             return;
         }
+
         self.held.known = Some(known);
         for Held { since, heard, request } in std::mem::take(&mut self.held.queue) {
             if let Some(request) = self.try_serve(request, heard, context) {

@@ -55,19 +55,38 @@ struct Raw<'a> {
     campaign_term: Option<u64>,
 }
 
+impl Raw<'_> {
+    fn cause(&self) -> Result<Cause, Garbage> {
+        need(self.cause.as_deref())?.parse().map_err(|_| Garbage::Malformed)
+    }
+
+    fn refusal(&self) -> Result<Option<Refusal>, Garbage> {
+        let Some(refused) = self.refused else { return Ok(None) };
+        let (term, first, last) = need(self.hint)?;
+        Ok(Some(Refusal { refused, hint: Hint { term, first, last } }))
+    }
+
+    fn repeated(&self, members: &Membership) -> Result<Option<Repeated>, Garbage> {
+        let Some((round, through, accepted)) = &self.repeated else { return Ok(None) };
+        Ok(Some(Repeated { round: *round, through: *through, members: set(members, accepted)? }))
+    }
+}
+
 /// The datagram in `bytes`.
 ///
 /// # Errors
-/// Why they hold no datagram that a replica of this cluster can use.
+/// The reason why `bytes` hold no datagram that a replica of this cluster can use.
 pub fn decode(members: &Membership, bytes: &[u8]) -> Result<Datagram, Garbage> {
     if bytes.len() > MAX_DATAGRAM_BYTES {
         return Err(Garbage::Oversized);
     }
+
     let raw: Raw<'_> = serde_json::from_slice(bytes).map_err(|_| Garbage::Malformed)?;
     let source = need(raw.src)?;
     let destination = need(raw.dst)?;
     let leader = need(raw.leader)?;
     let kind = need(raw.kind.as_deref())?;
+
     let payload = match kind {
         "hello" => Payload::Hello,
         "get" => Payload::Request {
@@ -86,6 +105,7 @@ pub fn decode(members: &Membership, bytes: &[u8]) -> Result<Datagram, Garbage> {
             message: decode_message(members, kind, leader, &raw)?,
         },
     };
+
     if matches!(payload, Payload::Peer { .. }) && members.member(source).is_none() {
         return Err(Garbage::Stranger);
     }
@@ -99,7 +119,7 @@ pub struct BadRequest {
     pub client: Address,
     /// The request's MID.
     pub mid: Text,
-    /// What it asks for.
+    /// The operation that the client asks for.
     pub operation: OperationKind,
 }
 
@@ -114,6 +134,7 @@ pub fn decode_bad_request(bytes: &[u8]) -> Option<BadRequest> {
         #[serde(rename = "MID")]
         mid: Text,
     }
+
     let Named { src, kind, mid } = serde_json::from_slice(bytes).ok()?;
     Some(BadRequest { client: src, mid, operation: kind.parse().ok()? })
 }
@@ -128,54 +149,43 @@ fn decode_message(
     leader: Address,
     raw: &Raw<'_>,
 ) -> Result<Message, Garbage> {
-    let term = || need(raw.term);
-    let cause =
-        || need(raw.cause.as_deref()).and_then(|name| name.parse().map_err(|_| Garbage::Malformed));
-    let last = || need(raw.last).map(position);
-    let granted = || need(raw.granted);
     Ok(match kind {
         "append" => {
             let leader = members.member(leader).ok_or(Garbage::Stranger)?;
-            Message::Append(decode_append(members, leader, cause()?, raw)?)
+            Message::Append(decode_append(members, leader, raw.cause()?, raw)?)
         }
         "append_reply" => Message::AppendReply(AppendReply {
-            term: term()?,
+            term: need(raw.term)?,
             round: need(raw.round)?,
-            cause: cause()?,
+            cause: raw.cause()?,
             through: need(raw.through)?,
             members: set(members, need(raw.members.as_deref())?)?,
-            refusal: match raw.refused {
-                None => None,
-                Some(refused) => {
-                    let (term, first, last) = need(raw.hint)?;
-                    Some(Refusal { refused, hint: Hint { term, first, last } })
-                }
-            },
-            repeated: match &raw.repeated {
-                None => None,
-                Some((round, through, accepted)) => {
-                    let accepted = set(members, accepted)?;
-                    Some(Repeated { round: *round, through: *through, members: accepted })
-                }
-            },
+            refusal: raw.refusal()?,
+            repeated: raw.repeated(members)?,
         }),
-        "pre_vote" => {
-            let question = raw.question.unwrap_or(0);
-            Message::PreVote(PreVote { term: term()?, last: last()?, cause: cause()?, question })
-        }
-        "vote" => Message::Vote(Vote { term: term()?, last: last()?, cause: cause()? }),
+        "pre_vote" => Message::PreVote(PreVote {
+            term: need(raw.term)?,
+            last: position(need(raw.last)?),
+            cause: raw.cause()?,
+            question: raw.question.unwrap_or(0),
+        }),
+        "vote" => Message::Vote(Vote {
+            term: need(raw.term)?,
+            last: position(need(raw.last)?),
+            cause: raw.cause()?,
+        }),
         "pre_vote_reply" => Message::PreVoteReply(PreVoteReply {
-            term: term()?,
+            term: need(raw.term)?,
             campaign_term: need(raw.campaign_term)?,
-            granted: granted()?,
-            cause: cause()?,
+            granted: need(raw.granted)?,
+            cause: raw.cause()?,
             leader: members.member(leader),
         }),
         "vote_reply" => Message::VoteReply(VoteReply {
-            term: term()?,
-            granted: granted()?,
+            term: need(raw.term)?,
+            granted: need(raw.granted)?,
             heard_commit: need(raw.commit)?,
-            cause: cause()?,
+            cause: raw.cause()?,
         }),
         _ => return Err(Garbage::UnknownType),
     })
@@ -187,11 +197,12 @@ fn decode_append(
     cause: Cause,
     raw: &Raw<'_>,
 ) -> Result<Append, Garbage> {
-    let hops = need(raw.route.as_deref())?
-        .iter()
-        .map(|address| members.member(*address).ok_or(Garbage::Stranger))
-        .collect::<Result<Vec<Member>, Garbage>>()?;
+    let mut hops = Vec::new();
+    for address in need(raw.route.as_deref())? {
+        hops.push(members.member(*address).ok_or(Garbage::Stranger)?);
+    }
     let entries = decode_entries(need(raw.entries.as_deref())?)?;
+
     Ok(Append {
         term: need(raw.term)?,
         leader,
@@ -214,19 +225,26 @@ fn decode_append(
 
 /// Decodes entries. A number in place of a command means that many empty entries.
 fn decode_entries(raw: &[(u64, &RawValue)]) -> Result<Arc<[Entry]>, Garbage> {
-    let row = |text: &str| text.parse().ok().filter(|length| (2..=MAX_IN_ROW).contains(length));
-    let lengths = raw.iter().map(|(_, command)| row(command.get()).unwrap_or(1));
-    if lengths.sum::<usize>() > MAX_IN_ROW {
+    // A few bytes can stand for many entries, so the total is checked before any is made.
+    let count: usize = raw.iter().map(|(_, command)| row_length(command.get()).unwrap_or(1)).sum();
+    if count > MAX_IN_ROW {
         return Err(Garbage::Contradiction);
     }
-    let entries = raw.iter().flat_map(|(term, command)| {
+
+    let mut entries = Vec::with_capacity(count);
+    for (term, command) in raw {
         let text = command.get();
-        let length = row(text);
+        let length = row_length(text);
         let command = if length.is_some() || text == "null" { "" } else { text };
         let entry = Entry { term: *term, command: Arc::from(command.as_bytes()) };
-        std::iter::repeat_n(entry, length.unwrap_or(1))
-    });
-    Ok(entries.collect())
+        entries.extend(std::iter::repeat_n(entry, length.unwrap_or(1)));
+    }
+    Ok(entries.into())
+}
+
+/// The number of empty entries that `command` stands for, if it is such a number.
+fn row_length(command: &str) -> Option<usize> {
+    command.parse().ok().filter(|length| (2..=MAX_IN_ROW).contains(length))
 }
 
 fn position((term, index): (u64, u64)) -> Position {

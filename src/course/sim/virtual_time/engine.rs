@@ -64,9 +64,9 @@ pub(super) struct Engine<'a> {
     now: Micros,
     /// When the simulator next wakes.
     pass_at: Micros,
-    /// When its last turn ended. It cannot wake before.
+    /// When the simulator's last turn ended. It cannot wake before.
     busy_until: Micros,
-    /// When it last read a datagram.
+    /// When the simulator last read a datagram.
     read_at: Micros,
     random: RandomStream,
     pacing: Pacing,
@@ -94,20 +94,22 @@ impl<'a> Engine<'a> {
             Keep::Folder(out) => Recorder::files(out, replicas)?,
         };
         let pacing = Pacing::new(scenario, options.seed, options.precise, &options.delays);
-        let has = |is_meant: fn(&FaultKind) -> bool| {
-            scenario.network.faults.iter().any(|fault| is_meant(&fault.kind))
-        };
-        let repeats = has(|kind| matches!(kind, FaultKind::Repeats { .. }));
-        let jumps = has(|kind| matches!(kind, FaultKind::ClockJump { .. }));
+
+        let faults = &scenario.network.faults;
+        let repeats = faults.iter().any(|fault| matches!(fault.kind, FaultKind::Repeats { .. }));
+        let jumps = faults.iter().any(|fault| matches!(fault.kind, FaultKind::ClockJump { .. }));
         let max_kept = if repeats { MAX_RECALLED } else { 0 };
-        let nodes: Vec<Node> = (0..replicas)
-            .map(|rank| {
-                let drift = scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
-                let disk = scenario.has_disks().then_some(max_kept);
-                Node::new(rank, replicas, options, drift, pacing.is_on(), disk)
-            })
-            .collect();
-        nodes.iter().for_each(|node| observer.join(&node.replica));
+        let disk = scenario.has_disks().then_some(max_kept);
+
+        let mut nodes = Vec::with_capacity(replicas);
+        for rank in 0..replicas {
+            let drift = scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
+            nodes.push(Node::new(rank, replicas, options, drift, pacing.is_on(), disk));
+        }
+        for node in &nodes {
+            observer.join(&node.replica);
+        }
+
         let fold = RunFold::new(replicas);
         Ok(Engine {
             scenario,
@@ -160,6 +162,7 @@ impl<'a> Engine<'a> {
         while !self.over && self.splitter.observer.goes_on() {
             self.advance();
         }
+
         let faults = std::mem::take(&mut self.disturbance.applied);
         Ok((self.finish()?, faults))
     }
@@ -176,25 +179,29 @@ impl<'a> Engine<'a> {
             };
             self.course.on_datagram(Micros(0), from, &Ok(hello), &mut self.effects);
         }
+
         self.pass_at = self.next_pass(Micros(0));
     }
 
     /// Lets the next process act. At equal times the simulator comes first, then replicas by rank.
     fn advance(&mut self) {
         if self.now >= self.sample_at {
-            (0..self.nodes.len()).for_each(|rank| self.sample(self.now, rank));
+            self.sample_all();
             self.sample_at = self.now + SAMPLE_INTERVAL;
         }
+
         if let Some(retuning) = self.retuning
             && retuning.at <= self.next_turn()
         {
             self.retuning = None;
             return self.retune(retuning);
         }
+
         let disturbed_at = self.disturbance.next_at;
         if disturbed_at < Micros::NEVER && disturbed_at <= self.next_turn() {
             return self.disturb();
         }
+
         if !self.run_next_node(self.pass_at) {
             self.now = self.pass_at;
             self.pass();
@@ -237,9 +244,17 @@ impl<'a> Engine<'a> {
         let Some(rank) = first else {
             return false;
         };
+
         self.now = at;
         self.run_node(rank);
         true
+    }
+
+    /// Shows the observer all replicas that live.
+    fn sample_all(&mut self) {
+        for rank in 0..self.nodes.len() {
+            self.sample(self.now, rank);
+        }
     }
 
     /// Shows the observer a replica that lives.
@@ -269,14 +284,17 @@ impl<'a> Engine<'a> {
             self.check_step(rank);
         }
         self.send(rank);
+
         let node = &self.nodes[rank];
         self.splitter.observer.acted(self.now, node.local(self.now), &node.replica);
     }
 
     /// Checks the invariants after a replica's step.
     fn check_step(&mut self, rank: usize) {
-        if self.broken.is_none() {
-            self.broken = self.find_broken(rank).err().map(|broken| (self.now, broken));
+        if self.broken.is_none()
+            && let Err(broken) = self.find_broken(rank)
+        {
+            self.broken = Some((self.now, broken));
         }
         self.splitter.events.clear();
     }
@@ -288,6 +306,7 @@ impl<'a> Engine<'a> {
             invariants.observe(raft, event)?;
             grounds.observe(raft, nodes[rank].local(*now), event)?;
         }
+
         let raft_of = |member: Member| nodes.get(member.rank()).map(|node| node.replica.raft());
         grounds.after_step(raft, clocks_agree.then_some(*now), raft_of)
     }
@@ -298,8 +317,10 @@ impl<'a> Engine<'a> {
         if let Some(arrival) = nodes[rank].send(options) {
             let idle = arrival.since(self.read_at);
             let wake = options.delays.simulator_wake_us.after(idle).draw(&mut self.random);
-            self.pass_at = self.pass_at.min((arrival + wake).max(self.busy_until + Micros(1)));
+            let wakes_at = (arrival + wake).max(self.busy_until + Micros(1));
+            self.pass_at = self.pass_at.min(wakes_at);
         }
+
         if let Some(at) = self.nodes[rank].ends_at() {
             let is_outdated = self.nodes[rank].is_outdated();
             self.end(at, Member(rank as u8), false);
@@ -315,6 +336,7 @@ impl<'a> Engine<'a> {
             .filter(|rank| self.nodes[*rank].is_readable(self.now))
             .map(|rank| Member(rank as u8))
             .collect();
+
         let mut now = self.now;
         for from in ready.iter() {
             // A kill earlier in this turn has closed sockets that were ready.
@@ -324,9 +346,11 @@ impl<'a> Engine<'a> {
                 now = self.handle(now, Handed { from, datagram, bytes });
             }
         }
+
         let now = self.fire_due(now);
         self.over = self.course.is_over(now).is_some();
-        (self.now, self.busy_until) = (now, now);
+        self.now = now;
+        self.busy_until = now;
         self.pass_at = self.next_pass(now);
     }
 
@@ -344,7 +368,7 @@ impl<'a> Engine<'a> {
     /// all requests are created at once.
     fn fire_due(&mut self, edge: Micros) -> Micros {
         let mut now = edge;
-        let mut looking = true;
+        let mut is_first_request = true;
         loop {
             let majority = self.course.majority();
             let created = if self.pacing.is_on() { now } else { edge };
@@ -352,12 +376,15 @@ impl<'a> Engine<'a> {
             if !self.course.fire_next(edge, created, &mut self.effects) {
                 return now;
             }
+
             if self.course.majority() != majority {
                 let majority = self.course.majority().unwrap_or_default();
                 self.record(now, Fact::Partitioned { majority });
             }
+
             let sends = matches!(self.effects.first(), Some(Effect::Send { .. }));
-            if sends && std::mem::take(&mut looking) {
+            if sends && is_first_request {
+                is_first_request = false;
                 now += self.options.delays.request_lead_us.draw(&mut self.random);
             }
             now = self.perform(now, None);
@@ -372,6 +399,7 @@ impl<'a> Engine<'a> {
         let arrival = self.nodes.iter().filter_map(Node::next_arrival).min();
         let due = self.course.next_due().filter(|_| self.options.precise);
         let patience = (now + POLL).min(due.unwrap_or(Micros::NEVER)).max(now + Micros(1));
+
         let wake = match arrival {
             Some(at) if at <= now => now + Micros(1),
             Some(at) => {
@@ -397,11 +425,13 @@ impl<'a> Engine<'a> {
         let Datagram { source, destination, leader, .. } = *datagram;
         let incoming = Incoming { source, destination, leader, content };
         let from = *from;
+
         if let Payload::Peer { number, .. } = &datagram.payload {
             let everyone = datagram.destination == Address::EVERYONE;
             let messages = if everyone { self.nodes.len() as u64 - 1 } else { 1 };
             self.accounts[from.rank()].read(*number, messages);
         }
+
         self.course.on_datagram(now, from, &Ok(incoming), &mut self.effects);
         self.perform(now, Some(handed))
     }
@@ -437,18 +467,16 @@ impl<'a> Engine<'a> {
     }
 
     fn finish(mut self) -> Result<VirtualRun, RecordFileError> {
-        (0..self.nodes.len()).for_each(|rank| self.sample(self.now, rank));
+        self.sample_all();
+
         let rafts: Vec<&Raft> = self.nodes.iter().map(|node| node.replica.raft()).collect();
         let now = self.now;
         let broken = self.broken.or_else(|| check_all(&rafts).err().map(|broken| (now, broken)));
         self.splitter.recorder.flush()?;
-        let sent = &self.splitter.fold.sent_by;
-        let balances = self
-            .accounts
-            .iter()
-            .zip(sent)
-            .map(|(incarnations, sent)| incarnations.close(*sent))
-            .collect();
+
+        let accounts = self.accounts.iter().zip(&self.splitter.fold.sent_by);
+        let balances = accounts.map(|(incarnations, sent)| incarnations.close(*sent)).collect();
+
         Ok(VirtualRun {
             conclusion: self.course.conclude(now),
             balances,
