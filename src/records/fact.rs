@@ -13,7 +13,7 @@ use super::request::{AnswerKind, OperationKind, RequestId, hexadecimal};
 /// Something that happened, when and where.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Record {
-    /// When it happened, in microseconds on its source's clock.
+    /// The time of the fact, in microseconds on its source's clock.
     #[serde(rename = "at_us")]
     pub at: Micros,
     /// The source: a replica, or [`SIMULATOR`].
@@ -33,16 +33,16 @@ pub const SIMULATOR: Member = Member(255);
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Fate {
-    /// Received, and it said something new; a no is an answer too. From the simulator: it forwarded
-    /// it.
+    /// The message was received, and said something new; a no is an answer too. In the simulator's
+    /// records, the simulator has forwarded the message.
     Delivered,
     /// Lost at random (`drops`).
     Dropped,
-    /// A partition cut its way.
+    /// A partition cut the message's way.
     CutOff,
-    /// Its receiver was dead.
+    /// The receiver was dead.
     Dead,
-    /// The machine's full socket refused it.
+    /// The machine's full socket refused the message.
     Blocked,
     /// Received too late to have an effect.
     Stale,
@@ -52,10 +52,10 @@ pub enum Fate {
     Implausible,
     /// Forwarded, but its receiver ended before it read it, or the kernel lost it on that way.
     UnreadByReceiver,
-    /// It was in the simulator's socket, unread, when that was closed.
+    /// The message was still unread when the simulator's socket was closed.
     UnreadBySimulator,
-    /// The kernel lost it on the way to the simulator, which has read later messages of this
-    /// sender.
+    /// The kernel lost the message on the way to the simulator, which has read later messages of
+    /// this sender.
     LostInSocket,
 }
 
@@ -94,12 +94,12 @@ impl Fate {
         self.into()
     }
 
-    /// Whether the simulator read it, and so counted it.
+    /// Whether the simulator read the message, and so counted it.
     pub const fn is_counted(self) -> bool {
         !matches!(self, Fate::UnreadBySimulator | Fate::LostInSocket)
     }
 
-    /// Whether the receiver read it.
+    /// Whether the receiver read the message.
     pub const fn is_received(self) -> bool {
         matches!(self, Fate::Delivered | Fate::Stale | Fate::Duplicate | Fate::Implausible)
     }
@@ -119,14 +119,14 @@ pub enum Fact {
         number: u64,
         /// The message's kind.
         kind: Kind,
-        /// Why it was sent.
+        /// The reason for the message.
         why: Why,
-        /// The term it names.
+        /// The term that the message names.
         term: Term,
         /// First entry carried, or the index after `previous`; of an answer, the last index of the
         /// append answered.
         first: Index,
-        /// How many entries it carries.
+        /// The number of entries in the message.
         entries: u32,
         /// Length of the datagram, in bytes.
         bytes: u32,
@@ -140,11 +140,11 @@ pub enum Fact {
         number: u64,
         /// The message's kind.
         kind: Kind,
-        /// Why its sender sent it.
+        /// The sender's reason for the message.
         why: Why,
-        /// The term it names.
+        /// The term that the message names.
         term: Term,
-        /// What came of it.
+        /// The effect of the message on its receiver.
         disposition: Disposition,
     },
     /// A replica's deadline had come: a step begins. Recorded only if the step records something
@@ -152,33 +152,33 @@ pub enum Fact {
     Woken,
     /// A replica's knobs were replaced: a step begins.
     Retuned {
-        /// How many of them changed.
+        /// The number of knobs that changed.
         knobs: u8,
     },
     /// A replica's controller turned a knob (design §3).
     Decided(Decision),
     /// A replica started from its disk. This starts a step.
     Began {
-        /// How often it has started, including this time.
+        /// The number of the replica's starts, including this one.
         life: u32,
-        /// The term that it found.
+        /// The term on the disk.
         term: Term,
-        /// The last index of the log that it found.
+        /// The last index of the log on the disk.
         last: Index,
     },
     /// A replica's write was synced. This starts a step.
     Stored {
-        /// How many entries of the log were among it.
+        /// The number of log entries in the write.
         entries: u32,
         /// How much was written, in bytes.
         bytes: u32,
-        /// How long that took, in microseconds.
+        /// The time of the write and its sync, in microseconds.
         #[serde(rename = "took_us")]
         took: Micros,
     },
     /// A replica dropped a datagram that it cannot use. This is the whole step.
     Garbage {
-        /// Why it cannot be used.
+        /// The reason why the datagram cannot be used.
         reason: Garbage,
         /// Length of the datagram, in bytes.
         bytes: u32,
@@ -220,7 +220,7 @@ pub enum Fact {
         /// The request's name in records.
         #[serde(serialize_with = "hexadecimal::serialize")]
         request: RequestId,
-        /// Why it cannot be served.
+        /// The reason why the request cannot be served.
         reason: Garbage,
         /// Length of the part that is too long, or else of the datagram, in bytes.
         bytes: u32,
@@ -248,7 +248,7 @@ pub enum Fact {
         /// The sender's count in the datagram; 0 if it carries none.
         #[serde(rename = "n")]
         number: u64,
-        /// What became of it there: one of [`Fate::ROUTED`].
+        /// The fate of this delivery: one of [`Fate::ROUTED`].
         fate: Fate,
         /// Length of the datagram, in bytes.
         bytes: u32,

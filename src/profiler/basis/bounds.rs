@@ -94,6 +94,7 @@ pub fn batches_by_linger(
         batches += 1;
         waited_us += batch.iter().map(|arrival| (sent - *arrival).0 as f64).sum::<f64>();
     }
+
     let mean_wait_us = if batches == 0 { 0.0 } else { waited_us / arrivals.len() as f64 };
     Lingered { batches, mean_wait_us }
 }
@@ -101,9 +102,9 @@ pub fn batches_by_linger(
 /// A stretch of time in which one replica leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LedSpan {
-    /// Its beginning, in microseconds.
+    /// The beginning of the span, in microseconds.
     pub from: Micros,
-    /// Its end, in microseconds, no longer part of it.
+    /// The first moment after the span, in microseconds.
     pub to: Micros,
     /// How many others live and can be reached. They must hear from the leader.
     pub listeners: u64,
@@ -178,6 +179,8 @@ pub fn fewest_messages(demand: &Demand) -> u64 {
     // For each cost of one more batch in a window, how many batches can be added at that cost.
     let mut cheap_steps: BTreeMap<u64, u64> = BTreeMap::new();
     let mut messages = 0;
+
+    // Limit (1): each window pays for the batches that it must hold.
     for led_span in demand.leaderships {
         let window = Window { others_needed, listeners: led_span.listeners };
         let whole = (led_span.to - led_span.from).0.checked_div(demand.detection.0).unwrap_or(0);
@@ -190,18 +193,23 @@ pub fn fewest_messages(demand: &Demand) -> u64 {
                 *cheap_steps.entry(step).or_default() += windows;
             }
         };
+
         // Most windows of a long pause have no arrival, and all of those are alike.
-        let (mut place, mut empty) = (0, whole);
+        let mut place = 0;
+        let mut empty = whole;
         while place < whole
             && let Some(next) = next_with_arrival(demand, led_span, place)
             && next < whole
         {
             let from = led_span.from + Micros(next * demand.detection.0);
             add(1, forced_batches(demand, from, from + demand.detection));
-            (place, empty) = (next + 1, empty - 1);
+            place = next + 1;
+            empty -= 1;
         }
         add(empty, 0);
     }
+
+    // Limit (2): the missing batches go where they cost least.
     for (step, offered) in cheap_steps {
         let taken = offered.min(missing);
         messages += taken * step;

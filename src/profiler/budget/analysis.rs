@@ -110,14 +110,16 @@ impl Analysis {
     fn is_of_run(&self, record: &Record) -> bool {
         let replicas = self.info.replicas;
         let known = |member: Member| member.rank() < replicas;
-        let source = known(record.source) || record.source == SIMULATOR;
-        source
-            && match record.fact {
-                Fact::Routed { from, to, .. } => known(from) && known(to),
-                Fact::Received { from, .. } => known(from),
-                Fact::Killed { member, .. } => known(member),
-                _ => true,
-            }
+        if !known(record.source) && record.source != SIMULATOR {
+            return false;
+        }
+
+        match record.fact {
+            Fact::Routed { from, to, .. } => known(from) && known(to),
+            Fact::Received { from, .. } => known(from),
+            Fact::Killed { member, .. } => known(member),
+            _ => true,
+        }
     }
 
     fn on_answered(&mut self, outcome: AnswerKind, index: Index) {
@@ -128,8 +130,13 @@ impl Analysis {
             self.reads += 1;
             return;
         }
-        let (word, bit) = (self.answered.entry(index / 64).or_default(), 1 << (index % 64));
-        self.puts += u64::from(*word & bit == 0);
+
+        // A new leader may answer a put again (rule R3), so each index counts only once.
+        let word = self.answered.entry(index / 64).or_default();
+        let bit = 1 << (index % 64);
+        if *word & bit == 0 {
+            self.puts += 1;
+        }
         *word |= bit;
     }
 
@@ -164,8 +171,8 @@ impl Analysis {
             }
             // All replicas are retuned at once, so report one event.
             Fact::Retuned { .. } => {
-                let told = self.events.iter().rev().take_while(|event| event.at_us == at.0);
-                if told.filter(|event| event.kind == "retuned").count() == 0 {
+                let mut latest = self.events.iter().rev().take_while(|event| event.at_us == at.0);
+                if !latest.any(|event| event.kind == "retuned") {
                     self.add_event(at, "retuned", None, "the replicas were retuned".to_owned());
                 }
             }
@@ -195,7 +202,9 @@ impl Analysis {
     /// Processes all `records` of a run. They may come in the order in which they were recorded.
     pub fn take_in(&mut self, mut records: Vec<Record>) {
         records.sort_by_key(|record| (record.at, record.source));
-        records.into_iter().for_each(|record| self.record(&record));
+        for record in &records {
+            self.record(record);
+        }
     }
 
     /// The report. `requests` is what the clients saw, `problems` what could not be read.
@@ -209,11 +218,13 @@ impl Analysis {
         self.disks.on_requests(requests);
         self.evidence.finish(end);
         let ledger = self.ledger.finish();
+
         // Without a simulator's records, a loss shows only as a message that nobody has read.
         let is_external = self.info.engine == EXTERNAL_ENGINE;
         let lost = if is_external { Fate::UnreadByReceiver } else { Fate::Dropped };
         let dropped = ledger.count(|cell| cell.fate == lost);
         let counted = ledger.count(|cell| cell.fate.is_counted());
+
         let led = self.leaderships.finish(end);
         let a_batch = figures::messages_per_batch(&ledger, &led);
         let gathered = RunData {
@@ -230,6 +241,7 @@ impl Analysis {
             disks: self.disks,
             info: self.info,
         };
+
         let (answers, _) = self.answers.finish();
         let (events, decisions) = (self.events, self.decisions.finish());
         let parts = Parts {
@@ -243,6 +255,7 @@ impl Analysis {
             // These have no records.
             others: self.program.as_ref().map(Program::others),
         };
+
         let mut report = gathered.report(end, parts);
         outages::note_pauses(&mut report, requests);
         match self.program {
@@ -258,24 +271,28 @@ impl Sink for Analysis {
         if !self.is_of_run(record) {
             return;
         }
+
         self.newest = self.newest.max(record.at);
         self.phases.record(record);
         self.idle.record(record, self.phases.now());
         self.on_event(record);
+
         let is_from_replica = record.source != SIMULATOR;
-        if is_from_replica || matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. })
-        {
+        let is_fault = matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. });
+        if is_from_replica || is_fault {
             self.leaderships.record(record, self.info.replicas);
         }
         let delivery = self.ledger.record(record, self.phases.now());
         if !is_from_replica {
             return;
         }
+
         self.decisions.record(record);
         self.disks.record(record, self.leaderships.led_by(record.source).is_some());
         if record.fact.begins_step() {
             self.requests.begin_step(record.source);
         }
+
         // Most of the evidence is for findings about our own knobs.
         let has_knobs = self.program.is_none();
         match &delivery {
@@ -291,6 +308,7 @@ impl Sink for Analysis {
             Some(Delivery::SentFor(hop)) if has_knobs => self.evidence.on_sent_for(hop),
             _ => {}
         }
+
         if has_knobs || matches!(record.fact, Fact::State(_)) {
             self.evidence.record(record, &self.phases);
         }
@@ -322,6 +340,7 @@ impl RunData {
         let all = self.ledger.sum(|_| true);
         let books = self.accounting(all.count + parts.others.unwrap_or_default());
         let figures = figures::figures(&self);
+
         // The findings about another program are made when it is imported.
         let is_ours = parts.others.is_none();
         let mut findings = if is_ours { findings::findings(&self) } else { Vec::new() };
@@ -329,6 +348,7 @@ impl RunData {
         let limits: Vec<_> =
             self.info.limits.iter().flat_map(|(by, limits)| limits.rows(*by, &spent)).collect();
         findings.push(findings::exceeded(&limits));
+
         let space_time = space_time(&self.ledger, answers);
         BudgetReport {
             schema: SCHEMA,
@@ -392,6 +412,7 @@ impl RunData {
         let unread = self.ledger.count(|cell| cell.fate == UnreadBySimulator);
         let lost = self.ledger.count(|cell| cell.fate == LostInSocket);
         let counted = self.info.counted;
+
         let mut faults = self.ledger.faults.clone();
         if sent != counted + unread + lost {
             faults.push(format!(
@@ -402,32 +423,36 @@ impl RunData {
     }
 
     fn links(&self) -> Vec<LinkRow> {
-        use Fate::{LostInSocket, UnreadBySimulator};
-        let ranks = 0..self.info.replicas as u8;
-        let pairs = ranks.clone().flat_map(|from| ranks.clone().map(move |to| (from, to)));
-        let link = |(from, to): (u8, u8)| {
-            let mut row = LinkRow {
-                from,
-                to,
-                sent: 0,
-                bytes: 0,
-                counted: 0,
-                unread: 0,
-                lost: 0,
-                received: 0,
-            };
-            let cells = self.ledger.cells.iter();
-            for (cell, tally) in cells.filter(|(c, _)| (c.from.0, c.to.0) == (from, to)) {
-                row.sent += tally.count;
-                row.bytes += tally.bytes;
-                let add = |to: &mut u64, is: bool| *to += if is { tally.count } else { 0 };
-                add(&mut row.counted, cell.fate.is_counted());
-                add(&mut row.unread, cell.fate == UnreadBySimulator);
-                add(&mut row.lost, cell.fate == LostInSocket);
-                add(&mut row.received, cell.fate.is_received());
+        let replicas = self.info.replicas as u8;
+        let mut rows = Vec::new();
+        for from in 0..replicas {
+            for to in (0..replicas).filter(|to| *to != from) {
+                rows.push(self.link(from, to));
             }
-            row
-        };
-        pairs.filter(|(from, to)| from != to).map(link).collect()
+        }
+        rows
+    }
+
+    /// The messages from one rank to another, by their fates.
+    fn link(&self, from: u8, to: u8) -> LinkRow {
+        let mut row =
+            LinkRow { from, to, sent: 0, bytes: 0, counted: 0, unread: 0, lost: 0, received: 0 };
+        for (cell, tally) in &self.ledger.cells {
+            if (cell.from.0, cell.to.0) != (from, to) {
+                continue;
+            }
+
+            row.sent += tally.count;
+            row.bytes += tally.bytes;
+            match cell.fate {
+                Fate::UnreadBySimulator => row.unread += tally.count,
+                Fate::LostInSocket => row.lost += tally.count,
+                _ => row.counted += tally.count,
+            }
+            if cell.fate.is_received() {
+                row.received += tally.count;
+            }
+        }
+        row
     }
 }

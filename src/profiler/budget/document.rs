@@ -12,7 +12,7 @@ use super::external::{self, is_external};
 use super::foreign;
 use super::measured;
 use super::report::{
-    Accounting, BudgetReport, ChangedKnob, Figure, Finding, FindingVerdict, Reference, RunSummary,
+    Accounting, BudgetReport, ChangedKnob, Figure, FindingVerdict, Reference, RunSummary,
     RunVerdict,
 };
 use super::tables::{decisions, delays, events, latency, links, messages, phases_and_fates, story};
@@ -53,11 +53,12 @@ pub(super) fn parts(report: &BudgetReport, whole: bool) -> Vec<Part> {
 
 /// What a capture of another program's messages lacks.
 fn incomplete(report: &BudgetReport) -> Vec<Block> {
-    let missing = report.program.as_ref().map(|program| &program.missing);
-    let missing = missing.filter(|missing| !missing.is_empty());
-    missing.map_or_else(Vec::new, |missing| {
-        vec![heading("Incomplete: messages are missing"), Block::List(missing.clone())]
-    })
+    match &report.program {
+        Some(program) if !program.missing.is_empty() => {
+            vec![heading("Incomplete: messages are missing"), Block::List(program.missing.clone())]
+        }
+        _ => Vec::new(),
+    }
 }
 
 pub(super) fn partial(report: &BudgetReport) -> Vec<Block> {
@@ -81,6 +82,7 @@ pub(super) fn verdict(run: &RunSummary) -> String {
         Some(verdict) if verdict.passed => "passed",
         Some(_) => "failed",
     };
+
     let worst = run.verdict.iter().flat_map(|verdict| &verdict.tiers).max_by_key(|tier| tier.1);
     match worst {
         Some((name, 2)) if word == "passed" => {
@@ -103,57 +105,71 @@ pub fn problems(run: &RunSummary) -> Vec<String> {
     let Some(RunVerdict { unanswered, failed_checks, passed, .. }) = &run.verdict else {
         return Vec::new();
     };
-    let all = counted(run.puts + run.reads + unanswered, "request", "requests");
-    let verb = if *unanswered == 1 { "was" } else { "were" };
-    let mut lost = format!("{} of {all} {verb} not answered.", count(*unanswered));
-    if *passed {
-        lost += " The run still passes, because its scenario allows some. The usual cause is a \
-                 server that crashes or is cut off while it holds a request.";
+
+    let mut sentences = Vec::new();
+    if *unanswered > 0 {
+        let all = counted(run.puts + run.reads + unanswered, "request", "requests");
+        let verb = if *unanswered == 1 { "was" } else { "were" };
+        let mut lost = format!("{} of {all} {verb} not answered.", count(*unanswered));
+        if *passed {
+            lost += " The run still passes, because its scenario allows some. The usual cause is \
+                 a server that crashes or is cut off while it holds a request.";
+        }
+        sentences.push(lost);
     }
-    let failed = failed_checks.iter().map(|name| format!("{}.", capital(failed_check(name))));
-    (*unanswered > 0).then_some(lost).into_iter().chain(failed).collect()
+
+    for name in failed_checks {
+        sentences.push(format!("{}.", capital(failed_check(name))));
+    }
+    sentences
 }
 
 /// What a commit cost.
 pub(super) fn cost(report: &BudgetReport) -> String {
     let commit = report.figures.iter().find(|figure| figure.name == "messages_per_commit");
-    let told = commit.and_then(|figure| {
-        let ratio = figure.ratio.map(|ratio| format!(", {} × the minimum", number(ratio, 2)));
-        let cost = number(figure.value?, 2);
-        Some(format!("{cost} messages per commit{}", ratio.unwrap_or_default()))
-    });
-    told.unwrap_or_else(|| counted(report.run.messages, "message", "messages"))
+    let Some(&Figure { value: Some(cost), ratio, .. }) = commit else {
+        return counted(report.run.messages, "message", "messages");
+    };
+
+    let mut words = format!("{} messages per commit", number(cost, 2));
+    if let Some(ratio) = ratio {
+        words += &format!(", {} × the minimum", number(ratio, 2));
+    }
+    words
 }
 
 /// How the run was judged, and how it was done.
 pub(super) fn judged(run: &RunSummary) -> Vec<String> {
-    let judged = run.verdict.as_ref().map(|verdict| {
-        let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
-        let how = match (verdict.interrupted, verdict.passed) {
-            (true, _) => "Interrupted".to_owned(),
-            (false, true) if verdict.tiers.is_empty() => "Passed, without grades".to_owned(),
-            (false, true) => {
-                let tiers = tiers.collect::<Vec<_>>().join(", ");
-                format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}")
-            }
-            (false, false) => {
-                let failed: Vec<&str> =
-                    verdict.failed_checks.iter().map(|name| failed_check(name)).collect();
-                format!("Failed: {}", failed.join("; "))
-            }
-        };
-        format!("{how}; {} unanswered.", counted(verdict.unanswered, "request", "requests"))
-    });
     if run.engine == "imported" {
         return vec![format!("Read by laconic {}: {}", run.ran_by, run.command)];
     }
     if is_external(run) {
         return vec![format!("Recorded by replicas of laconic {}.", run.ran_by)];
     }
-    vec![
-        judged.unwrap_or_else(|| "The run was killed.".to_owned()),
-        format!("Run by laconic {}: {}", run.ran_by, run.command),
-    ]
+
+    let outcome = match &run.verdict {
+        Some(verdict) => grades(verdict),
+        None => "The run was killed.".to_owned(),
+    };
+    vec![outcome, format!("Run by laconic {}: {}", run.ran_by, run.command)]
+}
+
+/// A sentence with the tiers or the failed checks of `verdict`, and its unanswered requests.
+fn grades(verdict: &RunVerdict) -> String {
+    let how = if verdict.interrupted {
+        "Interrupted".to_owned()
+    } else if !verdict.passed {
+        let failed = Vec::from_iter(verdict.failed_checks.iter().map(|name| failed_check(name)));
+        format!("Failed: {}", failed.join("; "))
+    } else if verdict.tiers.is_empty() {
+        "Passed, without grades".to_owned()
+    } else {
+        let tiers = verdict.tiers.iter().map(|(name, tier)| format!("{} {tier}", graded(name)));
+        let tiers = Vec::from_iter(tiers).join(", ");
+        format!("The course's tiers, from 0 (bonus) to 3 (no credit): {tiers}")
+    };
+
+    format!("{how}; {} unanswered.", counted(verdict.unanswered, "request", "requests"))
 }
 
 /// The knobs that differ from the profile `course`.
@@ -172,21 +188,19 @@ pub fn summary(report: &BudgetReport) -> Vec<Block> {
     blocks.push(figures(report));
     blocks.push(references(report));
     blocks.extend(limits(report));
-    let is_told = |finding: &&Finding| {
-        let is_found = finding.verdict == FindingVerdict::Found;
-        finding.expected_saving > 0.0 || (report.program.is_some() && is_found)
-    };
-    let found = report.findings.iter().filter(is_told);
-    let items: Vec<String> = found
-        .map(|finding| {
-            if report.program.is_some() {
-                return format!("{}. {}", finding.title, sentences(report, finding).join(" "));
-            }
-            format!("{}. {}", finding.title, expected_effect(report, finding))
-        })
-        .collect();
+
+    let of_program = report.program.is_some();
+    let mut items = Vec::new();
+    for finding in &report.findings {
+        let saves = finding.expected_saving > 0.0;
+        if of_program && (saves || finding.verdict == FindingVerdict::Found) {
+            items.push(format!("{}. {}", finding.title, sentences(report, finding).join(" ")));
+        } else if saves {
+            items.push(format!("{}. {}", finding.title, expected_effect(report, finding)));
+        }
+    }
+
     if !items.is_empty() {
-        let of_program = report.program.is_some();
         blocks.push(heading(if of_program { "What to fix" } else { "What to change" }));
         blocks.push(Block::List(items));
     }
@@ -204,6 +218,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     if !run.knobs.is_empty() {
         lines.push(format!("Settings: {}", knobs(run).join(", ")));
     }
+
     let mut blocks = opening(report, &next_step(report));
     blocks.extend([
         Block::Paragraph(format!("{}.", spent.join(", "))),
@@ -218,6 +233,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
 pub(super) fn next_step(report: &BudgetReport) -> String {
     let savings = report.findings.iter().map(|finding| finding.expected_saving);
     let most = savings.fold(0.0, f64::max);
+
     if let Some(program) = &report.program {
         foreign::advice(program)
     } else if external::has_gaps(&report.run) {
@@ -257,6 +273,7 @@ fn setup(report: &BudgetReport) -> String {
         let profile = external::profile_in_words(&run.profile);
         return format!("{replicas} replicas with {profile}, started by another simulator.");
     }
+
     let with = if report.program.is_some() { "of the program" } else { "with the profile" };
     let time = if run.engine == "real" { "as real processes" } else { "in virtual time" };
     let mut words = format!("{replicas} replicas {with} {}, {time}", run.profile);
@@ -298,6 +315,7 @@ pub(super) fn spent(report: &BudgetReport) -> [(String, &'static str); 9] {
     // A tile has room for five digits.
     let median_ms = median_ms.map(|ms| number(ms, if ms < 100.0 { 3 } else { 0 }));
     let leaderless = external::leaderless_us(run);
+
     let of = |value, one, many| (count(value), if value == 1 { one } else { many });
     [
         of(run.messages, "message", "messages"),
@@ -324,6 +342,7 @@ pub(super) fn accounting(report: &BudgetReport) -> Vec<Block> {
              sockets + {lost} lost by the kernel"
         )
     };
+
     let words = format!("The replicas' records are checked against {check}. {verdict}");
     let mut blocks = vec![heading("Message accounting"), Block::Paragraph(words)];
     if !faults.is_empty() {
@@ -349,15 +368,15 @@ pub(super) fn floor_means(figure: &Figure) -> String {
     if figure.value.is_none() {
         return "Too little data to say.".to_owned();
     }
-    let excess = figure.excess.iter();
-    let excess: Vec<String> =
-        excess.map(|share| format!("{} {:+.2}", spaced(share.cause), share.value)).collect();
-    let beyond = if excess.is_empty() {
-        String::new()
-    } else {
-        format!(" Above the minimum: {}.", excess.join(", "))
-    };
-    let mut words = format!("Minimum: {}.{beyond}", figure.floor_means);
+
+    let mut words = format!("Minimum: {}.", figure.floor_means);
+    if !figure.excess.is_empty() {
+        let shares = figure
+            .excess
+            .iter()
+            .map(|share| format!("{} {:+.2}", spaced(share.cause), share.value));
+        words += &format!(" Above the minimum: {}.", Vec::from_iter(shares).join(", "));
+    }
     if let Some(lower) = figure.watched_floor.filter(|lower| Some(*lower) != figure.floor) {
         let lower = number(lower, 2);
         words += &format!(" If heartbeats went only to a majority, the minimum would be {lower}.");
@@ -388,9 +407,11 @@ fn references(report: &BudgetReport) -> Block {
         ]);
         bars.push(reference.messages);
     }
+
     let per_put = (run.puts > 0).then(|| all / run.puts as f64);
     rows.push(vec!["this run".to_owned(), count(run.messages), or_dash(per_put), two(1.0)]);
     bars.push(all);
+
     Block::Table(Table {
         head: vec!["the same puts", "messages", "per commit", "run / this"],
         rows,
@@ -403,6 +424,7 @@ pub(super) fn limits(report: &BudgetReport) -> Vec<Block> {
     if report.limits.is_empty() {
         return Vec::new();
     }
+
     let rows = report.limits.iter().map(|limit| {
         let verdict = match (limit.exceeded, limit.spent) {
             (true, _) => "EXCEEDED",
@@ -417,6 +439,7 @@ pub(super) fn limits(report: &BudgetReport) -> Vec<Block> {
             limited(limit.name, limit.allowed),
         ]
     });
+
     let head = ["budget", "stated by", "verdict", "spent", "allowed"];
     vec![heading("Budget"), table(&head, 3, rows.collect())]
 }

@@ -172,6 +172,7 @@ pub fn price(finding: &Finding) -> String {
     if let Some(delay) = finding.numbers.iter().find(is_delay) {
         return format!("A put then takes about {} longer.", delay.text);
     }
+
     let check = CHECKS.iter().find(|check| check.name == finding.name);
     check.map_or("", |check| check.price).to_owned()
 }
@@ -189,9 +190,11 @@ pub fn subject(finding: &Finding) -> &'static str {
 /// All findings except the budget's: the largest saving first, then what happened, then the rest in
 /// the order of the checks.
 pub fn findings(run: &RunData) -> Vec<Finding> {
-    let of_disks = DISK_CHECKS.iter().filter(|_| run.disks.syncs > 0);
-    let checks = CHECKS.iter().chain(of_disks);
-    let mut findings: Vec<Finding> = checks.map(|check| make(run, check)).collect();
+    let mut findings: Vec<Finding> = CHECKS.iter().map(|check| make(run, check)).collect();
+    if run.disks.syncs > 0 {
+        findings.extend(DISK_CHECKS.iter().map(|check| make(run, check)));
+    }
+
     let rank = |finding: &Finding| match finding.verdict {
         FindingVerdict::Found => 0,
         FindingVerdict::Nothing => 1,
@@ -204,30 +207,38 @@ pub fn findings(run: &RunData) -> Vec<Finding> {
     findings
 }
 
+/// A sentence that puts the spending beside its `limit`.
+fn spent_and_allowed(limit: &LimitRow) -> String {
+    let spent = limited(limit.name, limit.spent.unwrap_or_default());
+    let allowed = limited(limit.name, limit.allowed);
+    format!("{}: {spent} spent, {allowed} allowed.", capital(&limit_in_words(limit.name)))
+}
+
+/// The amount by which `limit` was exceeded.
+fn excess(limit: &LimitRow) -> Number {
+    let value = limit.spent.unwrap_or_default() - limit.allowed;
+    let text = format!("{} over", limited(limit.name, value));
+    Number { name: limit.name, value, unit: "over", text }
+}
+
 /// The finding that limits were exceeded.
 pub fn exceeded(limits: &[LimitRow]) -> Finding {
     let over: Vec<&LimitRow> = limits.iter().filter(|limit| limit.exceeded).collect();
-    let words = over.iter().map(|limit| {
-        let spent = limited(limit.name, limit.spent.unwrap_or_default());
-        let allowed = limited(limit.name, limit.allowed);
-        format!("{}: {spent} spent, {allowed} allowed.", capital(&limit_in_words(limit.name)))
-    });
-    let (verdict, summary) = match (over.is_empty(), limits.is_empty()) {
-        (false, _) => (FindingVerdict::Found, words.collect::<Vec<String>>().join(" ")),
-        (true, false) => (FindingVerdict::Nothing, "No limit is exceeded.".to_owned()),
-        (true, true) => (FindingVerdict::Nothing, "No limits are stated.".to_owned()),
+    let (verdict, summary) = if limits.is_empty() {
+        (FindingVerdict::Nothing, "No limits are stated.".to_owned())
+    } else if over.is_empty() {
+        (FindingVerdict::Nothing, "No limit is exceeded.".to_owned())
+    } else {
+        let sentences: Vec<String> = over.iter().copied().map(spent_and_allowed).collect();
+        (FindingVerdict::Found, sentences.join(" "))
     };
-    let number = |limit: &&LimitRow| {
-        let value = limit.spent.unwrap_or_default() - limit.allowed;
-        let text = format!("{} over", limited(limit.name, value));
-        Number { name: limit.name, value, unit: "over", text }
-    };
+
     Finding {
         name: "budget_exceeded",
         title: if over.is_empty() { "Stated limits" } else { "Budget exceeded" },
         verdict,
         summary,
-        numbers: over.iter().map(number).collect(),
+        numbers: over.into_iter().map(excess).collect(),
         changes: Vec::new(),
         advice: None,
         expected_saving: 0.0,

@@ -21,9 +21,9 @@ pub use seconds::Seconds;
 /// An event that concerns a received message.
 #[derive(Clone, Debug)]
 pub enum Delivery {
-    /// It was received. This is the hop, with the hops that led to it.
+    /// The message was received. This is its hop, with the hops that led to it.
     Received(Rc<Hop>),
-    /// An answer or a relay was sent for it.
+    /// An answer or a relay was sent for the message.
     SentFor(Rc<Hop>),
 }
 
@@ -59,15 +59,15 @@ struct Sender {
 pub struct Cell {
     /// The message's kind.
     pub kind: Kind,
-    /// Why it was sent.
+    /// The reason for the message.
     pub why: Why,
     /// Sender.
     pub from: Member,
     /// Receiver.
     pub to: Member,
-    /// The cluster's phase when it was sent.
+    /// The cluster's phase when the message was sent.
     pub phase: Phase,
-    /// Its fate.
+    /// The message's fate.
     pub fate: Fate,
 }
 
@@ -83,11 +83,11 @@ pub struct MessageCount {
 /// A message whose fate is known, where messages are shown one by one.
 #[derive(Clone, Copy, Debug)]
 pub struct Ended {
-    /// What it is counted by.
+    /// The key by which the message is counted.
     pub cell: Cell,
-    /// When it was last seen: received, or else routed, or else sent.
+    /// When the message was last seen: received, or else routed, or else sent.
     pub last_seen_at: Micros,
-    /// What its sender recorded.
+    /// The sender's record of the message.
     pub sending: Sending,
     /// The message that it answers or passes on.
     pub before: Option<MessageId>,
@@ -136,11 +136,13 @@ impl Ledger {
         if let Fact::Began { life, .. } = record.fact {
             self.begin_incarnation(record.source, life);
         }
+
         if let Fact::Sent { to, number, kind, why, term, first, entries, bytes } = record.fact {
             let at = record.at;
             let sending = Sending { at, number, kind, why, term, first, entries, bytes, phase };
             return self.on_sent(record.source, to, sending);
         }
+
         let (id, end) = MessageEnd::of(record)?;
         let hop = self.on_end(record.at, id, end)?;
         self.senders[id.to.rank()].trigger.on_received(hop.clone(), hop.sending.kind, end);
@@ -153,9 +155,11 @@ impl Ledger {
         while self.senders.get(from.rank()).is_some_and(|sender| !sender.slots.is_empty()) {
             self.end_first(from);
         }
+
         if let Some(sender) = self.senders.get_mut(from.rank()) {
             sender.sent = numbers_before(life);
-            (sender.base, sender.read) = (sender.sent + 1, 0);
+            sender.base = sender.sent + 1;
+            sender.read = 0;
         }
     }
 
@@ -163,6 +167,8 @@ impl Ledger {
         let addressed = to.receivers(from, self.senders.len());
         let receivers = addressed.len() as u64;
         self.seconds.add(sending.at, sending.why.cause(), receivers);
+
+        // Each message carries its sender's running count, so a missing record shows here.
         let sender = &mut self.senders[from.rank()];
         let sent = sender.sent + receivers;
         sender.sent = sending.number;
@@ -172,14 +178,17 @@ impl Ledger {
                 sending.number
             ));
         }
+
         let before = sender.trigger.on_sent(sending.why);
         if let Some(slot) = sender.slot(sending.number) {
-            (slot.sending, slot.addressed) = (Some(sending), addressed);
+            slot.sending = Some(sending);
+            slot.addressed = addressed;
             slot.before.clone_from(&before);
             for to in addressed.iter() {
                 slot.leg(to);
             }
         }
+
         self.forget(from, sending.at);
         before.map(Delivery::SentFor)
     }
@@ -193,16 +202,21 @@ impl Ledger {
         if !was_received {
             sender.read = sender.read.max(number);
         }
+
         // If there is no slot, this is a second copy of a message whose fate is known.
         let slot = sender.slot(number)?;
         let ends = &mut slot.leg(to).ends;
         let left_by = ends.last_seen_at().unwrap_or(at);
         ends.take_in(at, end);
-        let sending = slot.sending.filter(|_| was_received);
-        let hop = sending.map(|sending| {
-            let before = slot.before.clone();
-            Rc::new(Hop { from, to, sending, left_by, received_at: at, before })
-        });
+
+        let hop = match slot.sending {
+            Some(sending) if was_received => {
+                let before = slot.before.clone();
+                Some(Rc::new(Hop { from, to, sending, left_by, received_at: at, before }))
+            }
+            _ => None,
+        };
+
         self.forget(from, at);
         hop
     }
@@ -231,6 +245,7 @@ impl Ledger {
         };
         sender.base += 1;
         let read = sender.read;
+
         let Some(sending) = slot.sending else {
             if !slot.legs.is_empty() {
                 self.faults.push(format!(
@@ -240,6 +255,7 @@ impl Ledger {
             }
             return;
         };
+
         for leg in slot.legs {
             if !slot.addressed.contains(leg.to) {
                 self.faults.push(format!(
@@ -249,12 +265,14 @@ impl Ledger {
                 ));
                 continue;
             }
+
             let fate = leg.ends.final_fate(number, read);
             let Sending { kind, why, phase, .. } = sending;
             let cell = Cell { kind, why, from, to: leg.to, phase, fate };
             let tally = self.cells.entry(cell).or_default();
             tally.count += 1;
             tally.bytes += u64::from(sending.bytes);
+
             let last_seen_at = leg.ends.last_seen_at().unwrap_or(sending.at);
             let before = slot.before.as_deref().map(Hop::id);
             self.ended.push(Ended { cell, last_seen_at, sending, before });
@@ -268,13 +286,16 @@ impl Ledger {
                 self.end_first(Member(rank as u8));
             }
         }
+
         let mut cells: Vec<(Cell, MessageCount)> = self.cells.into_iter().collect();
         cells.sort_unstable_by_key(|(cell, _)| *cell);
+
         let omitted = self.faults.len().saturating_sub(MAX_FAULTS);
         self.faults.truncate(MAX_FAULTS);
         if omitted > 0 {
             self.faults.push(format!("and {omitted} more"));
         }
+
         let (mut ended, left_out) = self.ended.finish();
         ended.sort_by_key(|ended| (ended.sending.at, ended.cell, ended.sending.number));
         Closed { cells, seconds: self.seconds, faults: self.faults, ended, left_out }
@@ -292,7 +313,7 @@ pub struct Closed {
     pub faults: Vec<String>,
     /// The first messages and those around events, by time of sending.
     pub ended: Vec<Ended>,
-    /// How many messages there are beyond those.
+    /// The number of messages that `ended` leaves out.
     pub left_out: u64,
 }
 
@@ -334,6 +355,7 @@ impl Sender {
         if place > self.slots.len() + MAX_AHEAD {
             return None;
         }
+
         if place >= self.slots.len() {
             self.slots.resize_with(place + 1, Slot::default);
         }
@@ -344,10 +366,10 @@ impl Sender {
 impl Slot {
     /// The leg of the receiver `to`, which is a new one if nothing was recorded of it so far.
     fn leg(&mut self, to: Member) -> &mut Leg {
-        let place = self.legs.iter().position(|leg| leg.to == to).unwrap_or_else(|| {
+        let place = self.legs.iter().position(|leg| leg.to == to).unwrap_or(self.legs.len());
+        if place == self.legs.len() {
             self.legs.push(Leg { to, ends: Ends::default() });
-            self.legs.len() - 1
-        });
+        }
         &mut self.legs[place]
     }
 }

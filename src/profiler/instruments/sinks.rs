@@ -15,7 +15,7 @@ use crate::recorder::{BlackBox, BoxHeader};
 pub enum Output {
     /// `records/ID.bin`, with all records.
     Records,
-    /// `ID.box`, with the latest ones.
+    /// `ID.box`, with the latest records.
     BlackBox,
 }
 
@@ -41,30 +41,37 @@ impl<M> Sinks<M> {
         warn: fn(Output, &dyn Display),
     ) -> Sinks<M> {
         let (source, id) = (members.me(), members.address(members.me()));
+
         let records = out.and_then(|out| {
             let folder = out.join("records");
             let header = FileHeader { source, clock_start_us };
-            let file = fs::create_dir_all(&folder)
-                .map_err(|source| RecordFileError::Io { path: folder.clone(), source })
-                .and_then(|()| RecordFile::create(&folder.join(format!("{id}.bin")), header));
+            let file = match fs::create_dir_all(&folder) {
+                Ok(()) => RecordFile::create(&folder.join(format!("{id}.bin")), header),
+                Err(source) => Err(RecordFileError::Io { path: folder.clone(), source }),
+            };
             private::restrict(&folder, "bin");
             file.inspect_err(|error| warn(Output::Records, error)).ok()
         });
+
         let black_box = boxes.and_then(|folder| {
             private::restrict(folder, "box");
             let header = BoxHeader { source, replicas: members.count() as u8, clock_start_us };
             let file = BlackBox::create(&folder.join(format!("{id}.box")), header);
             file.inspect_err(|error| warn(Output::BlackBox, error)).ok()
         });
+
         let lacks_records = out.is_some() && records.is_none();
         Sinks { metrics, records, black_box, lacks_records, warn }
     }
 
     /// Writes out the buffered records. Returns whether the record file, if wanted, is complete.
     pub fn flush(&mut self) -> bool {
-        if let Some(Err(error)) = self.records.as_mut().map(RecordFile::flush) {
+        if let Some(records) = &mut self.records
+            && let Err(error) = records.flush()
+        {
             (self.warn)(Output::Records, &error);
-            (self.records, self.lacks_records) = (None, true);
+            self.records = None;
+            self.lacks_records = true;
         }
         !self.lacks_records
     }
@@ -74,13 +81,16 @@ impl<M: Sink> Sink for Sinks<M> {
     fn record(&mut self, record: &Record) {
         self.records.record(record);
         if self.records.as_ref().is_some_and(RecordFile::has_failed) {
+            // The flush reports the failure, and drops the file.
             self.flush();
         }
+
         self.black_box.record(record);
         if let Some(error) = self.black_box.as_mut().and_then(BlackBox::failure) {
             (self.warn)(Output::BlackBox, &error);
             self.black_box = None;
         }
+
         self.metrics.record(record);
     }
 

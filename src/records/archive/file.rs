@@ -32,7 +32,7 @@ pub enum RecordFileError {
         /// The error.
         source: io::Error,
     },
-    /// It is not a record file.
+    /// The file is not a record file.
     #[error("{0}: not a record file (it does not start with LACONIC)")]
     Foreign(PathBuf),
     /// The file has another version.
@@ -64,11 +64,13 @@ impl RecordFile {
     pub fn create(path: &Path, header: FileHeader) -> Result<RecordFile, RecordFileError> {
         let io = |source| RecordFileError::Io { path: path.to_owned(), source };
         let mut file = File::create(path).map_err(io)?;
+
         let mut bytes = [0u8; FRAME_BYTES];
         bytes[..8].copy_from_slice(MAGIC);
         bytes[8..12].copy_from_slice(&VERSION.to_le_bytes());
         bytes[12] = header.source.0;
         bytes[16..24].copy_from_slice(&header.clock_start_us.to_le_bytes());
+
         // The header is written at once, so a source that is killed before its first full buffer
         // leaves a file.
         file.write_all(&bytes).map_err(io)?;
@@ -87,7 +89,10 @@ impl RecordFile {
     /// # Errors
     /// The first failure of this or any earlier write.
     pub fn flush(&mut self) -> Result<(), RecordFileError> {
-        let result = self.failed.take().map_or_else(|| self.out.flush(), Err);
+        let result = match self.failed.take() {
+            Some(error) => Err(error),
+            None => self.out.flush(),
+        };
         result.map_err(|source| RecordFileError::Io { path: self.path.clone(), source })
     }
 }
@@ -118,6 +123,11 @@ struct Frames {
     failed: Option<io::Error>,
 }
 
+/// The number in up to eight `bytes`, of which the lowest comes first.
+fn little_endian(bytes: &[u8]) -> u64 {
+    bytes.iter().rev().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+}
+
 impl RecordReader {
     /// Opens `path` and reads its header.
     ///
@@ -128,6 +138,7 @@ impl RecordReader {
         let file = File::open(path).map_err(io)?;
         let length = file.metadata().map_err(io)?.len();
         let mut input = BufReader::with_capacity(1 << 16, file);
+
         let mut head = [0u8; FRAME_BYTES];
         let whole = length >= FRAME_BYTES as u64;
         if whole {
@@ -136,13 +147,14 @@ impl RecordReader {
         if !whole || !head.starts_with(MAGIC) {
             return Err(RecordFileError::Foreign(path.to_owned()));
         }
-        let number = |at: usize, length: usize| {
-            head[at..at + length].iter().rev().fold(0u64, |sum, byte| sum << 8 | u64::from(*byte))
+
+        let found = little_endian(&head[8..12]) as u32;
+        let clock_start_us = little_endian(&head[16..24]);
+        let header = FileHeader { source: Member(head[12]), clock_start_us };
+        let Some(upgrade) = Upgrade::of(found, header.source) else {
+            return Err(RecordFileError::Version { path: path.to_owned(), found });
         };
-        let found = number(8, 4) as u32;
-        let header = FileHeader { source: Member(head[12]), clock_start_us: number(16, 8) };
-        let upgrade = Upgrade::of(found, header.source)
-            .ok_or_else(|| RecordFileError::Version { path: path.to_owned(), found })?;
+
         let remaining_bytes = length - FRAME_BYTES as u64;
         let frames = Frames { input, remaining_bytes, ended: false, failed: None };
         Ok(RecordReader { frames, upgrade, path: path.to_owned(), header })
@@ -182,6 +194,7 @@ impl Frames {
         if self.remaining_bytes < FRAME_BYTES as u64 {
             return None;
         }
+
         let mut bytes = [0u8; FRAME_BYTES];
         self.failed = self.input.read_exact(&mut bytes).err();
         if self.failed.is_some() {
@@ -198,6 +211,7 @@ impl Iterator for Frames {
         if self.ended {
             return None;
         }
+
         let record = self.read_frame();
         match record {
             Some(_) => self.remaining_bytes -= FRAME_BYTES as u64,
