@@ -3,7 +3,7 @@
 //!
 //! [`ExternalRun`] works out from these what our own simulator would have saved beside them:
 //! `run.json`, the clients' requests, and the simulator's records. So every reader of a run works
-//! on both kinds. [`laconic_budget::external`] removes from a report what was only assumed here.
+//! on both kinds. The profiler removes from a report what was only assumed here.
 
 mod last_metrics;
 
