@@ -141,6 +141,8 @@ impl Search {
         series.surveys += 1;
 
         self.estimates = Some(BTreeMap::new());
+        // The next step waits for a write too, so that a cluster that falls idle is left alone.
+        self.writes_left = 1;
         self.due_at = now + SURVEY_GAP;
         self.number += 1;
         self.number

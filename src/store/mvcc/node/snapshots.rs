@@ -155,6 +155,9 @@ impl Node {
 
     /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn take_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
+        // A log that lacks only announced entries is not damaged (rule R93).
+        let is_repair = self.raft.loss().is_none() || self.refill.is_reported();
+
         let mut state = snapshot.state.clone();
         let is_from_leader = term == self.raft.term() && self.raft.leader() == Some(from);
         if is_from_leader || self.raft.loss().is_some() {
@@ -175,7 +178,9 @@ impl Node {
         // The old state and the log stay valid on disk until then.
         self.saver.request_soon(&self.state.keys);
         self.leadership.leases.on_applied(self.now, &self.state, &lease_ids);
-        self.outbox.push(Action::Damage(DamageEvent::TookState { from: from.0 }));
+        if is_repair {
+            self.outbox.push(Action::Damage(DamageEvent::TookState { from: from.0 }));
+        }
     }
 
     fn replace_state(&mut self, state: State) {

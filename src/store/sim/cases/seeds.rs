@@ -146,10 +146,18 @@ fn r44_a_half_made_segment_is_no_damage() {
 }
 
 /// A former leader learns of its successor from a third member, while a read waits for an announced
-/// entry. A follower crashes before it has synced such an entry.
+/// entry. A follower crashes before it has synced such an entry, and may then find no leader.
 #[test]
 fn r93_seeds_that_have_found_a_fault_in_an_announcement_pass() {
-    for seed in [16, 581] {
+    for seed in [16, 581, 12_320] {
+        assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
+    }
+}
+
+/// The writes end in the middle of a series of surveys.
+#[test]
+fn r92_a_cluster_that_falls_idle_makes_no_survey_and_keeps_its_leader() {
+    for seed in [5_265, 19_650] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }

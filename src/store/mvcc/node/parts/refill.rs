@@ -26,6 +26,11 @@ impl Refill {
         }
     }
 
+    /// Whether the operator has heard of a loss.
+    pub const fn is_reported(&self) -> bool {
+        self.is_reported
+    }
+
     /// Whether the loss is still to be reported. It is true at most once.
     pub const fn take_news(&mut self) -> bool {
         !std::mem::replace(&mut self.is_reported, true)
