@@ -132,8 +132,7 @@ impl Evidence {
                 (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
             None if self.views.iter().any(|view| view.was_announced) => {
-                // A leader that has lost its majority announces its end in the same way.
-                (ChangeCause::Transfer, "gave up its role")
+                (ChangeCause::Transfer, "transferred its role")
             }
             None if self.views.iter().any(|view| view.has_closed) => {
                 (ChangeCause::Crash, "crashed (its connections closed)")
