@@ -5,6 +5,7 @@ from typing import Any
 import grpc
 import pytest
 
+from gateway import request
 from members import Lab, Store, assert_same_keys
 from rpc import ALL, PATIENCE, fails, put
 
@@ -37,6 +38,25 @@ def test_deep_transactions_apply_or_are_refused(lab: Lab, store: Store) -> None:
     members[2].restart()
     assert members[2].client.call("Range", key=b"deep").kvs[0].version == 4
     assert_same_keys(members)
+
+
+@pytest.mark.parametrize("limit", [128, 256])
+def test_the_gateway_takes_the_same_depth_as_grpc(lab: Lab, limit: int) -> None:
+    member = lab.single(f"--max-txn-ops={limit}")
+
+    def send(depth: int) -> tuple[int, bytes]:
+        innermost = b'{"success":[{"request_put":{"key":"ZGVlcA=="}}]}'
+        body = b'{"success":[{"request_txn":' * (depth - 1) + innermost + b"}]}" * (depth - 1)
+        with request(member.address, "/v3/kv/txn", body) as response:
+            return response.status, response.read()
+
+    for depth in 50, limit:
+        status, answer = send(depth)
+        assert (status, answer.count(b'"responses"')) == (200, depth)
+    for depth in limit + 1, 30_000:
+        status, answer = send(depth)
+        assert status == 400 and b"too many operations" in answer
+    assert member.client.call("Range", key=b"deep").kvs[0].version == 2
 
 
 def test_ranges_in_a_write_cost_only_the_member_that_was_asked(lab: Lab) -> None:

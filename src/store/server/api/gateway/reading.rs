@@ -1,8 +1,11 @@
 //! Turns a request in JSON into protobuf's encoding, while it parses the text. It builds no tree,
 //! and skips unknown fields, so a request takes a small multiple of its size (rule R70).
 
+use std::collections::VecDeque;
 use std::fmt;
 
+use laconic_mvcc::api::MAX_TXN_DEPTH;
+use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::de::{
     Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
@@ -15,15 +18,25 @@ use super::schema::{Field, Name, SCHEMA};
 /// Encodes `json` as the message `name`. The error names the field that is wrong.
 pub fn to_protobuf(name: Name, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut parser = serde_json::Deserializer::from_slice(json);
-    let parsed = Expected::Request(name).deserialize(&mut parser);
+    // `MAX_DEPTH` bounds the recursion instead. The parser skips values without recursion.
+    parser.disable_recursion_limit();
+
+    let parsed = Reader { expected: Expected::Request(name), depth: 0 }.deserialize(&mut parser);
     let encoded = parsed.and_then(|encoded| parser.end().map(|()| encoded));
-    encoded.map_err(|error| error.to_string())?.ok_or(NO_OBJECT)?
+    encoded.map_err(|error| error.to_string())?.ok_or(NO_OBJECT)?.map(Vec::from)
 }
 
 const NO_OBJECT: &str = "must be an object";
 
+/// A message inside more than this many others is read as empty. Each level of a transaction is two
+/// messages, and the store refuses a deeper transaction whatever it holds.
+const MAX_DEPTH: usize = 2 * MAX_TXN_DEPTH;
+
+/// Each enclosing message adds bytes at both ends, which must not copy what lies between them.
+type Buffer = VecDeque<u8>;
+
 /// A value's encoding, or what is wrong with it. `None` stands for `null`.
-type Encoded = Option<Result<Vec<u8>, String>>;
+type Encoded = Option<Result<Buffer, String>>;
 
 /// What the schema expects at the parser's position.
 #[derive(Clone, Copy)]
@@ -41,7 +54,7 @@ impl Expected {
     fn scalar(self, value: &Value) -> Encoded {
         Some(match self {
             Expected::Item(field) if !SCHEMA.messages.contains_key(field.kind) => {
-                encode_scalar(field, value)
+                encode_scalar(field, value).map(Buffer::from)
             }
             Expected::Request(_) | Expected::Item(_) => Err(NO_OBJECT.into()),
             Expected::List(_) => Err("must be a list".into()),
@@ -64,24 +77,32 @@ impl Expected {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Expected {
+/// Reads the value at the parser's position.
+#[derive(Clone, Copy)]
+struct Reader {
+    expected: Expected,
+    /// How many messages enclose the value.
+    depth: usize,
+}
+
+impl<'de> DeserializeSeed<'de> for Reader {
     type Value = Encoded;
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Encoded, D::Error> {
-        if !self.is_integer() {
+        if !self.expected.is_integer() {
             return parser.deserialize_any(self);
         }
 
         // The parser would round a number with a fraction or an exponent, so this takes its text.
         let raw = <&RawValue>::deserialize(parser)?;
         match exact_integer(raw.get()).and_then(Number::from_i128) {
-            Some(number) => Ok(self.scalar(&number.into())),
+            Some(number) => Ok(self.expected.scalar(&number.into())),
             None => raw.deserialize_any(self).map_err(D::Error::custom),
         }
     }
 }
 
-impl<'de> Visitor<'de> for Expected {
+impl<'de> Visitor<'de> for Reader {
     type Value = Encoded;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -93,34 +114,35 @@ impl<'de> Visitor<'de> for Expected {
     }
 
     fn visit_bool<E>(self, value: bool) -> Result<Encoded, E> {
-        Ok(self.scalar(&value.into()))
+        Ok(self.expected.scalar(&value.into()))
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<Encoded, E> {
-        Ok(self.scalar(&value.into()))
+        Ok(self.expected.scalar(&value.into()))
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<Encoded, E> {
-        Ok(self.scalar(&value.into()))
+        Ok(self.expected.scalar(&value.into()))
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Encoded, E> {
-        Ok(self.scalar(&value.into()))
+        Ok(self.expected.scalar(&value.into()))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Encoded, E> {
-        Ok(self.scalar(&value.into()))
+        Ok(self.expected.scalar(&value.into()))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Encoded, A::Error> {
-        let Expected::List(field) = self else {
+        let Expected::List(field) = self.expected else {
             IgnoredAny.visit_seq(items)?;
-            return Ok(self.scalar(&Value::Null));
+            return Ok(self.expected.scalar(&Value::Null));
         };
-        let item = Expected::Item(field);
-        let mut out = Vec::new();
+
+        let item = Reader { expected: Expected::Item(field), ..self };
+        let mut out = Buffer::new();
         while let Some(encoded) = items.next_element_seed(item)? {
-            match encoded.or_else(|| item.scalar(&Value::Null)) {
+            match encoded.or_else(|| item.expected.scalar(&Value::Null)) {
                 Some(Ok(bytes)) => append(&mut out, bytes),
                 wrong => {
                     IgnoredAny.visit_seq(items)?;
@@ -132,10 +154,12 @@ impl<'de> Visitor<'de> for Expected {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Encoded, A::Error> {
-        let Some(fields) = self.fields() else {
+        let Some(fields) = self.expected.fields() else {
             IgnoredAny.visit_map(entries)?;
-            return Ok(self.scalar(&Value::Null));
+            return Ok(self.expected.scalar(&Value::Null));
         };
+        let fields = if self.depth <= MAX_DEPTH { fields } else { &[] };
+
         // If a field is given twice, the later value counts.
         let mut values = vec![None; fields.len()];
         while let Some(key) = entries.next_key::<String>()? {
@@ -147,30 +171,41 @@ impl<'de> Visitor<'de> for Expected {
             let field = &fields[place];
             let expected =
                 if field.is_list { Expected::List(field) } else { Expected::Item(field) };
-            values[place] = entries.next_value_seed(expected)?;
+            values[place] = entries.next_value_seed(Reader { expected, depth: self.depth + 1 })?;
         }
+
         let message = join(fields, values);
-        let Expected::Item(field) = self else { return Ok(Some(message)) };
-        Ok(Some(message.map(|message| {
-            let mut out = Vec::new();
-            prost::encoding::bytes::encode(field.number, &message, &mut out);
-            out
-        })))
+        let Expected::Item(field) = self.expected else { return Ok(Some(message)) };
+        Ok(Some(message.map(|message| embed(field, message))))
     }
 }
 
-/// Appends `bytes` to `out`. A large first value is not copied.
-fn append(out: &mut Vec<u8>, bytes: Vec<u8>) {
-    if out.is_empty() {
-        *out = bytes;
+/// Encodes `message` as a value of `field`.
+fn embed(field: &Field, message: Buffer) -> Buffer {
+    let mut head = Vec::new();
+    encode_key(field.number, WireType::LengthDelimited, &mut head);
+    encode_varint(message.len() as u64, &mut head);
+
+    let mut out = Buffer::from(head);
+    append(&mut out, message);
+    out
+}
+
+/// Appends `bytes` to `out`, and copies only the shorter of the two.
+fn append(out: &mut Buffer, mut bytes: Buffer) {
+    let length = out.len();
+    if length >= bytes.len() {
+        out.append(&mut bytes);
     } else {
-        out.extend(bytes);
+        bytes.append(out);
+        bytes.rotate_right(length);
+        *out = bytes;
     }
 }
 
 /// The message whose `fields` have these `values`.
-fn join(fields: &[Field], values: Vec<Encoded>) -> Result<Vec<u8>, String> {
-    let mut out = Vec::new();
+fn join(fields: &[Field], values: Vec<Encoded>) -> Result<Buffer, String> {
+    let mut out = Buffer::new();
     let mut chosen = None;
     for (field, value) in fields.iter().zip(values) {
         let Some(value) = value else { continue };
