@@ -21,6 +21,7 @@ fn change_leader(world: &mut World, second: u64, own_cause: Option<OwnCause>) {
         at: Micros(0),
         silence: Micros(9_000),
         has_closed: false,
+        has_lost_majority: false,
         was_announced: false,
         own_cause,
         longest_wait: Micros(0),

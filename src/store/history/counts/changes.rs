@@ -131,6 +131,9 @@ impl Evidence {
             Some(OwnCause::Outvoted) => {
                 (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
+            None if self.views.iter().any(|view| view.has_lost_majority) => {
+                (ChangeCause::Partition, "heard no majority and stepped down")
+            }
             None if self.views.iter().any(|view| view.was_announced) => {
                 (ChangeCause::Transfer, "transferred its role")
             }

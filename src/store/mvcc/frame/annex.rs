@@ -87,4 +87,7 @@ pub struct Annex {
     /// On a leader's last append.
     #[prost(message, optional, tag = "49")]
     pub succession: Option<Succession>,
+    /// On a leader's last append: it steps down because no majority answers.
+    #[prost(bool, tag = "50")]
+    pub has_lost_majority: bool,
 }

@@ -112,6 +112,8 @@ pub(super) struct Fields {
     pub sync_us: Option<u64>,
     #[prost(message, optional, tag = "49")]
     pub succession: Option<Succession>,
+    #[prost(bool, tag = "50")]
+    pub has_lost_majority: bool,
 }
 
 /// Reads a frame's kind, and skips its other fields.
@@ -141,8 +143,16 @@ fn shared(command: &Arc<[u8]>) -> Bytes {
 
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
-        let Annex { meter, traced, gap_us, has_no_lease, announced, sync_us, succession } =
-            frame.annex.clone();
+        let Annex {
+            meter,
+            traced,
+            gap_us,
+            has_no_lease,
+            announced,
+            sync_us,
+            succession,
+            has_lost_majority,
+        } = frame.annex.clone();
         let head = Fields {
             number: frame.number,
             term: frame.term,
@@ -153,6 +163,7 @@ impl Fields {
             announced,
             sync_us,
             succession,
+            has_lost_majority,
             ..Fields::default()
         };
         match &frame.body {
@@ -259,9 +270,16 @@ impl Fields {
                 Body::Raft(self.message(entries.collect())?)
             }
         };
-        let Fields { meter, traced, gap_us, has_no_lease, announced, sync_us, succession, .. } =
-            self;
-        let annex = Annex { meter, traced, gap_us, has_no_lease, announced, sync_us, succession };
+        let annex = Annex {
+            meter: self.meter,
+            traced: self.traced,
+            gap_us: self.gap_us,
+            has_no_lease: self.has_no_lease,
+            announced: self.announced,
+            sync_us: self.sync_us,
+            succession: self.succession,
+            has_lost_majority: self.has_lost_majority,
+        };
         Some(Frame { number: self.number, term: self.term, body, annex })
     }
 

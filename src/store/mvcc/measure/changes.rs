@@ -23,6 +23,15 @@ pub enum OwnCause {
     Outvoted,
 }
 
+/// What a leader's last append says about its end (rule R38).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resignation {
+    /// It has chosen to transfer its role. Versions up to 0.4.0 always say this.
+    Transfer,
+    /// No majority answers it.
+    LostMajority,
+}
+
 /// What one member saw of a change of leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderChange {
@@ -40,6 +49,9 @@ pub struct LeaderChange {
     pub has_closed: bool,
     /// Whether the former leader announced a transfer.
     pub was_announced: bool,
+    /// Whether the former leader has told this member that no majority answered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_majority: bool,
     /// Set if this member is the former leader.
     pub own_cause: Option<OwnCause>,
     /// The longest time that one of its requests has waited, or waited in vain.
@@ -60,8 +72,9 @@ pub struct LeaderEvidence {
     heard_at: Micros,
     has_given_up: bool,
     has_closed: bool,
-    was_announced: bool,
+    resignation: Option<Resignation>,
     own_cause: Option<OwnCause>,
+    deposed: Option<Deposed>,
     last_pause: Option<Pause>,
     /// Until when a transfer counts as the one that a stalled disk has started.
     stall_handover_until: Option<Micros>,
@@ -72,15 +85,21 @@ pub struct LeaderEvidence {
 }
 
 impl LeaderEvidence {
-    /// `from` has sent an append of `term`, which may announce a transfer.
-    pub fn on_append(&mut self, now: Micros, from: Member, term: Term, is_transfer: bool) {
+    /// `from` has sent an append of `term`, which may be its last.
+    pub fn on_append(
+        &mut self,
+        now: Micros,
+        from: Member,
+        term: Term,
+        resignation: Option<Resignation>,
+    ) {
         if self.leader == Some((from, term)) {
             self.heard_at = now;
-            self.was_announced = is_transfer;
+            self.resignation = resignation;
             // The leader is alive, so whatever went wrong before has not ended its leadership.
             self.has_closed = false;
             self.has_given_up = false;
-            if !is_transfer {
+            if resignation.is_none() {
                 self.on_progress();
             }
         }
@@ -125,6 +144,8 @@ impl LeaderEvidence {
 
     /// This member has stopped leading.
     pub fn on_stepped_down(&mut self, now: Micros, reason: Deposed) {
+        self.deposed = Some(reason);
+
         let is_stalled = self.stall_handover_until.is_some_and(|until| now <= until);
         let pause = self.last_pause.filter(|pause| now <= pause.ended_at + AFTER_PAUSE);
         // After a pause, the others have been without a leader since it began.
@@ -136,6 +157,11 @@ impl LeaderEvidence {
             (Deposed::NoQuorum, None) => OwnCause::CutOff,
             (_, None) => OwnCause::Outvoted,
         });
+    }
+
+    /// Whether this member has stopped leading because no majority answered.
+    pub fn has_lost_majority(&self) -> bool {
+        self.deposed == Some(Deposed::NoQuorum)
     }
 
     /// `leader` leads `term`. Returns the change, unless this is the first leader since the start.
@@ -156,7 +182,8 @@ impl LeaderEvidence {
             at: now,
             silence: now.since(self.heard_at),
             has_closed: self.has_closed,
-            was_announced: self.was_announced,
+            was_announced: self.resignation == Some(Resignation::Transfer),
+            has_lost_majority: self.resignation == Some(Resignation::LostMajority),
             own_cause: self.own_cause,
             longest_wait: longest_wait.max(self.failed_wait),
         });

@@ -5,8 +5,8 @@ mod changes;
 mod costs;
 mod timeline;
 
-pub(crate) use changes::LeaderEvidence;
 pub use changes::{LeaderChange, OwnCause};
+pub(crate) use changes::{LeaderEvidence, Resignation};
 pub(crate) use costs::FirstCopies;
 pub use costs::{Costs, Minimum, Purpose, Rounds, Traffic};
 pub(crate) use timeline::{Agreement, LeaderWrite, Progress};

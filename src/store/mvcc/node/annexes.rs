@@ -19,6 +19,7 @@ impl Node {
                 }
                 if append.transfer().is_some() {
                     annex.succession = self.leadership.handover.and_then(|it| it.succession);
+                    annex.has_lost_majority = self.measures.evidence().has_lost_majority();
                 }
             }
             Message::AppendReply(_) => {

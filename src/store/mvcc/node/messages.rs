@@ -12,6 +12,7 @@ use super::parts::Leadership;
 use crate::command::Origin;
 use crate::control::Goals;
 use crate::frame::{Annex, Body, Frame};
+use crate::measure::Resignation;
 use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
 use crate::state::RANKS;
@@ -104,8 +105,12 @@ impl Node {
         self.read_annex(from, &message, annex);
         match &message {
             Message::Append(append) => {
-                let is_transfer = append.transfer().is_some();
-                self.measures.evidence_mut().on_append(now, from, term, is_transfer);
+                let resignation = match append.transfer() {
+                    Some(_) if annex.has_lost_majority => Some(Resignation::LostMajority),
+                    Some(_) => Some(Resignation::Transfer),
+                    None => None,
+                };
+                self.measures.evidence_mut().on_append(now, from, term, resignation);
             }
             // A pre-vote can carry a question about the sender's membership or its disk.
             Message::PreVote(asked) => {
@@ -194,6 +199,14 @@ impl Node {
     pub(super) fn drive<T>(&mut self, call: impl FnOnce(&mut Raft, &mut Vec<Output>) -> T) -> T {
         let mut outputs = Vec::new();
         let result = call(&mut self.raft, &mut outputs);
+
+        // A leader's last appends say why it steps down, but the core reports that after them.
+        for output in &outputs {
+            if let Output::Event(Event::SteppedDown { reason, .. }) = output {
+                self.measures.evidence_mut().on_stepped_down(self.now, *reason);
+            }
+        }
+
         for output in outputs {
             self.perform(output);
         }
@@ -241,10 +254,7 @@ impl Node {
                 };
                 self.on_new_leader(self.origin.member, term);
             }
-            Event::SteppedDown { reason, .. } => {
-                self.leadership = Leadership::default();
-                self.measures.evidence_mut().on_stepped_down(now, reason);
-            }
+            Event::SteppedDown { .. } => self.leadership = Leadership::default(),
             Event::LeaderHeard { leader, term } => self.on_new_leader(leader, term),
             Event::LeaderGivenUp { .. } => self.measures.evidence_mut().on_given_up(),
             _ => {}

@@ -89,6 +89,20 @@ fn each_end_of_a_leader_leaves_its_own_evidence() {
 }
 
 #[test]
+fn followers_do_not_take_a_lost_majority_for_a_transfer() {
+    let (mut cluster, [leader, one, other]) = started();
+    cluster.block(one, leader, seconds(30));
+    cluster.block(other, leader, seconds(30));
+    cluster.ask(leader, put());
+    assert!(cluster.run_until(seconds(20), |it| it.changes.len() == 2));
+
+    for change in &cluster.changes {
+        let words = laconic_history::counts::explain(*change, |rank| format!("m{rank}")).words;
+        assert!(words.contains("heard no majority and stepped down"), "{words}");
+    }
+}
+
+#[test]
 fn no_member_counts_a_minimum_of_bytes_that_it_has_not_spent() {
     let (mut cluster, [leader, _, dead]) = started();
     cluster.crash(dead, false, seconds(60));

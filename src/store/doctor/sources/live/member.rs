@@ -170,6 +170,7 @@ impl Sampled {
                     at,
                     silence,
                     has_closed: false,
+                    has_lost_majority: false,
                     was_announced: round.has_moved_leader,
                     own_cause: None,
                     longest_wait: Micros(0),

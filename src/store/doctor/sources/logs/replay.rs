@@ -250,6 +250,7 @@ impl Replay<'_> {
             at,
             silence,
             has_closed: false,
+            has_lost_majority: false,
             was_announced: self.members.transfers.iter().any(is_near),
             own_cause: None,
             longest_wait: Micros(0),

@@ -85,6 +85,10 @@ impl Measures {
         }
     }
 
+    pub const fn evidence(&self) -> &LeaderEvidence {
+        &self.evidence
+    }
+
     pub const fn evidence_mut(&mut self) -> &mut LeaderEvidence {
         &mut self.evidence
     }
