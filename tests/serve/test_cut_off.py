@@ -235,6 +235,27 @@ def test_r72_member_with_a_frozen_disk_sends_its_clients_elsewhere(lab: Lab, rol
     assert len(plain.through(until(lambda: victim.client.put(b"a")))) == 5
 
 
+def test_r72_disk_that_freezes_while_a_snapshot_arrives(lab: Lab) -> None:
+    network = Network(lab)
+    victim, leader, other = network.members
+    mount_own_disk(victim)
+    move_leader(found(network.members, "--snapshot-count=5"), leader)
+    victim.client.put(b"old")
+    network.cut = links(victim, leader, other)
+    until(lambda: health(victim.client) == NOT_SERVING)
+    until(lambda: leader.metric("etcd_network_active_peers") == 1)
+    for number in range(100):
+        leader.client.put(b"filler/%d" % number, bytes(100_000))
+
+    with frozen(victim):
+        network.cut = set()
+        victim.process.wait_for("cannot store what the others commit")
+        assert_sends_clients_away(lab, victim, leader)
+
+    victim.process.wait_for("received a snapshot")
+    until(lambda: health(victim.client) == SERVING)
+
+
 @pytest.mark.extended
 def test_r57_member_that_was_left_behind_gives_no_backup_during_an_election(lab: Lab) -> None:
     leader, other, victim = lab.cluster()

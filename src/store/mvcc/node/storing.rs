@@ -196,17 +196,25 @@ impl Node {
 
     /// Compares the progress of a member whose disk has a fault with that of the others.
     pub(super) fn check_pace(&mut self) {
-        let applied = self.state.index;
         self.pace = match self.disk_fault() {
             // No member is ahead of the leader, which first transfers its role (rule R54).
             _ if self.raft.is_leader() => Pace::Unhindered,
-            None => self.pace.with_working_disk(applied),
+            None => self.pace.with_working_disk(self.state.index),
             Some(fault) => {
-                let committed = self.raft.status().heard_commit;
-                let indexes = Indexes { applied, received: self.raft.commit(), committed };
-                self.pace.with_fault(self.now, fault, indexes, self.settings.stall_time())
+                self.pace.with_fault(self.now, fault, self.indexes(), self.settings.stall_time())
             }
         };
+    }
+
+    /// Storing a part of an arriving snapshot has taken `write_time`, and has not ended.
+    pub fn on_snapshot_stalled(&mut self, write_time: Micros) {
+        let stall_time = self.settings.stall_time();
+        self.pace = self.pace.with_stalled_snapshot(write_time, self.indexes(), stall_time);
+    }
+
+    fn indexes(&self) -> Indexes {
+        let committed = self.raft.status().heard_commit;
+        Indexes { applied: self.state.index, received: self.raft.commit(), committed }
     }
 
     /// Whether a frozen disk or a lost folder keeps this member from serving, while the others

@@ -12,12 +12,14 @@ use laconic_raft::Member;
 use metrics::counter;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
 use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
 use super::outbound::Peers;
+use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
 use super::stalemate::Outlook;
 use super::wire::Receiver;
 use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
@@ -211,22 +213,31 @@ impl Peers {
     ) -> io::Result<()> {
         let peer = name_of(&self.handle.view().state.members, from);
         let _span = span_below!(Parent::Root, "receive_snapshot", %peer);
+
         let values = self.handle.value_files();
-        let decoded = tasks::blocking(move || {
-            let mut input = Blocking(stream);
-            Snapshot::decode(&mut input, values.as_ref()).map(|snapshot| (snapshot, input.0))
+        let (activity, watched) = watch::channel(Activity::Storing);
+        let decoding = tasks::blocking(move || {
+            let mut input = SnapshotInput { connection: Blocking(stream), activity };
+            let snapshot = Snapshot::decode(&mut input, values.as_ref())?;
+            io::Result::Ok((snapshot, input.connection.0))
         });
-        let decoded = decoded.await.ok_or(ErrorKind::Interrupted)?;
+        let decoded = tokio::select! {
+            decoded = decoding => decoded.ok_or(ErrorKind::Interrupted)?,
+            never = report_stalls(watched, &self.handle) => match never {},
+        };
+
         let lacks_room = decoded.as_ref().is_err_and(|it| it.kind() == ErrorKind::StorageFull);
         if DiskFigures::set_lacks_room_for_snapshot(lacks_room) && lacks_room {
             tracing::error!("{NO_ROOM_FOR_SNAPSHOT}");
         }
+
         // A damaged snapshot is not a stranger's connection, so the error gets another kind.
         let (snapshot, mut stream) = decoded.map_err(io::Error::other)?;
         tracing::info!(peer, index = snapshot.state.index, "received a snapshot");
         self.handle
             .tell_node(move |node, now| node.receive(now, from, frame, Some(snapshot)))
             .await;
+
         // The sender waits for this byte before it reports the snapshot as sent.
         stream.write_u8(0).await?;
         stream.shutdown().await

@@ -8,6 +8,7 @@ mod logged;
 mod meter;
 mod news;
 mod outbound;
+mod snapshot_input;
 pub mod stalemate;
 mod wire;
 

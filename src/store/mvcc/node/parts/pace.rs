@@ -10,6 +10,10 @@ use laconic_raft::{Index, Micros};
 /// goal.
 const FROZEN_STALL_TIMES: u64 = 3;
 
+const fn is_frozen(write_time: Micros, stall_time: Micros) -> bool {
+    write_time.0 >= FROZEN_STALL_TIMES * stall_time.0
+}
+
 /// What keeps a member from storing entries.
 #[derive(Clone, Copy, Debug)]
 pub enum DiskFault {
@@ -77,11 +81,26 @@ impl Pace {
         match self {
             Pace::LeftBehind { .. } => left_behind,
             Pace::Waiting { since, applied } if applied == at.applied => {
-                let is_frozen = now.since(began_at).0 >= FROZEN_STALL_TIMES * stall_time.0;
+                let is_frozen = is_frozen(now.since(began_at), stall_time);
                 let has_waited = now >= since + stall_time;
                 if is_frozen && has_waited { left_behind } else { self }
             }
             _ => Pace::Waiting { since: now, applied: at.applied },
+        }
+    }
+
+    /// The pace of a member that has needed `write_time` so far to store a part of a snapshot.
+    pub fn with_stalled_snapshot(
+        self,
+        write_time: Micros,
+        at: Indexes,
+        stall_time: Micros,
+    ) -> Pace {
+        // A member that has received all commits can serve without this snapshot.
+        if is_frozen(write_time, stall_time) && at.committed > at.received {
+            Pace::LeftBehind { needed: at.committed }
+        } else {
+            self
         }
     }
 
