@@ -31,6 +31,23 @@ const HEADER_BYTES: u64 = 64;
 const QUICK_WATCHERS: usize = 256;
 const QUICK_CHANGES: usize = 256;
 
+/// Why [`Watchers`] has refused or ended a watcher. The text is the response's `cancel_reason`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WatchError {
+    /// The range has no keys.
+    #[error("mvcc: watcher range is empty")]
+    EmptyRange,
+    /// The keys of all watchers would take too much memory.
+    #[error("too many watchers with long keys")]
+    TooManyLongKeys,
+    /// The stream already has a watcher with this ID.
+    #[error("mvcc: duplicate watch ID provided on the WatchStream")]
+    DuplicateId,
+    /// The watcher's next events cannot be read.
+    #[error("{0}")]
+    Failed(Error),
+}
+
 /// The watchers of one stream.
 pub struct Watchers {
     index: WatchIndex,
@@ -53,6 +70,7 @@ pub struct Watchers {
     has_ticked: bool,
     fragment_bytes: usize,
     steps: Cell<u64>,
+    errors: Vec<WatchError>,
 }
 
 impl Watchers {
@@ -76,6 +94,7 @@ impl Watchers {
             has_ticked: false,
             fragment_bytes,
             steps: Cell::new(0),
+            errors: Vec::new(),
         }
     }
 
@@ -94,6 +113,16 @@ impl Watchers {
         self.due.len()
     }
 
+    /// The causes of the responses with a `cancel_reason` since the last call.
+    pub fn take_errors(&mut self) -> Vec<WatchError> {
+        std::mem::take(&mut self.errors)
+    }
+
+    fn refuse(&mut self, keys: &Keys, error: WatchError) -> WatchResponse {
+        self.errors.push(error);
+        refusal(keys, &error.to_string())
+    }
+
     /// Creates a watcher, and returns the response to send first.
     pub fn create(&mut self, keys: &Keys, mut request: WatchCreateRequest) -> WatchResponse {
         // As in etcd, an empty key stands for the lowest one.
@@ -101,18 +130,18 @@ impl Watchers {
             request.key = [0].as_slice().into();
         }
         if !in_range(&request.key, &request.key, &request.range_end) {
-            return refusal(keys, "mvcc: watcher range is empty");
+            return self.refuse(keys, WatchError::EmptyRange);
         }
 
         let key_bytes = request.key.len() + request.range_end.len();
         let Some(share) = self.index.key_budget().take(key_bytes) else {
-            return refusal(keys, "too many watchers with long keys");
+            return self.refuse(keys, WatchError::TooManyLongKeys);
         };
 
         if request.watch_id == 0 {
             request.watch_id = self.free_id();
         } else if self.watchers.contains_key(&request.watch_id) {
-            return refusal(keys, "mvcc: duplicate watch ID provided on the WatchStream");
+            return self.refuse(keys, WatchError::DuplicateId);
         }
         let id = request.watch_id;
         // As in etcd, a watcher without a start gets what happens after its creation.
@@ -241,6 +270,7 @@ impl Watchers {
                 Ok(response) => response,
                 // The other watchers of the stream go on.
                 Err(PollError::Failed(error)) if error != Error::Repairing => {
+                    self.errors.push(WatchError::Failed(error));
                     let cancel_reason = error.to_string();
                     Some(WatchResponse { canceled: true, cancel_reason, ..response(id, through) })
                 }

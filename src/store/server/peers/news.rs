@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_common::Failure;
-use laconic_history::Event;
+use laconic_history::{Event, Sign};
 use laconic_mvcc::state::Slot;
 use laconic_raft::Member;
 use rustix::fs::statvfs;
@@ -30,7 +30,7 @@ const MAX_FAILURE_LETTERS: usize = 400;
 pub fn last_words(flags: &Flags, failure: &Failure) -> String {
     let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_LETTERS));
     // The error is the same as for a full disk. Some file systems count no inodes.
-    let lacks_inodes = words.contains("No space left")
+    let lacks_inodes = Sign::of(&words) == Some(Sign::NoSpace)
         && statvfs(flags.folder()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
     if lacks_inodes { format!("{words}; its file system has no free inode") } else { words }
 }

@@ -9,7 +9,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
-use laconic_mvcc::watch::{PollError, Watchers, refusal};
+use laconic_mvcc::watch::{PollError, WatchError, Watchers, refusal};
 use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -23,8 +23,6 @@ use crate::telemetry::account;
 use crate::telemetry::metrics::{SERIES, WatchStream};
 use crate::telemetry::sensors::held_locks::lock_of;
 use crate::telemetry::sensors::holdings::Holding;
-
-const TOO_MANY: &str = "too many watchers";
 
 /// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
 /// state alive.
@@ -102,6 +100,14 @@ fn waits_for_lock(request: &WatchCreateRequest, keys: &Keys) -> bool {
     version.is_some_and(|it| lock_of(&request.key, it.lease()).is_some())
 }
 
+const fn kind_of(error: WatchError) -> ErrorKind {
+    match error {
+        WatchError::EmptyRange | WatchError::DuplicateId => ErrorKind::Mistake,
+        WatchError::TooManyLongKeys => ErrorKind::TooManyWatchers,
+        WatchError::Failed(error) => ErrorKind::of(error),
+    }
+}
+
 impl<'a> StreamWatchers<'a> {
     /// `woken` is notified when a watcher may have new events.
     fn new(
@@ -157,6 +163,10 @@ impl<'a> StreamWatchers<'a> {
     /// Sends `ready` when the client has room, and shows the history how far behind it is.
     async fn send(&mut self, ready: Vec<WatchResponse>) -> Result<(), Error> {
         ready.iter().filter(|response| response.canceled).for_each(|it| self.on_canceled(it));
+        for error in self.watchers.take_errors() {
+            self.count_error(RequestError::new(kind_of(error), error.to_string()));
+        }
+
         let events = ready.iter().filter_map(|response| response.events.last()?.kv.as_ref());
         let Some(revision) = events.map(|version| version.mod_revision).min() else {
             return self.responses.send_all(ready).await;
@@ -173,22 +183,18 @@ impl<'a> StreamWatchers<'a> {
             ids.remove(&response.watch_id);
             holding.reduce_to(ids.len());
         }
-        let reason = &response.cancel_reason;
-        let error = if response.compact_revision != 0 {
-            Error::Compacted.into()
-        } else if reason.is_empty() {
-            return;
-        } else {
-            // A reason is only text, and may have gRPC's code before it.
-            let known = [Error::PermissionDenied, Error::InvalidToken, Error::Unreadable];
-            let error = known.into_iter().find(|error| reason.contains(&error.to_string()));
-            let other = if reason.starts_with(TOO_MANY) {
-                ErrorKind::TooManyWatchers
-            } else {
-                ErrorKind::Mistake
-            };
-            RequestError::new(error.map_or(other, ErrorKind::of), reason.clone())
-        };
+        if response.compact_revision != 0 {
+            self.count_error(Error::Compacted.into());
+        }
+    }
+
+    fn refuse(&self, keys: &Keys, reason: RequestError) -> WatchResponse {
+        let response = refusal(keys, &reason.text);
+        self.count_error(reason);
+        response
+    }
+
+    fn count_error(&self, error: RequestError) {
         let prefix = self.holding.prefix();
         self.api.profiler.count_error(&account::client(), Operation::Watch, &prefix, error);
     }
@@ -224,7 +230,12 @@ impl<'a> StreamWatchers<'a> {
     fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, PollError> {
         let state = &self.api.node.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
-        let revoked = self.guard.revoke(self.api, state, &mut self.watchers)?;
+        let mut revoked = Vec::new();
+        for (id, reason) in self.guard.revoked(self.api, state, &self.watchers)? {
+            let last = self.watchers.cancel(&state.keys, id).expect("a revoked watcher exists");
+            revoked.push(WatchResponse { cancel_reason: reason.text.to_string(), ..last });
+            self.count_error(reason);
+        }
         if !revoked.is_empty() {
             // A poll can fail, and must not take these with it. The next one follows at once.
             return Ok(revoked);
@@ -252,20 +263,24 @@ impl<'a> StreamWatchers<'a> {
         // A list may repeat a filter a million times.
         request.filters =
             [NO_PUT, NO_DELETE].into_iter().filter(|it| request.filters.contains(it)).collect();
+
         let admitted = admit(self.api, &request).await;
         let keys = &self.api.node.view().state.keys;
         if let Err(reason) = admitted {
-            return refusal(keys, &reason);
+            return self.refuse(keys, reason);
         }
         let Some(permit) = self.api.reserve_watcher() else {
-            return refusal(keys, TOO_MANY);
+            let reason = RequestError::new(ErrorKind::TooManyWatchers, "too many watchers");
+            return self.refuse(keys, reason);
         };
+
         self.permits.push(permit);
         self.holding.add(&request.key);
         let client = account::client();
         self.api
             .profiler
             .with_usage(|it| it.add_action(&client, Operation::NewWatcher, &request.key));
+
         let lock = waits_for_lock(&request, keys).then(|| request.key.clone());
         let response = self.watchers.create(keys, request);
         self.api.node.on_new_watcher();

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use laconic_history::{ErrorKind, RequestError};
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{Bytes, WatchCreateRequest, WatchResponse};
+use laconic_mvcc::api::{Bytes, WatchCreateRequest};
 use laconic_mvcc::permissions::Need;
 use laconic_mvcc::state::{Auth, State};
 use laconic_mvcc::watch::Watchers;
@@ -19,15 +20,16 @@ pub struct WatchGuard {
 }
 
 /// Go's client knows a denial by this text.
-fn reason(error: Error) -> String {
-    format!("rpc error: code = {:?} desc = {error}", status(error).code())
+fn reason(error: Error) -> RequestError {
+    let text = format!("rpc error: code = {:?} desc = {error}", status(error).code());
+    RequestError::new(ErrorKind::of(error), text)
 }
 
 /// Checks a new watcher. The error is the reason to refuse it.
-pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), String> {
+pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), RequestError> {
     access::touch_token(api);
     if request.start_revision < 0 {
-        return Err(Error::Compacted.to_string());
+        return Err(RequestError::new(ErrorKind::Mistake, Error::Compacted.to_string()));
     }
     // As in etcd, an empty key stands for the smallest one.
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
@@ -41,21 +43,22 @@ impl WatchGuard {
         WatchGuard { checked: state.auth.clone() }
     }
 
-    /// Whether [`WatchGuard::revoke`] has nothing to do in `state`.
+    /// Whether [`WatchGuard::revoked`] has nothing to do in `state`.
     pub fn has_checked(&self, state: &State) -> bool {
         Arc::ptr_eq(&self.checked, &state.auth)
     }
 
-    /// Cancels the watchers that `state` no longer allows. That can take long.
+    /// The IDs of the watchers that `state` no longer allows, each with the reason. The caller must
+    /// cancel them. This can take long.
     ///
     /// # Errors
     /// If the client must open a new stream.
-    pub fn revoke(
+    pub fn revoked(
         &mut self,
         api: &Api,
         state: &State,
-        watchers: &mut Watchers,
-    ) -> Result<Vec<WatchResponse>, Error> {
+        watchers: &Watchers,
+    ) -> Result<Vec<(i64, RequestError)>, Error> {
         if self.has_checked(state) {
             return Ok(Vec::new());
         }
@@ -63,14 +66,11 @@ impl WatchGuard {
         if !before.is_enabled {
             access::check_again(api, state, Need::User)?;
         }
+
         let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
             let denial = access::check_again(api, state, Need::Read(key, end)).err()?;
-            Some((id, denial))
+            Some((id, reason(denial)))
         }));
-        let cancel = |(id, denial)| {
-            let cancelled = watchers.cancel(&state.keys, id)?;
-            Some(WatchResponse { cancel_reason: reason(denial), ..cancelled })
-        };
-        Ok(denied.into_iter().filter_map(cancel).collect())
+        Ok(denied)
     }
 }
