@@ -12,9 +12,9 @@ from members import Store, isolate
 
 QUIET_RATE = 100
 GREEDY = {
-    "4,000 small puts": ("put", 4_000, 256, 0.05),
-    "200 puts of 100 kB": ("put", 200, 100_000, 0.05),
-    "64 lists of 20,000 keys": ("list", 64, 20_000, 0.1),
+    "4,000 small puts": ("put", 4_000, 256),
+    "200 puts of 100 kB": ("put", 200, 100_000),
+    "64 lists of 20,000 keys": ("list", 64, 20_000),
 }
 
 
@@ -28,16 +28,15 @@ def measure(store: Store, operation: str, in_flight: int, size: int) -> Figures:
 
 
 def print_neighbours(rounds: int) -> None:
-    print_head("in flight", "etcd's p99, ms", "ours", "ratio", "goal", "of medians", "of rates")
-    for name, (operation, in_flight, size, goal) in GREEDY.items():
-        load = operation, in_flight, size
+    print_head("in flight", "etcd's p99, ms", "ours", "ratio", "of medians", "of rates")
+    for name, load in GREEDY.items():
         pairs = [(measure("etcd", *load), measure("laconic", *load)) for _ in range(rounds)]
         times = [statistics.median(pair[side]["p99"] for pair in pairs) for side in (0, 1)]
         p99, p50, rate = (
             f"{statistics.median(ours[figure] / etcd[figure] for etcd, ours in pairs):.2f}"
             for figure in ("p99", "p50", "rate")
         )
-        print_row(name, *map(rounded, times), p99, str(goal), p50, rate)
+        print_row(name, *map(rounded, times), p99, p50, rate)
 
 
 if __name__ == "__main__":

@@ -59,31 +59,31 @@ class Workload:
     in_flight: int
     size: int
     """The bytes of a value, or the number of keys, watchers or nodes."""
-    goals: dict[str, float | None] = field(default_factory=lambda: {"rate": None})
-    """The figures that matter most, each with the ratio to etcd that we aim at."""
+    figures: tuple[str, ...] = ("rate",)
+    """The figures that matter most."""
     members_asked: int = 3
     has_tls: bool = False
     sync_delay_ms: int = 0
 
 
 WORKLOADS = {
-    "put-1": Workload("put", 1, 256, {"p50": 0.5}, members_asked=1),
-    "put-16": Workload("put", 16, 256, {"rate": 3}),
-    "put-256": Workload("put", 256, 256, {"rate": 3.3}),
-    "update-64": Workload("update", 64, 2_048, {"rate": 4}),
+    "put-1": Workload("put", 1, 256, ("p50",), members_asked=1),
+    "put-16": Workload("put", 16, 256),
+    "put-256": Workload("put", 256, 256),
+    "update-64": Workload("update", 64, 2_048),
     "update-64-tls": Workload("update", 64, 2_048, has_tls=True),
     "update-64-flash": Workload("update", 64, 2_048, sync_delay_ms=5),
-    "put-64k-20ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=20),
-    "put-64k-100ms": Workload("put", 64, 64 << 10, {"rate": 1.5}, sync_delay_ms=100),
-    "get-64": Workload("get", 64, 256, {"rate": 2.8}),
-    "watchers-10k": Workload("watchers", 16, 10_000, {"rate": 2.7}),
-    "fan-out": Workload("fan-out", 1, 1_000, {"rate": 2.8}),
-    "list-20k": Workload("list", 1, 20_000, {"rate": 3}, members_asked=1),
+    "put-64k-20ms": Workload("put", 64, 64 << 10, sync_delay_ms=20),
+    "put-64k-100ms": Workload("put", 64, 64 << 10, sync_delay_ms=100),
+    "get-64": Workload("get", 64, 256),
+    "watchers-10k": Workload("watchers", 16, 10_000),
+    "fan-out": Workload("fan-out", 1, 1_000),
+    "list-20k": Workload("list", 1, 20_000, members_asked=1),
     "list-200k": Workload("list", 1, 200_000, members_asked=1),
-    "put-100k": Workload("put", 8, 100_000, {"rate": 3.5}),
-    "keys-1m": Workload("keys", 64, 1_000_000, {"memory": None, "restart": None}),
-    "objects-200k": Workload("objects", 64, 200_000, {"memory": 0.04, "restart": None}),
-    "nodes-500": Workload("nodes", 1, 500, {"cpu": 0.33, "p99": 1}),
+    "put-100k": Workload("put", 8, 100_000),
+    "keys-1m": Workload("keys", 64, 1_000_000, ("memory", "restart")),
+    "objects-200k": Workload("objects", 64, 200_000, ("memory", "restart")),
+    "nodes-500": Workload("nodes", 1, 500, ("cpu", "p99")),
 }
 ONLY_IF_NAMED = "list-200k", "keys-1m"
 """etcd needs minutes for these."""
@@ -133,7 +133,7 @@ def one_round(store: Store, load: Workload) -> Figures:
         row["bytes"] = (written(members) - before) / 1e3 / row["done"]
         row["memory"] = own_megabytes(members)
         row["client_rate"] = row["done"] / client_cpu
-        if "restart" in load.goals:
+        if "restart" in load.figures:
             row["restart"] = restart(members)
         elif store == "laconic":
             empty = result(start("empty", load.in_flight, 1, 0, asked, authority))
@@ -196,10 +196,10 @@ class Race:
     def cells(self, figure: str, sync_ms: float) -> list[str]:
         etcd, ours = median(self.etcd, figure), median(self.ours, figure)
         ratios = self.ratios(figure)
-        goal, limit = self.load.goals[figure], self.limit(figure, sync_ms)
+        limit = self.limit(figure, sync_ms)
         spread = [f"{it:.2f}" for it in (statistics.median(ratios), min(ratios), max(ratios))]
-        aims = [f"{goal:g}" if goal else "", f"{limit / etcd:.2f}" if limit else ""]
-        return [FIGURES[figure], rounded(etcd), rounded(ours), *spread, *aims]
+        best = f"{limit / etcd:.2f}" if limit else ""
+        return [FIGURES[figure], rounded(etcd), rounded(ours), *spread, best]
 
 
 def median(rounds: list[Figures], figure: str) -> float:
@@ -228,13 +228,11 @@ def main() -> None:
     print(f"A bare write and sync takes {sync_ms:.2f} ms.")
     print(f"The disk takes {disk_rate() / 1e6:.0f} MB a second.\n")
     races = {name: Race(WORKLOADS[name]) for name in names}
-    print_head(
-        "workload", "figure", "etcd", "Laconic", "ratio", "lowest", "highest", "goal", "limit"
-    )
+    print_head("workload", "figure", "etcd", "Laconic", "ratio", "lowest", "highest", "limit")
     for name, race in races.items():
         for _ in range(rounds):
             race.run_round()
-        for figure in race.load.goals:
+        for figure in race.load.figures:
             print_row(f"`{name}`", *race.cells(figure, sync_ms))
     print()
     print_costs(races)
