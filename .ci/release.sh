@@ -93,7 +93,12 @@ diagnosis() {
 
 step reverted "" "the store's campaign finds faults whose fixes are taken out"
 reverted() {
-    python3 tests/serve/reverts.py
+    local optimised=$PWD/.ci/optimised.toml
+    chosen_tests --test planted
+    cd target/planted
+    # Unoptimised, a seed takes ten times as long.
+    chosen_tests --config "$optimised" --config profile.test.package.laconic-wal.opt-level=2 \
+        -p laconic-store-sim -- --ignored --nocapture every_planted_bug
 }
 
 step planted "" "campaigns and the model checker find bugs that are planted on purpose"

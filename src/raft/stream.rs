@@ -54,7 +54,7 @@ impl Stream {
     }
 
     /// Whether more entries may be sent. One append may exceed the rest of the window.
-    pub const fn has_room(&self, tuning: &Tuning) -> bool {
+    pub fn has_room(&self, tuning: &Tuning) -> bool {
         self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes
     }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-/// A bug, as the file of its name in `bugs/` says it.
+/// A bug, as the file of its name in `bugs/` or `store/` says it.
 pub struct Bug {
     pub name: String,
     /// The rule, or the section of the paper, that it breaks.
@@ -32,9 +32,9 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// All bugs, by name.
-pub fn read() -> Vec<Bug> {
-    let files = fs::read_dir(root().join("tests/planted/bugs")).unwrap();
+/// The bugs of a `folder` beside this file, by name.
+pub fn read(folder: &str) -> Vec<Bug> {
+    let files = fs::read_dir(root().join("tests/planted").join(folder)).unwrap();
     let mut bugs: Vec<Bug> = files.map(|file| read_bug(&file.unwrap().path())).collect();
     bugs.sort_by(|one, other| one.name.cmp(&other.name));
     bugs
@@ -81,7 +81,8 @@ struct Around {
 impl Edit {
     /// The bytes of the source that it replaces.
     fn place(&self, source: &str) -> Result<Range<usize>, String> {
-        let function = only(source, &format!("fn {}(", self.function))?;
+        let function = only(source, &format!("fn {}<", self.function))
+            .or_else(|_| only(source, &format!("fn {}(", self.function)))?;
         let line = source[..function].rfind('\n').map_or(0, |end| end + 1);
         let indented = source[line..].len() - source[line..].trim_start().len();
         let end = format!("\n{}}}\n", " ".repeat(indented));
@@ -158,8 +159,12 @@ pub fn write_copy(changed: &BTreeMap<&str, String>) {
         paths.map(|path| (path.clone(), read(&path))).collect();
     files.extend(changed.iter().map(|(path, text)| (path.into(), text.clone())));
     let switch = "extern crate self as laconic_raft;\npub mod planted;\n";
-    let roots =
-        [("src/raft/lib.rs", switch), ("src/wal/lib.rs", ""), ("src/course/replica/lib.rs", "")];
+    let roots = [
+        ("src/raft/lib.rs", switch),
+        ("src/wal/lib.rs", ""),
+        ("src/course/replica/lib.rs", ""),
+        ("src/store/mvcc/lib.rs", ""),
+    ];
     for (root, more) in roots {
         let text = files.get_mut(Path::new(root)).unwrap();
         *text = format!("#![allow(warnings)]\n{text}{more}");

@@ -131,7 +131,7 @@ fn every_bug_is_found() {
         Some(names) => names.split(',').any(|one| one == name),
         None => name != OUT_OF_REACH,
     };
-    let bugs = bugs::read().into_iter().filter(|bug| is_meant(&bug.name));
+    let bugs = bugs::read("bugs").into_iter().filter(|bug| is_meant(&bug.name));
     let found: Vec<(Bug, Option<Found>)> = bugs
         .collect::<Vec<_>>()
         .into_par_iter()

@@ -9,6 +9,7 @@ mod leases;
 mod notices;
 mod pages;
 mod placement;
+mod planted;
 mod rebuilds;
 mod recovery;
 mod repairs;
