@@ -9,6 +9,8 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from members import LACONIC, PORTS, ROOT, Lab, Member, leader_first, run, stop, until
 
 SKEW = "arrived before it was sent (clock skew)"
@@ -75,6 +77,7 @@ def test_a_running_cluster_is_merged_with_the_command_in_its_banner(lab: Lab) ->
         assert Merged(lab, *inputs).events == trace.events
 
 
+@pytest.mark.usefixtures("undisturbed")
 def test_every_message_has_its_arrow_although_spans_are_sampled(lab: Lab) -> None:
     leader, follower, _ = members = stopped_cluster(lab, "--spans=1/1000")
     trace = Merged(lab, "traces")
