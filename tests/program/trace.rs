@@ -371,7 +371,7 @@ fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
     assert_eq!(trace.counters, wanted.map(str::to_owned).into());
     assert_eq!(trace.moments.len(), 1, "{:?}", trace.moments);
     assert!(trace.moments[0].ends_with("leads term 1"));
-    // Each client has one track, in order.
+    // The clients' tracks have distinct names, and are in order.
     let clients = Vec::from_iter(trace.names.values().filter(|name| name.starts_with("client ")));
     let once: BTreeSet<&String> = clients.iter().copied().collect();
     assert_eq!((clients.len(), clients.is_sorted()), (once.len(), true), "{clients:?}");

@@ -1,8 +1,8 @@
-//! The clients, with a row for each. On it each request has a slice from its sending to its answer,
-//! with one slice inside for its way to the replica and one for the answer. Arrows lead from
-//! clients to replicas and back.
+//! The clients' requests. Each has a slice from its sending to its answer, with one slice inside
+//! for its way to the replica and one for the answer. Arrows lead from clients to replicas and
+//! back. A client has one row, and further rows for requests that overlap.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 use laconic_raft::Micros;
@@ -38,7 +38,7 @@ pub(super) struct Clients {
 impl Clients {
     /// With all requests of the run.
     pub fn new(mut requests: Vec<ClientRequest>) -> Clients {
-        requests.sort_by_key(|request| request.invoked_at_us);
+        requests.sort_by_key(|request| (request.invoked_at(), open_until(request)));
         let places = requests.iter().map(|request| request.request).zip(0..).collect();
         let requests = requests.into_iter().map(|request| (request, Drawn::default()));
         Clients { requests: requests.collect(), places }
@@ -113,9 +113,14 @@ impl Clients {
             by_client.entry(request.client).or_default().push((request, progress));
         }
         for (client, requests) in by_client {
-            let name = format!("client {client}");
-            let row = chrome.new_row(Part::Details, &name);
-            draw_client(requests, end, row, chrome);
+            for (number, of_row) in (1..).zip(into_rows(requests)) {
+                let name = match number {
+                    1 => format!("client {client}"),
+                    _ => format!("client {client} ({number})"),
+                };
+                let row = chrome.new_row(Part::Details, &name);
+                draw_row(of_row, end, row, chrome);
+            }
         }
         let mut waiting = 0;
         for (at, change) in changes {
@@ -123,6 +128,36 @@ impl Clients {
             chrome.counter(at, "requests in flight", "requests", waiting.max(0) as u64);
         }
     }
+}
+
+/// When `request` ends. Without an answer it never does.
+fn open_until(request: &ClientRequest) -> Micros {
+    request.answered_at().unwrap_or(Micros::NEVER).max(request.invoked_at())
+}
+
+/// Puts each of a client's `requests`, which are in time order, on the first row that is free.
+/// Viewers cannot show slices that overlap partly on one row.
+fn into_rows(requests: Vec<(ClientRequest, Drawn)>) -> Vec<Vec<(ClientRequest, Drawn)>> {
+    let mut rows: Vec<Vec<_>> = Vec::new();
+    let mut busy: BTreeSet<(Micros, usize)> = BTreeSet::new();
+    let mut free = BTreeSet::new();
+    for (request, progress) in requests {
+        // A client follows a redirect in the microsecond of that answer, which is no overlap.
+        while let Some(&(until, row)) = busy.first()
+            && until <= request.invoked_at()
+        {
+            busy.pop_first();
+            free.insert(row);
+        }
+
+        let row = free.pop_first().unwrap_or(rows.len());
+        if row == rows.len() {
+            rows.push(Vec::new());
+        }
+        busy.insert((open_until(&request), row));
+        rows[row].push((request, progress));
+    }
+    rows
 }
 
 /// A moment of a client: it sends a request, or reads an answer.
@@ -138,20 +173,17 @@ struct Moment {
     width: u64,
 }
 
-/// The moments of `requests` in order. Of requests sent at the same time, the one that lasts
-/// longest comes first, so that it contains the others.
+/// The moments of one row's `requests`, in order.
 fn moments(requests: &[(ClientRequest, Drawn)]) -> Vec<Moment> {
     let moment = |at, is_answer, request| Moment { at, is_answer, request, begin: 0, width: 0 };
     let mut moments = Vec::new();
     for (place, (request, _)) in requests.iter().enumerate() {
         moments.push(moment(request.invoked_at(), false, place));
-        moments.extend(request.answered_at().map(|at| moment(at, true, place)));
+        if request.answered_at().is_some() {
+            moments.push(moment(open_until(request), true, place));
+        }
     }
-    let lasts_until = |moment: &Moment| {
-        let over = requests[moment.request].0.answered_at();
-        std::cmp::Reverse(over.unwrap_or(Micros(u64::MAX)))
-    };
-    moments.sort_by_key(|moment| (moment.at, moment.is_answer, lasts_until(moment)));
+
     for together in moments.chunk_by_mut(|one, other| one.at == other.at) {
         let share = (1_000 / together.len() as u64).max(1);
         for (order, moment) in (0u64..).zip(together) {
@@ -162,31 +194,9 @@ fn moments(requests: &[(ClientRequest, Drawn)]) -> Vec<Moment> {
     moments
 }
 
-/// The time until which each request of a client is drawn, in nanoseconds. Slices of one track must
-/// nest. A request that is answered after a later one was sent, but before that one is answered, is
-/// cut where the later one was sent.
-fn drawn_until(moments: &[Moment], requests: usize, end_ns: u64) -> Vec<u64> {
-    let mut until = vec![end_ns; requests];
-    for answer in moments.iter().filter(|moment| moment.is_answer) {
-        until[answer.request] = answer.begin + answer.width;
-    }
-    let mut open: Vec<usize> = Vec::new();
-    for sending in moments.iter().filter(|moment| !moment.is_answer) {
-        while let Some(last) = open.last().copied() {
-            if until[last] >= until[sending.request] {
-                break;
-            }
-            until[last] = until[last].min(sending.begin);
-            open.pop();
-        }
-        open.push(sending.request);
-    }
-    until
-}
-
-/// Draws a client's requests on its track, each as a slice. Inside is one slice for the way to the
+/// Draws requests that do not overlap, each as a slice. Inside is one slice for the way to the
 /// replica, and one where the answer arrives.
-fn draw_client<W: Write>(
+fn draw_row<W: Write>(
     mut requests: Vec<(ClientRequest, Drawn)>,
     end: Micros,
     row: Row,
@@ -195,7 +205,6 @@ fn draw_client<W: Write>(
     let moments = moments(&requests);
     let last = moments.last().map_or(0, |moment| moment.begin + moment.width);
     let end_ns = last.max(end.0.saturating_add(1).saturating_mul(1_000));
-    let until = drawn_until(&moments, requests.len(), end_ns);
     for (order, moment) in moments.iter().enumerate() {
         let (request, progress) = &mut requests[moment.request];
         if moment.is_answer {
@@ -206,14 +215,17 @@ fn draw_client<W: Write>(
             draw_stage(answer, request, span, tip, row, chrome);
             continue;
         }
-        let until = until[moment.request];
-        let next = moments.get(order + 1).map_or(end_ns, |next| next.begin);
+
+        // A request without an answer is the last one of its row.
+        let answer = moments.get(order + 1);
+        let until = answer.map_or(end_ns, |answer| answer.begin + answer.width);
+        let next = answer.map_or(end_ns, |answer| answer.begin);
         draw_request(request, progress.asked.take(), *moment, until, next, row, chrome);
     }
 }
 
 /// Draws the slice of a request that is sent at the moment `sending`, until `until`. Inside is its
-/// way to the replica, at most up to the client's `next` moment.
+/// way to the replica, at most up to the row's `next` moment.
 fn draw_request<W: Write>(
     request: &ClientRequest,
     asked: Option<(Arrow, Micros)>,
@@ -236,11 +248,11 @@ fn draw_request<W: Write>(
     });
     let name = format!("{} {answer}", request.operation.name());
     let begin = sending.begin;
-    let whole = SliceTime { begin, width: until - begin };
+    let whole = SliceTime { begin, width: until.saturating_sub(begin) };
     let slice = Slice { category: "request", name, details, tips: Vec::new() };
     chrome.slice(row, whole, &slice);
     let over = received_at.max(sending.at + Micros(1)).0 * 1_000;
-    let width = over.min(next).min(until) - begin;
+    let width = over.min(next).saturating_sub(begin);
     let tip = Some(Tip { arrow, starts: true });
     draw_stage("on its way", request, SliceTime { begin, width }, tip, row, chrome);
 }

@@ -1,7 +1,9 @@
-//! Tests of arrow endings that are hard to produce in a run.
+//! Tests of arrow endings and slices that are hard to produce in a run.
+
+use std::collections::BTreeSet;
 
 use laconic_raft::{Cause, Disposition, Kind, Member, To, Why};
-use laconic_records::Fate;
+use laconic_records::{Address, AnswerKind, Fate, OperationKind};
 
 use super::*;
 
@@ -50,6 +52,48 @@ fn messages_that_come_too_early_twice_or_never_are_told_apart() {
         events.iter().filter(|event| event["ph"] == phase).count()
     };
     assert_eq!((tips("s"), tips("f")), (5, 5));
+}
+
+/// Draws one client's requests, given the microseconds of their sending and their answer. Returns
+/// for each slice its row, from 0, and the microseconds in which it begins and ends.
+fn slices_of_requests(times: &[(u64, Option<u64>)]) -> Vec<(u64, u64, u64)> {
+    let requests = (0..).zip(times).map(|(request, &(sent, answered))| ClientRequest {
+        client: Address(0x15),
+        mid: format!("{request}").into(),
+        request,
+        operation: OperationKind::Put,
+        key: "key".into(),
+        value: None,
+        invoked_at_us: sent,
+        answered_at_us: answered,
+        answer: answered.map(|_| AnswerKind::Ok),
+    });
+    let mut out = Vec::new();
+    draw([received(99, 1)], 2, requests.collect(), Vec::new(), Window::ALL, &mut out).unwrap();
+
+    let file: serde_json::Value = serde_json::from_slice(&out).unwrap();
+    let events = file["traceEvents"].as_array().unwrap().iter();
+    let slices = Vec::from_iter(events.filter(|event| event["args"]["key"] == "key"));
+    let rows = BTreeSet::from_iter(slices.iter().map(|slice| slice["tid"].as_u64()));
+    let drawn = slices.iter().map(|slice| {
+        let row = rows.range(..slice["tid"].as_u64()).count();
+        let begin = slice["ts"].as_f64().unwrap();
+        let end = begin + slice["dur"].as_f64().unwrap();
+        (row as u64, begin as u64, end as u64)
+    });
+    drawn.collect()
+}
+
+#[test]
+fn requests_that_overlap_last_until_their_answers_on_further_rows() {
+    let times = [(10, Some(30)), (20, Some(40)), (25, None), (50, Some(60))];
+    assert_eq!(slices_of_requests(&times), [(0, 10, 30), (0, 50, 60), (1, 20, 40), (2, 25, 100)]);
+}
+
+#[test]
+fn a_request_in_the_microsecond_of_an_answer_needs_no_further_row() {
+    let times = [(10, Some(20)), (20, Some(30)), (20, Some(20))];
+    assert_eq!(slices_of_requests(&times), [(0, 10, 20), (0, 20, 20), (0, 20, 30)]);
 }
 
 #[test]
