@@ -1,7 +1,7 @@
 //! Compares Prometheus's `increase()` over a real run with the run's own report.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use laconic::raft::{Cause, Micros};
 use laconic::record::{Fact, Record};
@@ -9,9 +9,9 @@ use laconic::sim::real::{RealOptions, RealRun, run};
 use laconic::sim::scenario::Scenario;
 use tempfile::TempDir;
 
-use super::ledger;
 use super::prometheus::Prometheus;
 use super::real::options;
+use super::{ledger, short_scenario};
 
 /// Reaches from before the run's first scrape to after its last. Prometheus then adds at most what
 /// half an interval between scrapes would bring at the end, and nothing before a counter's 0.
@@ -57,26 +57,15 @@ fn the_increase_over_a_whole_run_is_what_its_report_says_for_every_cause() {
     let folder = TempDir::new().unwrap();
     let discovery = folder.path().join("discovery.json");
     let scenario = Scenario::load("crash-4").unwrap();
-    // Prometheus knows the targets before the run, from a short one of the same name.
-    let mut first = scenario.clone();
-    (first.lifetime, first.requests, first.events) = (Micros::from_seconds(1), 1, Vec::new());
-    (first.start_wait, first.end_wait) = (Micros(0), Micros(0));
     let options = RealOptions {
         discovery: Some(discovery.clone()),
         hold: Duration::from_secs(2),
         ..options(folder.path())
     };
-    run(&first, &RealOptions { out: None, hold: Duration::ZERO, ..options.clone() }).unwrap();
-    let ports = std::fs::read_to_string(&discovery).unwrap();
+    // Prometheus does not know the targets yet, and must still see the first election.
     let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
-    let start = Instant::now();
-    while prometheus.query("up").len() < scenario.replicas {
-        assert!(start.elapsed() < Duration::from_secs(30), "Prometheus does not find its targets");
-        std::thread::sleep(Duration::from_millis(100));
-    }
 
     let run = run(&scenario, &options).unwrap();
-    assert_eq!(std::fs::read_to_string(&discovery).unwrap(), ports);
     assert_eq!(run.conclusion.counts.killed, 2);
     let unscraped = unscraped(&prometheus, &run, scenario.replicas);
     let told = by_cause(&prometheus, &format!("sum by (cause) (increase({WHOLE_RUN}))"));
@@ -92,4 +81,21 @@ fn the_increase_over_a_whole_run_is_what_its_report_says_for_every_cause() {
     }
     assert!(wrong.is_empty(), "{wrong:?}");
     assert!(told["campaign"] > 0.0 && told["replicate"] > 0.0, "{told:?}");
+}
+
+#[test]
+#[ignore = "needs prometheus (Debian package)"]
+fn the_first_election_is_seen_when_another_scenario_has_used_the_file() {
+    let folder = TempDir::new().unwrap();
+    let discovery = folder.path().join("discovery.json");
+    let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
+    let options = RealOptions { discovery: Some(discovery), out: None, ..options(folder.path()) };
+    for name in ["first", "second"] {
+        let lifetime = Micros::from_seconds(1);
+        let scenario = Scenario { name: name.into(), lifetime, requests: 1, ..short_scenario() };
+        run(&scenario, &options).unwrap();
+
+        let won = format!(r#"laconic_elections_total{{cluster="{name}",outcome="won"}}[5m]"#);
+        assert!(!prometheus.query(&format!("increase({won}) > 0")).is_empty(), "{name}");
+    }
 }

@@ -91,9 +91,13 @@ fn every_panel_and_every_rule_has_finite_data_in_a_real_run_with_faults_beside_a
             .zip(&options)
             .map(|(scenario, options)| scope.spawn(|| run(scenario, options).unwrap()))
             .collect();
+        let all_run = || !runners.iter().any(|runner| runner.is_finished());
+        // A run begins when Prometheus has found it.
+        while all_run() && prometheus.query("count by (cluster) (laconic_replicas)").len() < 2 {
+            std::thread::sleep(Duration::from_millis(100));
+        }
         // By the middle of the run, everything that the dashboards show has happened.
         std::thread::sleep(Duration::from_secs(14));
-        let all_run = || !runners.iter().any(|runner| runner.is_finished());
         // On a busy machine the next leader comes later, or a scrape is missed. The queries take
         // longer than the rest of a run, so all ask for the moment at which everything was seen.
         prometheus.stand_still();

@@ -1,11 +1,13 @@
 //! Where the replicas of a run serve their metrics, as a file for Prometheus's file-based service
 //! discovery.
 
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use laconic_raft::Member;
+use laconic_util::interrupt;
 use serde_json::{Value, json};
 
 use super::options::RealError;
@@ -20,25 +22,83 @@ pub(super) fn address_file(folder: &Path, member: Member) -> PathBuf {
 /// this prefix after discovery. The replica puts its name into each series itself.
 const META_REPLICA: &str = "__meta_laconic_replica";
 
-/// The metrics port for `member`: its port in the existing discovery file `path` if that is free,
-/// otherwise 0 (any). Prometheus needs seconds to notice a new target and would miss the first
-/// elections.
-pub(super) fn port(path: &Path, member: Member) -> u16 {
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    let groups: Value = serde_json::from_str(&text).unwrap_or_default();
+/// The longest wait for a scraper. Prometheus passes a new target through two stages that each run
+/// every five seconds, and then scrapes it within one interval.
+const MAX_WAIT: Duration = Duration::from_secs(12);
+/// How often the ports are checked for a scraper.
+const POLL: Duration = Duration::from_millis(10);
+
+/// The address of `member` in the discovery file `path`, and the name of its cluster.
+fn listed(path: &Path, member: Member) -> Option<(SocketAddr, String)> {
+    let text = std::fs::read_to_string(path).ok()?;
+    let groups: Vec<Value> = serde_json::from_str(&text).ok()?;
     let id = address_of(member).to_string();
-    let mut groups = groups.as_array().into_iter().flatten();
-    let group = groups.find(|group| group["labels"][META_REPLICA] == *id);
-    let target = group.and_then(|group| group["targets"][0].as_str()?.parse().ok());
-    let free = |address: &SocketAddr| {
-        address.ip() == Ipv4Addr::LOCALHOST && TcpListener::bind(address).is_ok()
+    let group = groups.iter().find(|group| group["labels"][META_REPLICA] == *id)?;
+
+    let address: SocketAddr = group["targets"][0].as_str()?.parse().ok()?;
+    let cluster = group["labels"]["cluster"].as_str()?.to_owned();
+    (address.ip() == Ipv4Addr::LOCALHOST).then_some((address, cluster))
+}
+
+/// The metrics port for `member`: its port in the discovery file `path` if that is free, otherwise
+/// 0 (any).
+pub(super) fn port(path: &Path, member: Member) -> u16 {
+    let free = listed(path, member).filter(|(address, _)| TcpListener::bind(address).is_ok());
+    free.map_or(0, |(address, _)| address.port())
+}
+
+/// Lists a port for each replica of `cluster` in the discovery file `path`, and waits until a
+/// scraper has tried them all, or for [`MAX_WAIT`]. Call this before the replicas are launched:
+/// Prometheus needs seconds to notice a new target, and would miss the first election.
+///
+/// # Errors
+/// If no port is free, the file cannot be written, or the user interrupts.
+pub(super) fn announce(
+    path: &Path,
+    cluster: &str,
+    replicas: usize,
+    shows_progress: bool,
+) -> Result<(), RealError> {
+    let mut untried = Vec::new();
+    let mut targets = Vec::new();
+    for member in (0..replicas as u8).map(Member) {
+        let listener = reserve(path, cluster, member).map_err(failed(path))?;
+        let address = listener.local_addr().map_err(failed(path))?;
+        targets.push(target(&address.to_string(), cluster, member));
+        untried.push(listener);
+    }
+    replace(path, targets)?;
+
+    if shows_progress && io::stderr().is_terminal() {
+        let (seconds, file) = (MAX_WAIT.as_secs(), path.display());
+        let _ = writeln!(io::stderr(), "waiting up to {seconds} s for Prometheus to read {file}");
+    }
+    let began = Instant::now();
+    while !untried.is_empty() && began.elapsed() < MAX_WAIT {
+        if interrupt::seen() {
+            return Err(RealError::Interrupted);
+        }
+        std::thread::sleep(POLL);
+        untried.retain(|listener| listener.accept().is_err());
+    }
+    Ok(())
+}
+
+/// Listens on a port for `member`, without blocking. The port of an earlier run shortens the wait,
+/// because Prometheus knows it. But that run must be of the same `cluster`, or Prometheus would
+/// store the first samples under the earlier name.
+fn reserve(path: &Path, cluster: &str, member: Member) -> io::Result<TcpListener> {
+    let earlier = listed(path, member).filter(|(_, name)| name == cluster);
+    let listener = match earlier.map(|(address, _)| TcpListener::bind(address)) {
+        Some(Ok(listener)) => listener,
+        _ => TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?,
     };
-    target.filter(free).map_or(0, |address| address.port())
+    listener.set_nonblocking(true)?;
+    Ok(listener)
 }
 
 /// Writes the discovery file `path` for the replicas of `cluster` that have said below `folder`
-/// where they listen. A replica without an endpoint gets no target. Readers never see a
-/// half-written file.
+/// where they listen. A replica without an endpoint gets no target.
 ///
 /// # Errors
 /// If a file cannot be read or written.
@@ -48,22 +108,32 @@ pub(super) fn write(
     cluster: &str,
     replicas: usize,
 ) -> Result<(), RealError> {
-    let failed = |path: &Path| {
-        let path = path.to_owned();
-        move |source: io::Error| RealError::Discovery { path, source }
-    };
     let mut targets: Vec<Value> = Vec::new();
     for member in (0..replicas as u8).map(Member) {
         let file = address_file(folder, member);
         match std::fs::read_to_string(&file) {
-            Ok(address) => targets.push(json!({
-                "targets": [address.trim()],
-                "labels": {"cluster": cluster, META_REPLICA: address_of(member).to_string()},
-            })),
+            Ok(address) => targets.push(target(address.trim(), cluster, member)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(failed(&file)(error)),
         }
     }
+    replace(path, targets)
+}
+
+/// One entry of the discovery file.
+fn target(address: &str, cluster: &str, member: Member) -> Value {
+    json!({
+        "targets": [address],
+        "labels": {"cluster": cluster, META_REPLICA: address_of(member).to_string()},
+    })
+}
+
+fn failed(path: &Path) -> impl Fn(io::Error) -> RealError {
+    move |source| RealError::Discovery { path: path.to_owned(), source }
+}
+
+/// Replaces the discovery file `path`. Readers never see a half-written file.
+fn replace(path: &Path, targets: Vec<Value>) -> Result<(), RealError> {
     let mut draft = path.to_owned().into_os_string();
     draft.push(".draft");
     let text = format!("{:#}\n", Value::from(targets));
@@ -102,6 +172,7 @@ mod tests {
             [kept, busy, nameless, Member(3)].map(|one| port(&path, one)),
             [free.port(), 0, 0, 0]
         );
+        assert_eq!(reserve(&path, "short", kept).unwrap().local_addr().unwrap(), free);
         std::fs::write(&path, "[{\"labels\": 7}, nonsense").unwrap();
         assert_eq!(port(&path, kept), 0);
     }
