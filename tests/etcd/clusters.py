@@ -122,10 +122,10 @@ class Cluster:
         raise SystemExit("the cluster has no leader")
 
 
-def put(port, count):
+def put(port, count, size=100):
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
     for number in range(count):
-        ask_again(connection, "/v3/kv/put", key=encode(f"k{number}"), value=encode("v" * 100))
+        ask_again(connection, "/v3/kv/put", key=encode(f"k{number}"), value=encode("v" * size))
 
 
 def get(port, count):
@@ -280,6 +280,20 @@ def encrypted(folder):
              shares["http"][kind] * 0.1)
 
 
+def large_values(folder):
+    """A write that spans several records of TLS is one entry."""
+    print("large values over TLS")
+    cluster = Cluster(folder / "large", 3, "--peer-auto-tls", peers="https")
+    with cluster:
+        leader = cluster.leader()
+        time.sleep(1)
+        with Capture(folder / "large.pcap", cluster.peers):
+            for size in (5_000, 10_000, 100_000):
+                put(leader, 20, size)
+    counts, _ = imported(folder / "large.pcap", folder / "large-run")
+    near("entries of 60 puts, to two followers", counts["entries"], 120, 12)
+
+
 def processor(folder):
     """What a heartbeat or its answer costs: the advice on timers names that."""
     spent = {}
@@ -311,4 +325,5 @@ if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as folder:
         replace(pathlib.Path(folder))
         encrypted(pathlib.Path(folder))
+        large_values(pathlib.Path(folder))
         processor(pathlib.Path(folder))

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 
 use super::lengths::{ALIVE, CHUNK, FOR_READS, Mix, NOTICES, Stream};
+use super::pieces::Pieces;
 use crate::etcd::frames::kind;
 use crate::etcd::protobuf::RaftMessage;
 
@@ -38,6 +39,8 @@ pub struct Unsealer {
     /// What TLS adds to each record.
     overhead: u32,
     streams: FxHashMap<u64, Stream>,
+    /// The unfinished message of each stream.
+    pieces: FxHashMap<u64, Pieces>,
     links: FxHashMap<(u64, u64), Link>,
     leader: u64,
     term: u64,
@@ -49,16 +52,22 @@ pub struct Unsealer {
 impl Unsealer {
     /// For these streams, whose records are `overhead` bytes longer than what is in them.
     pub fn new(overhead: u32, streams: FxHashMap<u64, Stream>, leader: u64) -> Unsealer {
-        let links = FxHashMap::default();
-        Unsealer { overhead, streams, links, leader, term: 1, committed: 0, round: 0 }
+        let (pieces, links) = Default::default();
+        Unsealer { overhead, streams, pieces, links, leader, term: 1, committed: 0, round: 0 }
     }
 
-    /// The messages in a record of `length` bytes of a stream, each with its own length.
-    pub fn read(&mut self, stream: u64, length: u32) -> Vec<(RaftMessage, u32)> {
-        let Some(stream) = self.streams.get(&stream).copied() else {
+    /// The messages that end in a record of `length` bytes of the stream `number`, each with its
+    /// own length.
+    pub fn read(&mut self, number: u64, length: u32) -> Vec<(RaftMessage, u32)> {
+        let Some(stream) = self.streams.get(&number).copied() else {
             return Vec::new();
         };
-        let length = length.saturating_sub(self.overhead);
+        let content = length.saturating_sub(self.overhead);
+        let pieces = self.pieces.entry(number).or_default();
+        let Some(length) = pieces.join(stream, content, self.overhead) else {
+            return Vec::new();
+        };
+
         if length <= ALIVE[0] || (!stream.has_appends && length == ALIVE[1]) {
             return Vec::new();
         }
@@ -259,6 +268,43 @@ mod tests {
     fn read(unsealer: &mut Unsealer, stream: u64, length: u32) -> Vec<(u64, bool)> {
         let messages = unsealer.read(stream, length).into_iter();
         messages.map(|(message, _)| (message.kind, message.reads.is_some())).collect()
+    }
+
+    /// The number of entries in each append that TLS 1.3 records with this much content complete.
+    fn entries_in(records: &[u32]) -> Vec<u32> {
+        let stream = Stream { from: 1, to: 2, has_appends: true, base: 61 };
+        let mut unsealer = Unsealer::new(17, [(TO_FOLLOWER, stream)].into_iter().collect(), 1);
+        let appends = records.iter().flat_map(|length| unsealer.read(TO_FOLLOWER, length + 17));
+        appends.map(|(append, _)| append.entries).collect()
+    }
+
+    /// Each write is followed by its commit notice. The lengths are from etcd 3.4.23.
+    #[test]
+    fn a_write_that_spans_several_records_is_one_entry() {
+        let on_a_new_connection = [4096, 14232, 15418, 16384, 16384, 16384, 16384, 785, 15, 23];
+        for records in [
+            &[4096, 981, 23][..],
+            &[4096, 5968, 15, 23],
+            &[4096, 16384, 587, 15, 23],
+            &[4096, 16384, 587, 33],
+            &on_a_new_connection,
+        ] {
+            assert_eq!(entries_in(&records.repeat(2)), [1, 0, 1, 0], "{records:?}");
+        }
+    }
+
+    #[test]
+    fn a_write_can_end_with_a_full_record_or_share_one_with_the_next_write() {
+        assert_eq!(entries_in(&[4096, 16384, 15, 23]), [1, 0]);
+        assert_eq!(entries_in(&[4096, 4096, 7, 23]), [1, 0]);
+        assert_eq!(entries_in(&[4096, 5968, 4096, 5978, 15, 23]), [1, 1, 0]);
+    }
+
+    #[test]
+    fn a_large_write_that_a_follower_passes_on_is_one_message() {
+        let mut unsealer = leader_and_follower();
+        let messages = [4096, 6007, 63].map(|length| read(&mut unsealer, TO_LEADER, length));
+        assert_eq!(messages.concat(), [(PROPOSAL, false), (kind::HEARTBEAT_REPLY, false)]);
     }
 
     #[test]
