@@ -2,6 +2,7 @@
 
 mod entries;
 mod printed;
+mod stated;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -69,6 +70,7 @@ pub fn lines(datagrams: &[Datagram], lexicon: &Lexicon, replicas: usize) -> Vec<
                     let name = body["type"].as_str().unwrap_or("(no type)");
                     message.called = Some(laconic_util::text_file::printable(name).into());
                     lexicon.read_as(body, &mut message, omits_zeros);
+                    message.why = message.why.or_else(|| stated::why(message.kind?, body));
                     if message.kind == Some(Kind::Append) && message.entries > Some(0) {
                         let mut sent = lexicon.entries(body, *to).unwrap_or_default();
                         if message.entries == Some(1) && sent.is_string() && sent == body["key"] {

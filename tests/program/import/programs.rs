@@ -1,13 +1,15 @@
 //! Imports the runs of the small programs in `tests/foreign`.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::read::GzDecoder;
-use laconic::archive::{FileHeader, RecordFile, datagram};
-use laconic::record::SIMULATOR;
+use laconic::archive::{FileHeader, RecordFile, RecordReader, datagram};
+use laconic::raft::{Cause, To, Why};
+use laconic::record::{Fact, SIMULATOR};
 use laconic_foreign::symptoms::SymptomKind;
 use serde_json::{Value, json};
 
@@ -125,6 +127,58 @@ fn no_floor_exceeds_what_was_spent() {
             assert!(floor.is_none() || floor <= value, "{program}: {figure}");
         }
     }
+}
+
+/// The cause of each message that the replicas sent, by sender and receiver, in order.
+fn causes_in(run: &Path) -> BTreeMap<(u8, u8), Vec<Why>> {
+    let mut causes: BTreeMap<_, Vec<Why>> = BTreeMap::new();
+    for from in 0..REPLICAS as u8 {
+        for record in RecordReader::open(&run.join(format!("records/{from:04X}.bin"))).unwrap() {
+            let Fact::Sent { to, why, .. } = record.fact else {
+                continue;
+            };
+            let receivers = match to {
+                To::Member(member) => vec![member.0],
+                To::Everyone => (0..REPLICAS as u8).filter(|rank| *rank != from).collect(),
+            };
+            for to in receivers {
+                causes.entry((from, to)).or_default().push(why);
+            }
+        }
+    }
+    causes
+}
+
+/// Runs with chains and runs without them are explained by different code.
+#[test]
+fn our_own_replica_gets_the_causes_that_it_records() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("4730kvstore");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
+    let compare = |profile: &str| {
+        let own = tempfile::tempdir().unwrap();
+        let run = folder.path().join(profile);
+        let output = Command::new(env!("CARGO_BIN_EXE_laconic"))
+            .args(["sim", "scenarios/short.json", "--real", "--seed", "1", "--replica"])
+            .args([program.as_os_str(), "--out".as_ref(), run.as_os_str()])
+            .env("LACONIC_PROFILE", profile)
+            .env("LACONIC_OUT", own.path())
+            .current_dir(env!("CARGO_MANIFEST_DIR"))
+            .output()
+            .unwrap();
+        assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
+
+        let (recorded, imported) = (causes_in(own.path()), causes_in(&run));
+        assert!(imported.values().flatten().any(|why| *why == Why::Own(Cause::Resend)));
+        for (link, causes) in imported {
+            // The simulator does not read what a replica sends after the end.
+            assert_eq!(causes, recorded[&link][..causes.len()], "{profile}: {link:?}");
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| compare("quiet"));
+        compare("fast");
+    });
 }
 
 /// The same with the programs themselves, as a teacher runs them.

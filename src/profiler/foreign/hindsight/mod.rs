@@ -59,9 +59,10 @@ pub fn explain(lines: &[Line], replicas: usize) -> Explained {
         let form = if message.yes == Some(false) { Why::Reject } else { Why::Ack };
         let asked = answers[place].and_then(|question| causes[question]);
         let nothing = if kind == Kind::AppendReply { Cause::Heartbeat } else { Cause::Campaign };
-        causes[place] = Some(match asked {
-            Some(Inferred { why, ground }) => Inferred { why: form(why.cause()), ground },
-            None => Inferred { why: form(nothing), ground: Ground::Unseen },
+        causes[place] = Some(match (message.why, asked) {
+            (Some(why), _) => Inferred { why, ground: Ground::Stated },
+            (None, Some(Inferred { why, ground })) => Inferred { why: form(why.cause()), ground },
+            (None, None) => Inferred { why: form(nothing), ground: Ground::Unseen },
         });
     }
     let symptoms = forgotten::finding(&leaderships).into_iter().collect();
@@ -89,7 +90,9 @@ fn campaigns(lines: &[Line], replicas: usize, causes: &mut [Option<Inferred>]) {
             (before, of) == (kind, term) && (term.is_some() || at.since(since) <= SAME_CAMPAIGN)
         };
         let is_again = asked[link].replace((kind, term, at)).is_some_and(is_same);
-        let (cause, ground) = if !is_again {
+        let (cause, ground) = if let Some(why) = message.why {
+            (why.cause(), Ground::Stated)
+        } else if !is_again {
             (Cause::Campaign, Ground::FirstRequests)
         } else {
             (Cause::Retry, Ground::LaterRequests)

@@ -188,9 +188,9 @@ impl Lexicon {
         };
         // Records use a reply with `Why::Own` for messages of the store.
         let why = match (kind, message.yes) {
-            (Kind::AppendReply, Some(false)) => Why::Reject,
-            (Kind::AppendReply, _) => Why::Ack,
-            _ => Why::Own,
+            (Kind::Append | Kind::PreVote | Kind::Vote, _) => Why::Own,
+            (_, Some(false)) => Why::Reject,
+            _ => Why::Ack,
         };
         message.why = form.cause.as_ref().and_then(|cause| cause.parse().ok()).map(why);
         true

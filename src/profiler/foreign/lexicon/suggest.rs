@@ -108,6 +108,9 @@ fn kinds_of(groups: &[Group<'_>]) -> Vec<(Option<Kind>, String)> {
     let mut kinds: Vec<Option<(Option<Kind>, String)>> = groups
         .iter()
         .map(|group| {
+            if let Some(kind) = own_kind(group) {
+                return Some((Some(kind), "Laconic's replica has this type".to_owned()));
+            }
             let asks = !is_answer(group) || has_reply(group, groups);
             asks.then(|| question_kind(group))
         })
@@ -118,6 +121,13 @@ fn kinds_of(groups: &[Group<'_>]) -> Vec<(Option<Kind>, String)> {
         }
     }
     kinds.into_iter().map(Option::unwrap_or_default).collect()
+}
+
+/// The kind of a group that has one of our own types and states its causes. It needs no guess,
+/// which can take the late replies of a busy machine for requests.
+fn own_kind(group: &Group<'_>) -> Option<Kind> {
+    let kind = group.name.as_str()?.parse().ok()?;
+    group.keys.iter().any(|key| key == "cause").then_some(kind)
 }
 
 /// Whether the group's messages answer others.
@@ -270,4 +280,17 @@ impl Suggestion {
         }
         text
     }
+}
+
+#[test]
+fn our_own_reply_is_a_reply_although_it_follows_no_request() {
+    use laconic_raft::{Member, Micros};
+
+    let body = serde_json::json!({
+        "src": "0000", "dst": "0001", "leader": "FFFF",
+        "type": "pre_vote_reply", "term": 1, "cause": "campaign", "granted": true,
+    });
+    let to = vec![(Member(1), laconic_records::Fate::Delivered)];
+    let late = Datagram { at: Micros::from_seconds(1), from: Some(Member(0)), to, bytes: 99, body };
+    assert_eq!(suggest(&[late], 3).lexicon.message[0].kind, "pre_vote_reply");
 }

@@ -1,8 +1,7 @@
 //! Finds problems with elections and redirects.
 
-use laconic_raft::{Kind, Member, MemberSet, Micros, Term};
+use laconic_raft::{Cause, Kind, Member, MemberSet, Micros, Term};
 use laconic_records::AnswerKind;
-use laconic_records::archive::Ground;
 use laconic_util::words::counted;
 
 use super::symptom::{Seen, Symptom, SymptomKind, seconds};
@@ -74,7 +73,7 @@ impl Trouble {
         }
         let is_vote = matches!(message.kind, Some(Kind::Vote | Kind::PreVote));
         self.votes += u64::from(is_vote || message.kind == Some(Kind::VoteReply));
-        if message.kind != Some(Kind::Vote) || sent_for.ground != Ground::FirstRequests {
+        if message.kind != Some(Kind::Vote) || sent_for.why.cause() != Cause::Campaign {
             return;
         }
         let term = message.term.unwrap_or_default();
