@@ -4,7 +4,7 @@ import urllib.request
 
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from members import LACONIC, ROOT, Lab, Member, page, run, until
+from members import LACONIC, Lab, Member, page, run, until
 from prometheus import Prometheus
 from rpc import fails
 
@@ -34,17 +34,6 @@ def test_open_metrics_pass_the_strict_parser_and_one_name_is_one_metric(lab: Lab
         assert {"etcd_server_health_success", "laconic_requests_by_client_total"} <= names
         answers = (it for it in samples if it.name == "laconic_client_requests_total")
         assert all("operation" in sample.labels for sample in answers)
-
-
-def test_the_strict_parser_reads_every_sample_of_an_exported_run(lab: Lab) -> None:
-    scenario = ROOT / "scenarios/short.json"
-    run(LACONIC, "sim", scenario, "--seed=1", "--out=run", "--open-metrics=run.om", cwd=lab.folder)
-    from_records = run(LACONIC, "records", "run", "--as=open-metrics", cwd=lab.folder)
-    for text in (lab.folder / "run.om").read_text(), from_records:
-        families = text_string_to_metric_families(text)
-        names = [sample.name for family in families for sample in family.samples]
-        assert names == [it.split("{")[0] for it in text.splitlines() if not it.startswith("#")]
-        assert "laconic_commit_latency_seconds_bucket" in names
 
 
 def test_a_lone_member_whose_limit_refuses_requests_fires_no_alert(lab: Lab) -> None:

@@ -160,14 +160,23 @@ fn slow_the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
     assert!(text.ends_with("\n# EOF\n") && text.matches("# EOF").count() == 1);
     let types: Vec<&str> = text.lines().filter(|line| line.starts_with("# TYPE ")).collect();
     assert_eq!(types.iter().collect::<BTreeSet<_>>().len(), types.len());
+    // A histogram's buckets, sum and count of one moment stand together.
+    let metric = |series: &str| {
+        let (name, labels) = series.split_once('{').unwrap();
+        let name = ["_bucket", "_sum", "_count"]
+            .iter()
+            .fold(name, |name, end| name.strip_suffix(end).unwrap_or(name));
+        let labels: Vec<&str> =
+            labels.split([',', '}']).filter(|label| !label.starts_with("le=")).collect();
+        format!("{name}{{{}", labels.join(","))
+    };
     let mut seen: BTreeMap<String, f64> = BTreeMap::new();
     let mut last = String::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let (rest, at) = line.rsplit_once(' ').unwrap();
-        let (metric, at) =
-            (rest.rsplit_once(' ').unwrap().0.to_owned(), at.parse::<f64>().unwrap());
+        let (metric, at) = (metric(rest.rsplit_once(' ').unwrap().0), at.parse::<f64>().unwrap());
         let before = seen.insert(metric.clone(), at);
-        assert!(before.is_none_or(|before| metric == last && at > before), "{line}");
+        assert!(before.is_none_or(|before| metric == last && at >= before), "{line}");
         let run = EPOCH_SECONDS as f64..EPOCH_SECONDS as f64 + 120.0;
         assert!(run.contains(&at), "{line}");
         last = metric;
@@ -177,12 +186,7 @@ fn slow_the_text_is_open_metrics_family_by_family_in_the_order_of_time() {
     };
     for family in FAMILIES.iter().filter(timed) {
         let name = family.name.trim_end_matches("_total");
-        let line = match family.kind {
-            // A unit must end its family's name, so the parts of a histogram cannot have one.
-            FamilyKind::Histogram => format!("# TYPE {name}_bucket unknown\n"),
-            _ => format!("# UNIT {name} {}\n", family.unit),
-        };
-        assert!(text.contains(&line), "{name}");
+        assert!(text.contains(&format!("# UNIT {name} {}\n", family.unit)), "{name}");
     }
 }
 

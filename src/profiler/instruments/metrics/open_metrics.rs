@@ -133,49 +133,71 @@ impl OpenMetrics {
     pub fn render(&self) -> String {
         let mut text = String::new();
         for family in FAMILIES.iter().chain(FORMER) {
-            for name in names_of_samples(family) {
-                self.render_samples(family, &name, &mut text);
-            }
+            self.render_family(family, &mut text);
         }
         Format::OpenMetrics.write_end(&mut text);
         text
     }
 
-    /// Appends the samples of `family` that are called `name`.
-    fn render_samples(&self, family: &Family, name: &str, text: &mut String) {
+    fn render_family(&self, family: &Family, text: &mut String) {
+        let names: Vec<String> = names_of_samples(family).collect();
         let is_unused = |points: &Points| {
             family.kind == FamilyKind::Counter && points.iter().all(|(_, value)| *value == 0.0)
         };
         let of_family = self.series.iter().filter(|(series, points)| {
-            series.name == name && !(self.has_used_only && is_unused(points))
+            names.contains(&series.name) && !(self.has_used_only && is_unused(points))
         });
         let mut of_family = of_family.peekable();
         if of_family.peek().is_none() {
             return;
         }
-
-        *text += &head(family, name);
+        *text += &Format::OpenMetrics.head(family.name, family.kind, family.unit, family.help);
+        let mut write = |series: &Series, (at, value): &(Micros, f64)| {
+            let at = Micros::from_seconds(self.epoch_seconds) + *at;
+            let _ = writeln!(text, "{}{{{}}} {value} {at}", series.name, series.labels);
+        };
+        if family.kind == FamilyKind::Histogram {
+            for (series, point) in by_moment(of_family) {
+                write(series, point);
+            }
+            return;
+        }
         for (series, points) in of_family {
             // Most message counters stay 0. Their first and last samples are enough.
             let step = if is_unused(points) { (points.len() - 1).max(1) } else { 1 };
-            for (at, value) in points.iter().step_by(step) {
-                let at = Micros::from_seconds(self.epoch_seconds) + *at;
-                let _ = writeln!(text, "{name}{{{}}} {value} {at}", series.labels);
-            }
+            points.iter().step_by(step).for_each(|point| write(series, point));
         }
     }
 }
 
-/// The lines before the samples of `family` that are called `name`.
-///
-/// A histogram's buckets, sum and count are three families without a type. OpenMetrics allows a
-/// histogram to have several timestamps, but Python's `prometheus_client` 0.27 drops most of the
-/// later samples as duplicates, and then fails. Prometheus stores the same series either way.
-fn head(family: &Family, name: &str) -> String {
-    match family.kind {
-        FamilyKind::Histogram => format!("# HELP {name} {}\n# TYPE {name} unknown\n", family.help),
-        kind => Format::OpenMetrics.head(name, kind, family.unit, family.help),
-    }
+/// Orders histogram samples as OpenMetrics requires: by histogram, then by time, then buckets
+/// before count and sum.
+fn by_moment<'a>(
+    series: impl Iterator<Item = (&'a Series, &'a Points)>,
+) -> Vec<(&'a Series, &'a (Micros, f64))> {
+    let mut samples: Vec<_> = series
+        .flat_map(|(series, points)| {
+            let (labels, bound) = without_bound(&series.labels);
+            points.iter().map(move |point| ((labels.clone(), point.0, bound), series, point))
+        })
+        .collect();
+    samples.sort_by(|(one, ..), (other, ..)| {
+        (&one.0, one.1).cmp(&(&other.0, other.1)).then(one.2.total_cmp(&other.2))
+    });
+    samples.into_iter().map(|(_, series, point)| (series, point)).collect()
+}
+
+/// Splits the value of `le` from the other labels. Count and sum have no `le` and sort last.
+fn without_bound(labels: &str) -> (String, f64) {
+    let (bounds, others): (Vec<&str>, Vec<&str>) =
+        labels.split(',').partition(|label| label.starts_with("le=\""));
+    let bound = bounds.first().map(|label| label.trim_start_matches("le=").trim_matches('"'));
+    let bound = match bound {
+        Some("+Inf") => f64::MAX,
+        Some(number) => number.parse().unwrap_or(f64::MAX),
+        None => f64::INFINITY,
+    };
+    (others.join(","), bound)
 }
 
 impl Sink for OpenMetrics {
