@@ -1,12 +1,15 @@
 //! Compares Prometheus's `increase()` over a real run with the run's own report.
 
 use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::TcpStream;
 use std::time::Duration;
 
 use laconic::raft::{Cause, Micros};
 use laconic::record::{Fact, Record};
 use laconic::sim::real::{RealOptions, RealRun, run};
 use laconic::sim::scenario::Scenario;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::prometheus::Prometheus;
@@ -98,4 +101,24 @@ fn the_first_election_is_seen_when_another_scenario_has_used_the_file() {
         let won = format!(r#"laconic_elections_total{{cluster="{name}",outcome="won"}}[5m]"#);
         assert!(!prometheus.query(&format!("increase({won}) > 0")).is_empty(), "{name}");
     }
+}
+
+#[test]
+fn a_scrape_is_answered_as_soon_as_the_discovery_file_exists() {
+    let folder = TempDir::new().unwrap();
+    let discovery = folder.path().join("discovery.json");
+    let options = RealOptions { discovery: Some(discovery.clone()), ..options(folder.path()) };
+    let scenario = Scenario { lifetime: Micros::from_seconds(3), ..short_scenario() };
+
+    let runner = std::thread::spawn(move || run(&scenario, &options).map(drop).unwrap());
+    while !discovery.exists() && !runner.is_finished() {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+
+    let groups: Value = serde_json::from_slice(&std::fs::read(&discovery).unwrap()).unwrap();
+    let mut call = TcpStream::connect(groups[0]["targets"][0].as_str().unwrap()).unwrap();
+    call.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").unwrap();
+    let page = std::io::read_to_string(call).unwrap();
+    assert!(page.contains("laconic_messages_sent_total"), "{page}");
+    runner.join().unwrap();
 }

@@ -2,7 +2,7 @@
 //! discovery.
 
 use std::io::{self, ErrorKind, IsTerminal, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -48,8 +48,10 @@ pub(super) fn port(path: &Path, member: Member) -> u16 {
 }
 
 /// Lists a port for each replica of `cluster` in the discovery file `path`, and waits until a
-/// scraper has tried them all, or for [`MAX_WAIT`]. Call this before the replicas are launched:
+/// scraper calls a port, or for [`MAX_WAIT`]. Call this before the replicas are launched:
 /// Prometheus needs seconds to notice a new target, and would miss the first election.
+///
+/// Returns the calls that have arrived, for [`pass_on`].
 ///
 /// # Errors
 /// If no port is free, the file cannot be written, or the user interrupts.
@@ -58,14 +60,14 @@ pub(super) fn announce(
     cluster: &str,
     replicas: usize,
     shows_progress: bool,
-) -> Result<(), RealError> {
-    let mut untried = Vec::new();
+) -> Result<Vec<TcpStream>, RealError> {
+    let mut listeners = Vec::new();
     let mut targets = Vec::new();
     for member in (0..replicas as u8).map(Member) {
         let listener = reserve(path, cluster, member).map_err(failed(path))?;
         let address = listener.local_addr().map_err(failed(path))?;
         targets.push(target(&address.to_string(), cluster, member));
-        untried.push(listener);
+        listeners.push(listener);
     }
     replace(path, targets)?;
 
@@ -73,15 +75,39 @@ pub(super) fn announce(
         let (seconds, file) = (MAX_WAIT.as_secs(), path.display());
         let _ = writeln!(io::stderr(), "waiting up to {seconds} s for Prometheus to read {file}");
     }
+
+    // A scraper learns all ports of a file together, so its first call is enough.
     let began = Instant::now();
-    while !untried.is_empty() && began.elapsed() < MAX_WAIT {
+    let mut calls = Vec::new();
+    while calls.is_empty() && began.elapsed() < MAX_WAIT {
         if interrupt::seen() {
             return Err(RealError::Interrupted);
         }
         std::thread::sleep(POLL);
-        untried.retain(|listener| listener.accept().is_err());
+        calls.extend(listeners.iter().flat_map(|it| it.incoming().map_while(Result::ok)));
     }
-    Ok(())
+    Ok(calls)
+}
+
+/// Connects each of the early `calls` with the replica that now has its port. A script may scrape
+/// as soon as the discovery file exists, and must get its page.
+pub(super) fn pass_on(calls: Vec<TcpStream>) {
+    for call in calls {
+        // An error closes the call, which its scraper sees.
+        std::thread::spawn(move || -> io::Result<()> {
+            let replica = TcpStream::connect(call.local_addr()?)?;
+            std::thread::scope(|scope| {
+                scope.spawn(|| copy_to_end(&call, &replica));
+                copy_to_end(&replica, &call)
+            })
+        });
+    }
+}
+
+fn copy_to_end(mut from: &TcpStream, mut to: &TcpStream) -> io::Result<()> {
+    let copied = io::copy(&mut from, &mut to);
+    to.shutdown(Shutdown::Write)?;
+    copied.map(drop)
 }
 
 /// Listens on a port for `member`, without blocking. The port of an earlier run shortens the wait,

@@ -72,15 +72,21 @@ pub fn run(scenario: &Scenario, options: &RealOptions) -> Result<RealRun, RealEr
     laconic_util::interrupt::watch().map_err(RealError::Wait)?;
     let recordings = Recordings::prepare(options.out.as_deref())?;
     let launcher = Launcher::new(options, recordings.folder())?;
-    if let Some(path) = options.discovery.as_ref().filter(|_| !options.foreign) {
-        discovery::announce(path, &scenario.name, scenario.replicas, options.progress)?;
-    }
+
+    let early_scrapes = match &options.discovery {
+        Some(path) if !options.foreign => {
+            discovery::announce(path, &scenario.name, scenario.replicas, options.progress)?
+        }
+        _ => Vec::new(),
+    };
     let mut engine = Engine::launch(scenario, options, &launcher, recordings.folder())?;
     engine.start(&recordings)?;
     if let Some(path) = &options.discovery {
         // A replica has another port if some process has taken the announced one meanwhile.
         discovery::write(path, recordings.folder(), &scenario.name, scenario.replicas)?;
     }
+    discovery::pass_on(early_scrapes);
+
     while !engine.is_over() && !laconic_util::interrupt::seen() {
         engine.turn()?;
     }

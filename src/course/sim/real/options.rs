@@ -35,7 +35,7 @@ pub struct RealOptions {
     pub progress: bool,
     /// Path of a Prometheus file-service-discovery file. Each replica then serves its metrics, and
     /// the file names them all, with the scenario's name as the label `cluster`. The run begins
-    /// when a scraper has tried every port, or after 12 seconds.
+    /// with the first scrape, or after 12 seconds.
     pub discovery: Option<PathBuf>,
     /// For how long the replicas serve their last figures at the end, after their sockets were
     /// closed and before they are ended. The user can cut it short.
