@@ -38,7 +38,7 @@ pub struct Row {
     pub versions: String,
     /// What they say about their member.
     pub effect: Effect,
-    /// Parts of "message: error". `*` stands for any text.
+    /// Parts of "message: error". One `*` may stand for any text. Case matters only after it.
     pub(crate) patterns: Vec<String>,
     /// Whether etcd logs them as mere information.
     #[serde(default)]

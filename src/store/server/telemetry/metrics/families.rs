@@ -12,6 +12,7 @@ const SECONDS: [f64; 17] = [
 ];
 
 // A row has the type, the name, [the unit], {the labels}, when it occurs, the buckets and the help.
+// It occurs `InProcess` unless it needs a budget, and only a histogram has buckets.
 families! {
     /// The families that only `laconic serve` has.
     SERVER_FAMILIES;
