@@ -1,7 +1,8 @@
 //! Which followers get an idle leader's heartbeats (rule R30).
 
-use super::driven::{Driven, receivers};
+use super::driven::{Driven, events, receivers};
 use super::*;
+use crate::route::Route;
 
 #[test]
 fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
@@ -87,4 +88,21 @@ fn r30_every_follower_watches_some_time() {
     };
     let duties: Vec<Vec<u8>> = duties.iter().map(ranks).collect();
     assert_eq!(duties, [[1, 2], [2, 3], [3, 4], [4, 1]], "a change in 40 heartbeats");
+}
+
+#[test]
+fn the_store_hears_of_a_leader_that_a_third_member_has_named_first() {
+    let mut append = Driven::leading(3, course()).put().remove(0);
+    append.route = Route::direct(Member(1));
+    let (leader, term) = (append.leader, append.term);
+
+    let raft = Raft::new(Member(1), 3, course(), 0, Micros(0));
+    let mut follower = Driven { raft, now: Micros(0) };
+    follower.raft.manage();
+    follower.raft.core.term = term;
+    follower.raft.core.leader = Some(leader);
+
+    let heard = Event::LeaderHeard { leader, term };
+    assert!(events(&follower.hear(leader, Message::Append(append.clone()))).contains(&heard));
+    assert!(!events(&follower.hear(leader, Message::Append(append))).contains(&heard));
 }
