@@ -239,9 +239,7 @@ def test_r72_disk_that_freezes_while_a_snapshot_arrives(lab: Lab) -> None:
     network = Network(lab)
     victim, leader, other = network.members
     mount_own_disk(victim)
-    move_leader(
-        found(network.members, "--snapshot-count=5", "--snapshot-catchup-entries=5"), leader
-    )
+    move_leader(found(network.members, "--snapshot-count=5"), leader)
     victim.client.put(b"old")
     network.cut = links(victim, leader, other)
     until(lambda: health(victim.client) == NOT_SERVING)
