@@ -106,12 +106,21 @@ impl Cluster {
         self.send(to, request.to_string().as_bytes());
     }
 
-    /// Waits until the box of `rank` holds a fact that is `wanted`.
-    fn await_fact(&self, rank: usize, wanted: impl Fn(Fact) -> bool) {
+    /// Stops `rank` once its box has this many `requests`. Reading a box can take a second on a
+    /// busy machine. If the replica ran meanwhile, earlier messages would not count as in flight.
+    fn stop_after_requests(&self, rank: usize, requests: usize) {
+        let pid = Pid::from_child(&self.replicas[rank].child);
+        let is_request = |record: &&Record| matches!(record.fact, Fact::Asked { .. });
         let start = Instant::now();
-        while !self.read_box(rank).records.iter().any(|record| wanted(record.fact)) {
+        loop {
+            std::thread::sleep(Duration::from_millis(100));
+            kill_process(pid, Signal::STOP).unwrap();
+            if self.read_box(rank).records.iter().filter(is_request).count() == requests {
+                return;
+            }
+
+            kill_process(pid, Signal::CONT).unwrap();
             assert!(start.elapsed() < PATIENCE, "waited in vain");
-            std::thread::sleep(Duration::from_millis(2));
         }
     }
 }
@@ -176,21 +185,13 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     let holder = IDS.iter().position(|id| append["dst"] == *id).expect("thrifty sends to one");
     let entries = append["entries"].as_array().unwrap().len() as u64;
     let index = append["previous"][1].as_u64().unwrap() + entries;
-    cluster.await_fact(
-        holder,
-        |fact| matches!(fact, Fact::State(Event::Appended { last, .. }) if last >= index),
-    );
+    let nothing = |_, _, _: &Value| false;
+    cluster.route_until(nothing, |m| m["type"] == "append_reply" && m["src"] == IDS[holder]);
+
     cluster.ask(leader, "0015", "put", "alone");
     cluster.ask(leader, "0016", "get", "alone");
-    let asked_both = |cluster: &Cluster| {
-        let records = cluster.read_box(leader).records;
-        records.iter().filter(|record| matches!(record.fact, Fact::Asked { .. })).count() == 4
-    };
-    let start = Instant::now();
-    while !asked_both(&cluster) {
-        assert!(start.elapsed() < PATIENCE, "waited in vain");
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    cluster.route_until(nothing, |m| m["entries"].to_string().contains("alone"));
+    cluster.stop_after_requests(leader, 4);
     cluster.replicas[leader].end(Signal::KILL);
     while cluster.replicas[leader].receive().is_some() {}
 
