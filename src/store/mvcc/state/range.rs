@@ -35,6 +35,11 @@ impl RangeRequest {
     }
 
     fn passes_filters(&self, version: &Version) -> bool {
+        // Most requests have no filter, and decoding a version's numbers is a large part of a page.
+        if !self.has_filter() {
+            return true;
+        }
+
         let created = version.create_revision();
         is_within(version.revision(), self.min_mod_revision, self.max_mod_revision)
             && is_within(created, self.min_create_revision, self.max_create_revision)
