@@ -147,7 +147,8 @@ def test_idle_member_returns_the_memory_of_compacted_keys(lab: Lab) -> None:
     for first in range(0, 400_000, 2_000):
         member.client.call("Txn", success=[put(b"%06d" % (first + n)) for n in range(2_000)])
     full = member.process.memory("RssAnon")
-    member.client.call("DeleteRange", **ALL)
+    # On a busy machine, this deletion can outlast the member's timeout for its answer.
+    until(lambda: member.client.call("DeleteRange", **ALL))
     member.client.call("Compact", revision=member.client.put(b"a"), physical=True)
     until(lambda: member.process.memory("RssAnon") < 0.7 * full)
 
