@@ -78,7 +78,7 @@ pub use owner::Owner;
 pub use pages::{PAGE_BYTES, Pages};
 pub use room::Room;
 pub use snapshot::Snapshot;
-pub use volume::{ReadAt, Reads, Stamp, Volume, max_open_files, take_reads};
+pub use volume::{OPEN_FILES_DIVISOR, ReadAt, Reads, Stamp, Volume, max_open_files, take_reads};
 
 /// The size of a segment. A batch that does not fit goes into the next segment.
 pub const SEGMENT_BYTES: usize = 4 << 20;

@@ -134,9 +134,12 @@ impl ReadAt for Uncached {
     }
 }
 
+/// One in this many file descriptors is for reading values.
+pub const OPEN_FILES_DIVISOR: u64 = 16;
+
 /// How many of its file descriptors a process keeps for reading values.
 pub fn max_open_files() -> u64 {
-    (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / 16).clamp(1, 1_024)
+    (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / OPEN_FILES_DIVISOR).max(1)
 }
 
 impl Volume for Folder {

@@ -111,6 +111,28 @@ def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(
     assert os.listdir(member.folder) == []
 
 
+def test_r89_a_low_soft_limit_on_open_files_does_not_cost_the_last_backup(lab: Lab) -> None:
+    fill(member := lab.single(), 100, 500_000)
+    member.client.call("Defragment")
+    member.command[:0] = "sh", "-c", 'ulimit -Sn 47; exec "$@"', "sh"
+    member.restart()
+
+    empty(member.folder)
+
+    assert count(restored(lab, "laconic", save(member))) == 100
+
+
+@pytest.mark.parametrize(("limit", "is_too_low"), [(3439, True), (3440, False)])
+def test_r89_a_member_names_the_limit_on_open_files_that_its_quota_needs(
+    lab: Lab, limit: int, is_too_low: bool
+) -> None:
+    member = Member(lab)
+    member.command[:0] = "sh", "-c", f'ulimit -n {limit}; exec "$@"', "sh"
+    found([member])
+
+    assert ("LimitNOFILE to at least 3440" in member.process.log()) == is_too_low
+
+
 def test_r88_a_member_creates_no_file_in_its_emptied_subfolder(lab: Lab) -> None:
     fill(member := lab.single())
     empty(member.files)

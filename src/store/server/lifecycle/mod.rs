@@ -1,6 +1,7 @@
 //! Starts and stops a member.
 //!
 //! - `serve` starts all parts, and `stop` ends them. `preflight` only checks the settings.
+//!   `open_files` shares the file descriptors between those parts.
 //! - `bootstrap` opens the `data_folder`, unless that has `etcd_data`, or the `marker` shows that
 //!   its disk is missing.
 //! - At the first start, `founding` finds the member's identity. `restore` can give it the data of
@@ -13,6 +14,7 @@ pub mod data_folder;
 mod etcd_data;
 pub mod founding;
 mod marker;
+mod open_files;
 pub mod preflight;
 mod rebuild;
 pub mod restore;

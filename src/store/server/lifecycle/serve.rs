@@ -18,12 +18,13 @@ use laconic_mvcc::state::{Members, State};
 use laconic_records::MonotonicClock;
 use laconic_util::supervision::Notice;
 use rustix::fs::Mode;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
+use rustix::process::umask;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::bootstrap::{self, Opened};
+use super::open_files::{self, OTHER_CONNECTIONS};
 use super::{data_folder, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
@@ -43,11 +44,6 @@ use crate::security::auth::Tokens;
 use crate::security::tls::Tls;
 use crate::telemetry::{Telemetry, logging, metrics};
 use crate::{supervisor, tasks};
-
-/// The most connections on the peer ports, and on the metrics ports.
-const OTHER_CONNECTIONS: usize = 128;
-/// File descriptors that clients may not use, so that the log and the peers always get one.
-const RESERVED_FILES: u64 = 2 * OTHER_CONNECTIONS as u64 + 64;
 
 /// Runs `laconic serve` with these arguments, until a signal or the member's removal.
 ///
@@ -93,6 +89,7 @@ fn start(arguments: &[String]) -> Result<Exit, Failure> {
     }
     // Everything that a member writes is private.
     umask(Mode::RWXG | Mode::RWXO);
+    open_files::raise_limit();
     metrics::install_recorder();
     let span_outputs = logging::start(&flags)?;
     for warning in warnings {
@@ -138,18 +135,6 @@ fn client_threads() -> io::Result<Runtime> {
 
 fn cannot_start_threads(error: io::Error) -> Failure {
     Failure::environment("cannot start threads", error)
-}
-
-/// Raises the limit on open files, and returns how many client connections fit into it.
-fn client_room(flags: &Flags) -> usize {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    // If this is not allowed, the old limit counts.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    files
-        .saturating_sub(RESERVED_FILES + laconic_wal::max_open_files())
-        .max(files / 4)
-        .min(flags.max_connections.into()) as usize
 }
 
 /// All that a member needs from its flags, its ports and its folder.
@@ -198,6 +183,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     log_start(&identity, &flags);
     warn_of_refusals(&recovered.state, &flags);
     data_folder::warn_if_reserve_is_empty(&flags.subfolder());
+    open_files::warn_if_quota_does_not_fit(&flags);
     let clock = MonotonicClock::start();
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
     let election_timeout = Duration::from_micros(settings.tuning.election_timeout_min_us);
@@ -226,7 +212,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         folder::restrict(path);
     }
 
-    let max_connections = client_room(&flags);
+    let max_connections = open_files::client_room(&flags);
     let tls = client_tls.into_iter().chain(peer_tls).collect();
     let sources = Sources {
         handle: handle.clone(),
