@@ -506,6 +506,20 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
 }
 
 #[test]
+fn the_messages_of_another_program_reach_their_receivers() {
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("4730kvstore");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
+    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
+
+    let kept = Kept::of(&format!("{} --real --replica {}", scenario.display(), program.display()));
+
+    let ends = kept.trace.ends_of("message");
+    assert!(ends["handling"] > 0, "{ends:?}");
+    assert_eq!(ends.get("arrived before it was sent (clock skew)"), None, "{ends:?}");
+}
+
+#[test]
 fn a_real_run_keeps_the_rules_and_the_sum() {
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
     let kept = Kept::of(&format!("{} --real --seed 1 --profile fast", scenario.display()));

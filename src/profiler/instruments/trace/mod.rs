@@ -56,6 +56,7 @@ mod spans;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod transit;
 
 use std::io::{self, Write};
 
@@ -123,7 +124,7 @@ pub fn draw_named(
     out: impl Write,
 ) -> io::Result<Arrows> {
     let mut drawing = Drawing::new(&labels, requests, window, out);
-    records.into_iter().for_each(|record| drawing.take_in(&record));
+    transit::with_transit(records.into_iter()).for_each(|record| drawing.take_in(&record));
     faults::draw(&labels.faults, drawing.end, &mut drawing.chrome);
     for file in spans {
         let name = name_of(&labels.names, Member(file.rank()));

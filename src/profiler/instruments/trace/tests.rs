@@ -39,9 +39,9 @@ fn messages_that_come_too_early_twice_or_never_are_told_apart() {
     let mut out = Vec::new();
     let arrows = draw(records, 3, Vec::new(), Vec::new(), Window::ALL, &mut out).unwrap();
     let wanted = Arrows {
-        taken_in: 1,
+        taken_in: 2,
         not_taken_in: 1,
-        against_the_clock: 2,
+        against_the_clock: 1,
         unread: 1,
         ..Arrows::default()
     };
@@ -52,6 +52,24 @@ fn messages_that_come_too_early_twice_or_never_are_told_apart() {
         events.iter().filter(|event| event["ph"] == phase).count()
     };
     assert_eq!((tips("s"), tips("f")), (5, 5));
+}
+
+#[test]
+fn a_message_and_its_reply_can_share_a_microsecond() {
+    let question = sent(5, To::Member(Member(1)), 1);
+    let reply = Record { source: Member(1), ..sent(5, To::Member(Member(0)), 1) };
+    let mut heard = Record { source: Member(0), ..received(5, 1) };
+    if let Fact::Received { from, .. } = &mut heard.fact {
+        *from = Member(1);
+    }
+    let arrows_of = |records: [Record; 4]| {
+        let arrows = draw(records, 3, Vec::new(), Vec::new(), Window::ALL, Vec::new()).unwrap();
+        (arrows.taken_in, arrows.against_the_clock)
+    };
+
+    assert_eq!(arrows_of([question, heard, received(5, 1), reply]), (2, 0));
+    // Here each message would have caused the other.
+    assert_eq!(arrows_of([heard, question, received(5, 1), reply]), (0, 2));
 }
 
 /// Draws one client's requests, given the microseconds of their sending and their answer. Returns
