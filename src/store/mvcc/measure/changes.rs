@@ -164,6 +164,16 @@ impl LeaderEvidence {
         self.deposed == Some(Deposed::NoQuorum)
     }
 
+    /// An append that is read right after a pause may have waited since that pause began.
+    fn silent_since(&self) -> Micros {
+        match self.last_pause {
+            Some(Pause { ended_at, length }) if self.heard_at <= ended_at + AFTER_PAUSE => {
+                ended_at.since(length).max(self.found_at).min(self.heard_at)
+            }
+            _ => self.heard_at,
+        }
+    }
+
     /// `leader` leads `term`. Returns the change, unless this is the first leader since the start.
     pub fn on_leader(
         &mut self,
@@ -180,7 +190,7 @@ impl LeaderEvidence {
             from: former.0,
             to: leader.0,
             at: now,
-            silence: now.since(self.heard_at),
+            silence: now.since(self.silent_since()),
             has_closed: self.has_closed,
             was_announced: self.resignation == Some(Resignation::Transfer),
             has_lost_majority: self.resignation == Some(Resignation::LostMajority),
@@ -200,5 +210,26 @@ impl LeaderEvidence {
     /// When a new leader was last found.
     pub const fn found_at(&self) -> Micros {
         self.found_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A follower is paused from 2 s to 9 s, and finds a new leader at 11 s.
+    fn silence_if_last_append_is_read_at(millis: u64) -> Micros {
+        let mut evidence = LeaderEvidence::default();
+        evidence.on_leader(Micros(0), Member(0), 1, Micros(0));
+        evidence.on_append(Micros::from_millis(millis), Member(0), 1, None);
+        evidence.on_pause(Micros::from_millis(9_000), Micros::from_millis(7_000));
+
+        evidence.on_leader(Micros::from_millis(11_000), Member(1), 2, Micros(0)).unwrap().silence
+    }
+
+    #[test]
+    fn an_append_that_has_waited_during_a_pause_does_not_shorten_the_silence() {
+        let silences = [1_000, 9_001, 10_000].map(silence_if_last_append_is_read_at);
+        assert_eq!(silences, [10_000, 9_000, 1_000].map(Micros::from_millis));
     }
 }
