@@ -119,7 +119,12 @@ impl Waste {
 
     fn on_empty(&mut self, message: &SeenMessage, cause: Cause) {
         let SeenMessage { at, from, to, .. } = *message;
-        let is_heartbeat = !matches!(cause, Cause::Commit | Cause::Confirm);
+        let is_heartbeat = if message.why.is_some() {
+            cause == Cause::Heartbeat
+        } else {
+            // What only looks like a probe usually comes from the program's heartbeat timer.
+            !matches!(cause, Cause::Commit | Cause::Confirm)
+        };
         self.heartbeats.on_append(message, is_heartbeat);
         let name = called(message);
         match cause {
@@ -336,4 +341,38 @@ fn other_messages(others: u64) -> Option<Symptom> {
         // Their purpose is unknown, so no saving is claimed.
         saving: 0,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether heartbeats are blamed if each new entry is followed by an empty append of `cause`.
+    fn blames_heartbeats(cause: Cause) -> bool {
+        let mut waste = Waste::new(3);
+        let mut pace = Pace::new(3);
+        for second in 0..20 {
+            for (millis, entries, cause) in [(0, 1, Cause::Replicate), (999, 0, cause)] {
+                let at = Micros::from_millis(1_000 * second + millis);
+                let why = Why::Own(cause);
+                let message = SeenMessage {
+                    kind: Some(Kind::Append),
+                    entries: Some(entries),
+                    why: Some(why),
+                    ..SeenMessage::new(at, Member(0), Member(1))
+                };
+                waste.on_sent(&message, Inferred { why, ground: Ground::Stated });
+                pace.on_sent(&message, why);
+            }
+        }
+
+        let found = waste.finish(&pace, 0, &Fields::default());
+        found.iter().any(|symptom| symptom.disease == SymptomKind::BesideAppends)
+    }
+
+    #[test]
+    fn a_stated_probe_is_no_needless_heartbeat() {
+        assert!(blames_heartbeats(Cause::Heartbeat));
+        assert!(!blames_heartbeats(Cause::Probe));
+    }
 }
