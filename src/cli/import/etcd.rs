@@ -124,6 +124,12 @@ fn unseal(paths: &[PathBuf]) -> Result<Sealed, Failure> {
     let Sealed::Surveyed(survey) = tap.sealed() else {
         return Ok(Sealed::Ignored);
     };
+
+    if survey.has_short_messages() {
+        let words = "the members speak TLS, and seem to run etcd 3.7 or later. With TLS, only \
+                     etcd 3.4 to 3.6 can be imported; capture a cluster with http:// peer URLs";
+        return Err(Failure::input_at(&paths[0], words));
+    }
     Ok(survey.finish().map_or(Sealed::Ignored, |unsealer| Sealed::Read(Box::new(unsealer))))
 }
 

@@ -4,6 +4,8 @@
 pub const CHUNK: u32 = 6;
 /// The length of a keep-alive chunk, in an append stream and in a message stream.
 pub const ALIVE: [u32; 2] = [6, 44];
+/// The keep-alive of a message stream since etcd 3.7, which leaves out fields without a value.
+pub const SHORT_ALIVE: u32 = 15;
 /// An append without entries, and two of them in one chunk.
 pub const NOTICES: [(u32, usize); 2] = [(23, 1), (40, 2)];
 /// How much longer a heartbeat or its answer is when it confirms reads.

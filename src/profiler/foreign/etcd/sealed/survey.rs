@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use rustc_hash::FxHashMap;
 
-use super::lengths::{ALIVE, NOTICES, Stream};
+use super::lengths::{ALIVE, NOTICES, SHORT_ALIVE, Stream};
 use super::messages::Unsealer;
 use crate::names::MAX_REPLICAS;
 
@@ -61,6 +61,20 @@ impl SealedSurvey {
         }
     }
 
+    /// Whether a member has the shorter messages of etcd 3.7, whose lengths we cannot classify.
+    /// The message stream between two followers shows that, because it has little but keep-alives.
+    pub fn has_short_messages(&self) -> bool {
+        let has_idle_stream = |keep_alive: u32, overhead: u32| {
+            self.streams.values().any(|seen| {
+                2 * seen.count(&[keep_alive], overhead) > seen.lengths.values().sum::<u64>()
+            })
+        };
+        let has_both = |overhead| {
+            has_idle_stream(ALIVE[0], overhead) && has_idle_stream(SHORT_ALIVE, overhead)
+        };
+        OVERHEADS.into_iter().any(has_both)
+    }
+
     /// The classifier for these streams; `None` if they do not form one cluster.
     pub fn finish(mut self) -> Option<Unsealer> {
         let known = [ALIVE[0], ALIVE[1], NOTICES[0].0];
@@ -108,5 +122,31 @@ impl SealedSurvey {
             streams.insert(stream, Stream { from, to, has_appends, base });
         }
         Some(Unsealer::new(overhead, streams, leader))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn survey(streams: &[&[u32]], overhead: u32) -> SealedSurvey {
+        let address = SocketAddr::from(([127, 0, 0, 1], 2380));
+        let mut survey = SealedSurvey::default();
+        for (stream, lengths) in (0..).zip(streams) {
+            for length in *lengths {
+                survey.take_in(stream, (address, address), length + overhead);
+            }
+        }
+        survey
+    }
+
+    /// The lengths are from etcd 3.7.4 and 3.4.23. In both, a large append ends with 15 bytes.
+    #[test]
+    fn etcd_3_7_is_known_by_its_keep_alives() {
+        let appends = [4096, 5968, 15, 23];
+        for overhead in OVERHEADS {
+            assert!(survey(&[&appends, &[6, 6], &[15, 15]], overhead).has_short_messages());
+            assert!(!survey(&[&appends, &[6, 6], &[44, 44]], overhead).has_short_messages());
+        }
     }
 }
