@@ -87,6 +87,8 @@ def test_r77_the_tests_know_every_step() -> None:
 
 @pytest.mark.extended
 @pytest.mark.long
+# It begins 14 moves, while other long tests share the CPUs.
+@pytest.mark.timeout(1500)
 @DIRECTIONS
 def test_r77_a_failed_step_is_undone_and_no_write_is_lost(lab: Lab, old: str, new: str) -> None:
     moving = Moving(lab)
