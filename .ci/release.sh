@@ -23,9 +23,9 @@ step all_seeds "" "the Rust tests with all their seeds, and the slow ones"
 all_seeds() {
     export LACONIC_TEST_SEEDS=all
     # Unoptimised, the store's simulated hours would take much longer than this build.
-    cargo test --locked --config .ci/optimised.toml
+    cargo test --locked --no-fail-fast --config .ci/optimised.toml
     # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
-    cargo test --locked --config .ci/optimised.toml -- --ignored slow_
+    cargo test --locked --no-fail-fast --config .ci/optimised.toml -- --ignored slow_
 }
 
 step more_tools "tools" "installs etcd 3.6, the Rust clients, Perfetto, Grafana's SDK and Compose"

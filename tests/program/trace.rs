@@ -506,17 +506,22 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
 }
 
 #[test]
-fn the_messages_of_another_program_reach_their_receivers() {
+fn the_arrows_of_an_imported_run_reach_their_receivers() {
     let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("4730kvstore");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
-    let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
+    let capture = include_bytes!("../foreign/etcd/three.pcap.gz");
+    fs::write(folder.path().join("three.pcap.gz"), capture).unwrap();
 
-    let kept = Kept::of(&format!("{} --real --replica {}", scenario.display(), program.display()));
+    for command in ["import etcd three.pcap.gz -o run", "trace run -o trace.json"] {
+        let output = laconic(folder.path(), command);
+        assert!(output.status.success(), "{output:?}");
+    }
 
-    let ends = kept.trace.ends_of("message");
-    assert!(ends["handling"] > 0, "{ends:?}");
-    assert_eq!(ends.get("arrived before it was sent (clock skew)"), None, "{ends:?}");
+    let trace = Trace::parse(&read_trace(&folder.path().join("trace.json")));
+    for (category, row) in [("message", "handling"), ("request", "handling"), ("answer", "client")]
+    {
+        let ends = trace.ends_of(category);
+        assert!(!ends.is_empty() && ends.keys().all(|end| end.starts_with(row)), "{ends:?}");
+    }
 }
 
 #[test]

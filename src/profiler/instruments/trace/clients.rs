@@ -1,6 +1,9 @@
 //! The clients' requests. Each has a slice from its sending to its answer, with one slice inside
 //! for its way to the replica and one for the answer. Arrows lead from clients to replicas and
 //! back. A client has one row, and further rows for requests that overlap.
+//!
+//! An imported run has the same time for both ends of such an arrow. The slice then grows by a
+//! microsecond, because an arrow must end after it starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -11,6 +14,9 @@ use serde_json::json;
 
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, SliceTime, Tip};
 use super::rows::{Part, Row};
+
+/// An answer's record can be this much later than its arrival, because `transit` delays records.
+const MAX_DELAY: Micros = Micros(10);
 
 /// An answer on its way to the client.
 #[derive(Debug)]
@@ -26,6 +32,8 @@ struct Drawn {
     asked: Option<(Arrow, Micros)>,
     /// The answer that the client may have read.
     answer: Option<Answer>,
+    /// The latency before the slice has grown.
+    latency: Option<Micros>,
 }
 
 /// All requests of the clients.
@@ -37,10 +45,12 @@ pub(super) struct Clients {
 
 impl Clients {
     /// With all requests of the run.
-    pub fn new(mut requests: Vec<ClientRequest>) -> Clients {
-        requests.sort_by_key(|request| (request.invoked_at(), open_until(request)));
+    pub fn new(requests: Vec<ClientRequest>) -> Clients {
         let places = requests.iter().map(|request| request.request).zip(0..).collect();
-        let requests = requests.into_iter().map(|request| (request, Drawn::default()));
+        let requests = requests.into_iter().map(|request| {
+            let latency = request.answered_at().map(|at| at.since(request.invoked_at()));
+            (request, Drawn { latency, ..Drawn::default() })
+        });
         Clients { requests: requests.collect(), places }
     }
 
@@ -65,6 +75,10 @@ impl Clients {
         }
         let arrow = chrome.new_arrow("request", &*request.mid);
         progress.asked = Some((arrow.clone(), at));
+
+        if request.invoked_at() == at {
+            request.invoked_at_us = at.0.saturating_sub(1);
+        }
         if request.invoked_at() < at {
             slice.tips.push(Tip { arrow, starts: false })
         } else {
@@ -88,7 +102,14 @@ impl Clients {
         }
         let arrow = chrome.new_arrow("answer", outcome.name());
         slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
-        let found = self.find(request);
+
+        let mut found = self.find(request);
+        if let Some((request, Drawn { answer: None, .. })) = &mut found
+            && request.answered_at().is_some_and(|by| (by..=by + MAX_DELAY).contains(&at))
+        {
+            request.answered_at_us = Some(at.0 + 1);
+        }
+
         let in_time = found.filter(|(request, _)| request.answered_at().is_some_and(|by| at < by));
         match in_time {
             Some((_, progress)) => {
@@ -135,9 +156,11 @@ fn open_until(request: &ClientRequest) -> Micros {
     request.answered_at().unwrap_or(Micros::NEVER).max(request.invoked_at())
 }
 
-/// Puts each of a client's `requests`, which are in time order, on the first row that is free.
+/// Puts each of a client's `requests` on the first row that is free.
 /// Viewers cannot show slices that overlap partly on one row.
-fn into_rows(requests: Vec<(ClientRequest, Drawn)>) -> Vec<Vec<(ClientRequest, Drawn)>> {
+fn into_rows(mut requests: Vec<(ClientRequest, Drawn)>) -> Vec<Vec<(ClientRequest, Drawn)>> {
+    requests.sort_by_key(|(request, _)| (request.invoked_at(), open_until(request)));
+
     let mut rows: Vec<Vec<_>> = Vec::new();
     let mut busy: BTreeSet<(Micros, usize)> = BTreeSet::new();
     let mut free = BTreeSet::new();
@@ -220,7 +243,7 @@ fn draw_row<W: Write>(
         let answer = moments.get(order + 1);
         let until = answer.map_or(end_ns, |answer| answer.begin + answer.width);
         let next = answer.map_or(end_ns, |answer| answer.begin);
-        draw_request(request, progress.asked.take(), *moment, until, next, row, chrome);
+        draw_request(request, progress, *moment, until, next, row, chrome);
     }
 }
 
@@ -228,20 +251,20 @@ fn draw_row<W: Write>(
 /// way to the replica, at most up to the row's `next` moment.
 fn draw_request<W: Write>(
     request: &ClientRequest,
-    asked: Option<(Arrow, Micros)>,
+    progress: &mut Drawn,
     sending: Moment,
     until: u64,
     next: u64,
     row: Row,
     chrome: &mut ChromeFile<W>,
 ) {
-    let (arrow, received_at) = asked.unwrap_or_else(|| {
+    let (arrow, received_at) = progress.asked.take().unwrap_or_else(|| {
         let arrow = chrome.new_arrow("request", &*request.mid);
         chrome.lose(LostArrow::Request, sending.at, sending.at, arrow.clone());
         (arrow, sending.at)
     });
     let answer = request.answer.map_or("unanswered", AnswerKind::name);
-    let latency = request.answered_at().map(|at| at.since(sending.at).0);
+    let latency = progress.latency.map(|latency| latency.0);
     let details = json!({
         "key": &*request.key, "mid": &*request.mid, "request": format!("{:016x}", request.request),
         "answer": answer, "latency_us": latency,
