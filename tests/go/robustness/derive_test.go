@@ -24,6 +24,8 @@ type evidence struct {
 	grants      []model.EtcdRequest
 	// A failed request may still have taken effect.
 	failedWrites, failedCompactions []model.EtcdRequest
+	// The revisions of the reads and compactions that were refused.
+	refused []int64
 }
 
 // deriveLog finds the request behind each revision. etcd's checks of watches and past reads need
@@ -68,8 +70,14 @@ func deriveLog(reports []report.ClientReport) ([]model.EtcdRequest, error) {
 		}
 		writes = append(writes, request)
 	}
-	// The model tries both outcomes of a failed compaction only if the log has it.
-	return slices.Concat(known.grants, writes, known.failedCompactions), nil
+	// The model tries both outcomes of a failed compaction only if the log has it. Each doubles the
+	// search, so the log has only those that may be needed. That hides no error.
+	compactions := slices.DeleteFunc(known.failedCompactions, known.explainsNoRefusal)
+	return slices.Concat(known.grants, writes, compactions), nil
+}
+
+func (e *evidence) explainsNoRefusal(compaction model.EtcdRequest) bool {
+	return len(e.refused) == 0 || compaction.Compact.Revision < slices.Min(e.refused)
 }
 
 func (e *evidence) addWatch(watch model.WatchOperation) {
@@ -88,6 +96,10 @@ func (e *evidence) addCall(request model.EtcdRequest, response model.MaybeEtcdRe
 	revision, failed := response.Revision, response.Error != ""
 	e.lastRevision = max(e.lastRevision, revision)
 	switch {
+	case response.ClientError != "" && request.Type == model.Range:
+		e.refused = append(e.refused, request.Range.Revision)
+	case response.ClientError != "" && request.Type == model.Compact:
+		e.refused = append(e.refused, request.Compact.Revision)
 	case request.IsRead():
 	case failed && request.Type == model.Compact:
 		e.failedCompactions = append(e.failedCompactions, request)
