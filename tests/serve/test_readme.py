@@ -19,7 +19,7 @@ docker() {
     [ "$1 $2" = "compose -f" ] && [ -f "$3" ] || return 1
     if [ "$4" = up ]; then
         prometheus --config.file=dashboards/prometheus.yml --web.listen-address=127.0.0.1:9090 \\
-            2>prometheus.log &
+            --storage.tsdb.path=prometheus 2>prometheus.log &
         prometheus=$!
     else
         curl -sf 127.0.0.1:9090/api/v1/series -d 'match[]=laconic_messages_sent_total' >series.json
