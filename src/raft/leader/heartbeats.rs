@@ -30,7 +30,8 @@ impl Leader {
         let told = progress.told_timeout;
         if told < NOT_WATCHING && progress.is_healthy() {
             let told = if told == Micros(0) { core.tuning.election_timeout_min() } else { told };
-            return progress.addressed_at + core.tuning.heartbeat_within(told);
+            let usual_at = progress.addressed_at + core.tuning.heartbeat_within(told);
+            return self.renewal_between(core, progress.addressed_at, usual_at).unwrap_or(usual_at);
         }
 
         let is_needed =

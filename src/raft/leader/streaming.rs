@@ -115,6 +115,27 @@ impl Leader {
         self.lease.renewed_at().max(Micros(core.reached_by_quorum(heard_at)))
     }
 
+    /// When a quorum must be asked for an answer, if that is after `from` and before `to`.
+    ///
+    /// An append that wants no answer postpones a heartbeat, but not check-quorum. So such appends
+    /// may use up only a third of the time that a quorum has for its answer (rule R15).
+    pub fn renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
+        if !core.policies.has_streams() {
+            return None;
+        }
+
+        let interval = core.tuning.heartbeat_interval();
+        let time_to_answer = core.tuning.election_timeout_min().since(interval);
+        let due_at = self.lease.renewed_at() + interval + Micros(time_to_answer.0 / 3);
+        if due_at <= from || to <= due_at {
+            return None;
+        }
+
+        let owes_answer = |member: Member| self.progress[member.rank()].awaiting.is_some();
+        let is_asked_already = self.healthy(core).iter().any(owes_answer);
+        (!is_asked_already).then_some(due_at)
+    }
+
     /// Brings `candidates` up to date for a leadership transfer. Returns how far the best is.
     pub fn prepare_successor(
         &mut self,

@@ -2,11 +2,28 @@
 
 use laconic_mvcc::command::AuthChange;
 use laconic_mvcc::node::Node;
+use laconic_raft::Micros;
 
-use super::script::{MOMENT, seconds, started};
+use super::script::{MOMENT, apart, seconds, started};
 use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::workload::{put, put_of};
+
+/// The follower that is cut off asks for pre-votes, so the other follower makes inquiries.
+#[test]
+fn r15_answers_to_inquiries_leave_a_quorum_time_to_answer() {
+    let (mut cluster, [leader, cut, late]) = apart(0, 1);
+    let leaders = cluster.judge.leaders.len();
+    cluster.block(leader, cut, seconds(200));
+    cluster.block(late, cut, seconds(200));
+
+    for _ in 0..200 {
+        cluster.block(late, leader, Micros::from_millis(400));
+        cluster.run_for(Micros::from_millis(730));
+        assert_eq!(cluster.leader(), Some(leader));
+    }
+    assert_eq!(cluster.judge.leaders.len(), leaders);
+}
 
 #[test]
 fn r71_a_read_of_users_waits_only_for_entries_that_change_them() {
