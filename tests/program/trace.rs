@@ -505,13 +505,37 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
     assert_eq!(kept.trace.ends_of("message").get("arrived before it was sent (clock skew)"), None);
 }
 
+/// A capture of etcd, as if its clock had advanced only every `tick` microseconds.
+fn capture_with_tick(tick: u32) -> Vec<u8> {
+    const FILE_HEADER: usize = 24;
+    const PACKET_HEADER: usize = 16;
+    let compressed = include_bytes!("../foreign/etcd/three.pcap.gz");
+    let mut capture = Vec::new();
+    flate2::read::GzDecoder::new(&compressed[..]).read_to_end(&mut capture).unwrap();
+
+    let mut offset = FILE_HEADER;
+    while let ([_seconds, micros, length, ..], _) = capture[offset..].as_chunks_mut() {
+        *micros = (u32::from_le_bytes(*micros) / tick * tick).to_le_bytes();
+        offset += PACKET_HEADER + u32::from_le_bytes(*length) as usize;
+    }
+    capture
+}
+
 #[test]
 fn the_arrows_of_an_imported_run_reach_their_receivers() {
-    let folder = tempfile::tempdir().unwrap();
-    let capture = include_bytes!("../foreign/etcd/three.pcap.gz");
-    fs::write(folder.path().join("three.pcap.gz"), capture).unwrap();
+    assert_imported_arrows_arrive(&capture_with_tick(1));
+}
 
-    for command in ["import etcd three.pcap.gz -o run", "trace run -o trace.json"] {
+#[test]
+fn a_coarse_clock_loses_no_arrow_of_an_imported_run() {
+    assert_imported_arrows_arrive(&capture_with_tick(100_000));
+}
+
+fn assert_imported_arrows_arrive(capture: &[u8]) {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("three.pcap"), capture).unwrap();
+
+    for command in ["import etcd three.pcap -o run", "trace run -o trace.json"] {
         let output = laconic(folder.path(), command);
         assert!(output.status.success(), "{output:?}");
     }

@@ -15,9 +15,6 @@ use serde_json::json;
 use super::chrome::{Arrow, ChromeFile, LostArrow, Slice, SliceTime, Tip};
 use super::rows::{Part, Row};
 
-/// An answer's record can be this much later than its arrival, because `transit` delays records.
-const MAX_DELAY: Micros = Micros(10);
-
 /// An answer on its way to the client.
 #[derive(Debug)]
 struct Answer {
@@ -34,6 +31,8 @@ struct Drawn {
     answer: Option<Answer>,
     /// The latency before the slice has grown.
     latency: Option<Micros>,
+    /// How much later the sending of its answer is drawn than it was recorded.
+    delay: Micros,
 }
 
 /// All requests of the clients.
@@ -86,6 +85,13 @@ impl Clients {
         }
     }
 
+    /// Notes that `transit` has delayed the answer to `request`.
+    pub fn note_delay(&mut self, request: RequestId, delay: Micros) {
+        if let Some((_, progress)) = self.find(request) {
+            progress.delay = delay;
+        }
+    }
+
     /// A replica answers: an arrow starts in that slice. The client has read the last answer that
     /// was sent before it had one.
     pub fn on_answered<W: Write>(
@@ -104,8 +110,8 @@ impl Clients {
         slice.tips.push(Tip { arrow: arrow.clone(), starts: true });
 
         let mut found = self.find(request);
-        if let Some((request, Drawn { answer: None, .. })) = &mut found
-            && request.answered_at().is_some_and(|by| (by..=by + MAX_DELAY).contains(&at))
+        if let Some((request, Drawn { answer: None, delay, .. })) = &mut found
+            && request.answered_at().is_some_and(|by| (by..=by + *delay).contains(&at))
         {
             request.answered_at_us = Some(at.0 + 1);
         }

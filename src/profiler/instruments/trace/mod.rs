@@ -124,7 +124,13 @@ pub fn draw_named(
     out: impl Write,
 ) -> io::Result<Arrows> {
     let mut drawing = Drawing::new(&labels, requests, window, out);
-    transit::with_transit(records.into_iter()).for_each(|record| drawing.take_in(&record));
+    for (at, record) in transit::with_transit(records.into_iter()) {
+        if let Fact::Answered { request, .. } = record.fact {
+            drawing.clients.note_delay(request, at.since(record.at));
+        }
+        drawing.take_in(&Record { at, ..record });
+    }
+
     faults::draw(&labels.faults, drawing.end, &mut drawing.chrome);
     for file in spans {
         let name = name_of(&labels.names, Member(file.rank()));

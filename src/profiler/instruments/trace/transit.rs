@@ -8,8 +8,10 @@ use laconic_raft::{Member, Micros};
 use laconic_records::{Fact, MessageEnd, Record};
 
 /// Delays each end of a message that has the time of its sending. The following records of the
-/// same source keep their order.
-pub(super) fn with_transit(records: impl Iterator<Item = Record>) -> impl Iterator<Item = Record> {
+/// same source keep their order. Returns each record with the time at which to draw it.
+pub(super) fn with_transit(
+    records: impl Iterator<Item = Record>,
+) -> impl Iterator<Item = (Micros, Record)> {
     let mut records = records.peekable();
     let mut due = Due::default();
     let mut now = Micros(0);
@@ -19,7 +21,7 @@ pub(super) fn with_transit(records: impl Iterator<Item = Record>) -> impl Iterat
         while let Some(record) = records.next_if(|record| record.at <= now) {
             due.add(record);
         }
-        Some(due.release(now))
+        Some(iter::repeat(now).zip(due.release()))
     });
     moments.flatten()
 }
@@ -39,8 +41,8 @@ impl Due {
         self.queues.entry(record.source).or_default().push_back(record);
     }
 
-    /// Takes the records that wait for no sending, and gives them the time `now`.
-    fn release(&mut self, now: Micros) -> Vec<Record> {
+    /// Takes the records that wait for no sending.
+    fn release(&mut self) -> Vec<Record> {
         let waits = |record: &Record| {
             MessageEnd::of(record)
                 .is_some_and(|(id, _)| self.unsent.contains(&(id.from, id.number)))
@@ -48,7 +50,7 @@ impl Due {
         let mut released = Vec::new();
         for queue in self.queues.values_mut() {
             let ready = queue.iter().position(waits).unwrap_or(queue.len());
-            released.extend(queue.drain(..ready).map(|record| Record { at: now, ..record }));
+            released.extend(queue.drain(..ready));
         }
         self.queues.retain(|_, queue| !queue.is_empty());
 
