@@ -22,6 +22,15 @@ pub const DAY: Micros = Micros::from_seconds(86_400);
 pub const LEAD: Micros = Micros::from_seconds(900);
 /// A new member may be missing for this long before its first start.
 const TIME_TO_JOIN: Micros = Micros::from_seconds(60);
+/// A process stands still if its threads wait this many times as long for a CPU as they run.
+const STANDSTILL: u64 = 100;
+
+/// Whether a process has wanted a CPU throughout `slice`, and has got almost none. The thread that
+/// measures pauses then stands still too, so the slice may show no pause.
+fn is_standstill(slice: &Slice) -> bool {
+    let waited = slice.processor.run_queue_us;
+    waited >= slice.period.length().0 && waited / STANDSTILL >= slice.processor.used_us
+}
 
 /// The evidence about one period.
 pub struct Context<'a> {
@@ -140,14 +149,18 @@ impl<'a> Context<'a> {
     /// Whether the process of `rank` lacked the CPU so much during `period` that this explains a
     /// `delay` which it, or a member that waited for it, has measured.
     pub fn lacked_cpu(&self, rank: u8, period: Period, delay: u64) -> bool {
-        self.during(rank, period).iter().any(|slice| {
+        let slices = self.during(rank, period);
+        let standstills = slices.iter().filter(|slice| is_standstill(slice));
+        let stood_still: u64 = standstills.map(|slice| slice.period.length().0).sum();
+
+        slices.iter().any(|slice| {
             let processor = &slice.processor;
             let share = processor.paused_us as f64 / slice.period.length().0.max(1) as f64;
             // Many short pauses add up, but the process does its work in between.
             let repeated = ((share * delay as f64) as u64).min(3 * processor.longest_pause_us);
             let held_back = processor.run_queue_us.max(processor.throttled_us) as f64;
             let queued = (held_back / slice.period.seconds().max(1.0) / 8.0) as u64;
-            2 * processor.longest_pause_us.max(repeated).max(queued) >= delay
+            2 * processor.longest_pause_us.max(repeated).max(queued).max(stood_still) >= delay
         })
     }
 

@@ -128,6 +128,20 @@ fn a_short_silence_on_a_machine_without_free_cpu_is_no_partition() {
 }
 
 #[test]
+fn a_long_silence_is_no_partition_if_a_member_has_got_almost_no_cpu() {
+    let is_partition = |used_us: u64| {
+        let mut world = World::new();
+        world.link(ONCE, &Link { longest_probe_us: 20_000_000, ..Link::default() });
+        world.each(FOLLOWER, ONCE.start - 20..ONCE.end, |_, slice| {
+            slice.processor.run_queue_us = 3_000_000;
+            slice.processor.used_us = used_us;
+        });
+        world.diagnose().troubles.iter().any(|trouble| trouble.kind == Kind::Partition)
+    };
+    assert_eq!((is_partition(300_000), is_partition(5_000)), (true, false));
+}
+
+#[test]
 fn a_member_that_calls_from_another_address_is_not_missing() {
     let kind = |received_bytes: u64| {
         let mut world = World::new();
