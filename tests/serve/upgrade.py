@@ -127,6 +127,22 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
     assert all("received a snapshot" in member.process.log() for member in members)
 
 
+@pytest.mark.extended
+def test_a_cluster_goes_back_to_0_4_on_its_present_folders(lab: Lab) -> None:
+    members = lab.cluster("--snapshot-count=20")
+    load = Load(lab, members)
+    load.progress()
+    client = members[0].client
+    client.call("Compact", revision=client.put(b"large", os.urandom(200_000)), physical=True)
+    for member in members:
+        member.client.call("Defragment")
+
+    for member in members:
+        restart(member, load, program_of("9f5f770"))
+    load.finish(members)
+    assert_same_keys(members)
+
+
 def flat_member(lab: Lab, release: str) -> tuple[Member, dict[bytes, bytes]]:
     """A stopped lone member of `release` with files of each kind, and its values."""
     (member,) = found(members_of(lab, release)[:1], "--snapshot-count=20")
