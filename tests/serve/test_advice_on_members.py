@@ -131,9 +131,10 @@ def test_a_wrong_advertised_url_is_corrected(lab: Lab) -> None:
 
 def test_a_distant_leader_is_moved_and_its_distance_gets_the_profile(lab: Lab) -> None:
     network = Network(lab)
-    distant, near, _ = members = found(network.members)
+    distant, near, _ = members = found(network.members, "--leader-placement=false")
     operator = Operator(distant)
-    network.distances[distant] = 0.04
+    # A put takes one round trip, and is slow only if that takes more than 100 ms.
+    network.distances[distant] = 0.06
     with running(writer(near)):
         advice = operator.advice("distant_member", "move-leader")
         until(lambda: operator.trouble("distant_member")["is_hurting"])
