@@ -90,6 +90,12 @@ fn what_peers_saw(context: &Context, link: &Link) -> String {
     if link.rejections > link.refusals + link.timeouts + link.unanswered {
         return format!("Calls to it ended with: {}.", link.error);
     }
+
+    let has_failed_call = link.refusals + link.timeouts + link.unanswered > 0;
+    if link.closes > 0 && !has_failed_call && link.longest_probe_us < context.us(LONG_PAUSE) {
+        return "Its connections to the other members closed.".to_owned();
+    }
+
     let was_taking_data = link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < MANY_REPEATS;
     let words = if link.refusals > link.unanswered + link.timeouts {
         "Its machine answered the other members, but no process listened at its peer URL."

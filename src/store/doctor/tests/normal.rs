@@ -142,6 +142,19 @@ fn a_long_silence_is_no_partition_if_a_member_has_got_almost_no_cpu() {
 }
 
 #[test]
+fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
+    let is_called_frozen = |longest_probe_us: u64| {
+        let mut world = World::new();
+        world.evidence.members.pop();
+        world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+        let closed = Link { down_us: 9_000, closes: 1, tcp_delivered_bytes: 90, ..Link::default() };
+        world.link(LATE.end - 1..LATE.end, &Link { longest_probe_us, ..closed });
+        world.trouble().words.contains("frozen")
+    };
+    assert_eq!((is_called_frozen(0), is_called_frozen(3_000_000)), (false, true));
+}
+
+#[test]
 fn a_member_that_calls_from_another_address_is_not_missing() {
     let kind = |received_bytes: u64| {
         let mut world = World::new();
