@@ -121,12 +121,22 @@ def test_a_past_incident_survives_a_crash_and_a_bug_report_hides_its_names(lab: 
     assert "/work/" in run(LACONIC, "budget", leader.folder, "--full")
 
 
+def test_r73_a_reader_gets_the_history_up_to_its_request(lab: Lab) -> None:
+    member = lab.single()
+    for puts in range(1, 21):
+        member.client.put(b"a")
+        history = run("curl", "-s", "--http2-prior-knowledge", f"{member.url}/laconic/history")
+        totals = [one.get("total", {}) for one in json.loads(history)["slices"]]
+        assert sum(total.get("commits", 0) for total in totals) == puts
+
+
 def test_a_crash_is_remembered_with_its_change_of_leader(lab: Lab) -> None:
     leader, follower, _ = lab.cluster()
     with writes(follower):
         time.sleep(1.5)
         leader.process.kill()
-        assert "no process listened" in trouble(follower, "missing_member")["words"]
+        assert "frozen" not in trouble(follower, "missing_member")["words"]
+        until(lambda: "no process listened" in trouble(follower, "missing_member")["words"])
         follower.client.put(b"elected")
         leader.restart()
     answer = doctor(f"--endpoints={follower.url}")

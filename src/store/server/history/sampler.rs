@@ -23,6 +23,7 @@ use crate::connections::listen::take_rejections;
 use crate::flags::Flags;
 use crate::member::handle::Handle;
 use crate::peers::Peers;
+use crate::reply::Reply;
 use crate::security::tls::Tls;
 use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::{DiskFigures, families};
@@ -39,7 +40,7 @@ const BUSY_TICK: Micros = Micros::from_millis(50);
 const IDLE_TICK: Micros = Micros::from_millis(200);
 /// A thread that wakes less late than this was not paused.
 const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
-/// Readers can end a slice early, but not this early.
+/// A reader ends the current slice, but waits until that slice is this long.
 const SHORTEST_SLICE: Micros = Micros::from_millis(50);
 /// How long a member waits for its first save, and for each of its last two.
 const SAVE_PATIENCE: Duration = Duration::from_millis(400);
@@ -56,6 +57,12 @@ pub struct Sources {
     /// Within how long the member compacts by itself, if it does.
     pub compacts_within: Option<Micros>,
     pub past: Past,
+}
+
+/// A request for the slices that are at most this old.
+struct Reader {
+    age: Micros,
+    reply: Reply<(MemberHistory, Vec<Packed>)>,
 }
 
 struct Sampler {
@@ -84,6 +91,8 @@ struct Sampler {
     known_backup: Option<Micros>,
     /// How long the thread sleeps.
     tick: Micros,
+    /// These wait for the current slice, because it has what happened just before they asked.
+    readers: Vec<Reader>,
 }
 
 /// Starts the threads, and saves this start. They run until the member asks for its last save.
@@ -127,6 +136,7 @@ impl Sampler {
             has_adopted_locks: false,
             known_backup: sources.telemetry.meters.last_backup(),
             tick: BUSY_TICK,
+            readers: Vec::new(),
             handle: sources.handle,
             flags: sources.flags,
             telemetry: sources.telemetry,
@@ -137,10 +147,15 @@ impl Sampler {
         self.telemetry.profiler.clock.now()
     }
 
-    /// The end of the current second. All members end their slices at about the same time.
+    /// When the current slice ends.
     fn next_slice_at(&self) -> Micros {
-        let earliest = self.started + self.sampled_at + SHORTEST_SLICE;
-        Micros(earliest.0.next_multiple_of(SECOND)).since(self.started)
+        let earliest = self.sampled_at + SHORTEST_SLICE;
+        if !self.readers.is_empty() {
+            return earliest;
+        }
+
+        // All members end their slices at about the same time.
+        Micros((self.started + earliest).0.next_multiple_of(SECOND)).since(self.started)
     }
 
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
@@ -152,21 +167,17 @@ impl Sampler {
             }
 
             match request {
-                Ok(HistoryRequest::Read { age, reply }) => {
-                    if self.now() >= self.sampled_at + SHORTEST_SLICE {
-                        self.sample();
-                    }
-                    reply.send(Ok(self.excerpt(age)));
-                }
+                Ok(HistoryRequest::Read { age, reply }) => self.readers.push(Reader { age, reply }),
                 Ok(HistoryRequest::Stop { event, done }) => {
                     self.stop(event);
                     return done.send(Ok(()));
                 }
-                Err(RecvTimeoutError::Timeout) if self.now() >= self.next_slice_at() => {
-                    self.sample()
-                }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
+            }
+
+            if self.now() >= self.next_slice_at() {
+                self.sample();
             }
         }
     }
@@ -197,7 +208,7 @@ impl Sampler {
         request
     }
 
-    /// Ends the current slice.
+    /// Ends the current slice, and answers the readers.
     fn sample(&mut self) {
         let slice = self.measure();
         self.tick = self.tick_after(&slice);
@@ -216,6 +227,10 @@ impl Sampler {
             && let Some(save) = self.schedule.due()
         {
             self.save(save);
+        }
+
+        for Reader { age, reply } in std::mem::take(&mut self.readers) {
+            reply.send(Ok(self.excerpt(age)));
         }
     }
 
