@@ -45,13 +45,14 @@ def postmortem(member: Member) -> Report:
     return dict(json.loads(output.splitlines()[0]))
 
 
-def independent_writes(member: Member, count: int, per_second: float) -> None:
-    """Writes at random times, without waiting for the answers."""
+def independent_writes(member: Member, count: int, per_second: float, burst: int = 0) -> None:
+    """Writes at random times, without waiting for the answers. The first `burst` leave at once."""
     put, due, draw = member.client.method("Put"), time.monotonic(), random.Random(1)
     answers = []
     for number in range(count):
         due += draw.expovariate(per_second)
-        time.sleep(max(0, due - time.monotonic()))
+        if number >= burst:
+            time.sleep(max(0, due - time.monotonic()))
         answers.append(put.future({"key": b"/jobs/%d" % number, "value": b"%f" % due}))
     for answer in answers:
         answer.result()

@@ -113,9 +113,11 @@ def test_pinned_timers_stay_and_are_found(lab: Lab, is_pinned: bool) -> None:
 def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     def measure(*flags: str) -> tuple[Report, int, list[Report]]:
         leader, *_ = members = lab.cluster(*flags)
-        independent_writes(leader, 100, 50)
+        # Batching begins when two writes overlap (R59). Without a burst, a fast cluster can commit
+        # each write before this client has woken for the next.
+        independent_writes(leader, 100, 50, burst=10)
         with observed(lab, leader, "--verify") as report:
-            independent_writes(leader, 500, 50)
+            independent_writes(leader, 500, 50, burst=10)
         for member in members:
             member.process.kill()
         return report, spent(report, "syncs"), report["findings"]
