@@ -134,6 +134,7 @@ pub struct Process {
     pub links: [Link; RANKS],
     /// By its own clock, since when each follower has lacked one of its commits.
     pub behind_since: BTreeMap<Member, Micros>,
+    pub commit_of_last_turn: u64,
     pub meters: Option<Box<Meters>>,
 }
 

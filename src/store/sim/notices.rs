@@ -28,8 +28,15 @@ impl Process {
     pub fn turn(&mut self, clock: Micros) -> Vec<Action> {
         self.node.set_audience(self.watch_index.audience());
         let actions = self.node.turn(clock);
-        let behind = self.node.raft().lacks_commit();
-        self.behind_since.retain(|follower, _| behind.contains(*follower));
+
+        // Within one turn, a follower can be sent all commits and then miss a new one.
+        let raft = self.node.raft();
+        let behind = raft.lacks_commit();
+        let earlier_commit = std::mem::replace(&mut self.commit_of_last_turn, raft.commit());
+        self.behind_since.retain(|follower, _| {
+            behind.contains(*follower) && raft.commit_sent_to(*follower) < earlier_commit
+        });
+
         for follower in behind.iter() {
             let since = *self.behind_since.entry(follower).or_insert(clock);
             let due_at = since + Node::LONGEST_NOTICE_DELAY;

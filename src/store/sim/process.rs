@@ -80,6 +80,7 @@ impl Cluster {
             asked: Default::default(),
             links: Default::default(),
             behind_since: Default::default(),
+            commit_of_last_turn: 0,
             meters: None,
         });
         if self.asked_at.is_some() {

@@ -161,3 +161,9 @@ fn r92_a_cluster_that_falls_idle_makes_no_survey_and_keeps_its_leader() {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
 }
+
+/// A follower is sent all commits, and misses a new one in the same turn (rule R75).
+#[test]
+fn a_follower_that_falls_behind_again_is_not_late() {
+    assert_eq!(Case::draw(37_213).run().err(), None);
+}
