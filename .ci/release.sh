@@ -160,8 +160,8 @@ browser() {
 
 step metrics "packages" "real runs beside a real Prometheus"
 metrics() {
-    # Side by side, their unoptimised replicas would overload two cores.
-    chosen_tests --test program metrics:: -- --ignored --skip slow_ --test-threads 1
+    # Unoptimised, the replicas of one test need a whole core, and lose their leader without it.
+    chosen_tests --release --test program metrics:: -- --ignored --skip slow_ --test-threads 1
 }
 
 step foreign "" "other programs as replicas, each with a different fault"
