@@ -6,7 +6,7 @@ use super::event::{Event, Output, To};
 use super::fingerprint::Incidental;
 use super::incarnation::Incarnations;
 use super::log::Log;
-use super::loss::{Integrity, RollCall};
+use super::loss::{Awaited, Integrity, RollCall};
 use super::mark::{Mark, Marks};
 use super::message::{AppendReply, Message, PreVote, Repeated};
 use super::policy::Policies;
@@ -103,6 +103,7 @@ pub(super) struct Core {
     pub integrity: Integrity,
     /// `None` once a managed member has caught up with a leader, and for any other member.
     pub roll_call: Option<RollCall>,
+    pub awaited: Option<Awaited>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule

@@ -110,11 +110,10 @@ pub(super) fn on_objection(
     let known = match objection {
         Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
         Objection::Held(index) if core.policies.has_snapshots() => {
-            return recover_if_lost(role, core, index, Loss::end_of_term(term));
+            return recover_if_lost(role, core, term, index);
         }
         Objection::Announced(index) if core.policies.has_snapshots() => {
-            // An ordinary crash looks the same, so the member must still be able to elect that log.
-            return recover_if_lost(role, core, index, Position { term, index });
+            return core.wait_for_announced(context.now, Position { term, index });
         }
         Objection::Announced(_) => None,
         Objection::Held(index) if core.log.last_index() >= index => None,
@@ -125,10 +124,9 @@ pub(super) fn on_objection(
     }
 }
 
-/// A leader relies on this managed member's log up to `held`. If the member lacks that, it recovers
-/// as it does after damage (rule R67), up to the position `through` in that leader's term.
-fn recover_if_lost(role: &mut Role, core: &mut Core, held: Index, through: Position) {
-    let term = through.term;
+/// The leader of `term` relies on this managed member's log up to `held`. If the member lacks that,
+/// it recovers as it does after damage (rule R67).
+fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
     // The objection may answer a question from before those acknowledgements.
     let has_same_log = last.term == term || (core.term == term && core.promised_round > 0);
@@ -137,6 +135,6 @@ fn recover_if_lost(role: &mut Role, core: &mut Core, held: Index, through: Posit
         return;
     }
     *role = Role::Follower;
-    core.begin_recovery(Loss { through, fragments: Vec::new() });
+    core.begin_recovery(Loss { through: Loss::end_of_term(term), fragments: Vec::new() });
     core.store_soon();
 }

@@ -83,3 +83,11 @@ pub(super) struct RollCall {
     /// When another member last confirmed this start.
     pub answered_at: Micros,
 }
+
+/// Entries that a leader has announced to a member, and that this member lacked at its next start.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct Awaited {
+    pub through: Position,
+    /// Until then, the member helps to elect no log that lacks those entries (rule R93).
+    pub until: Micros,
+}

@@ -7,7 +7,7 @@
 
 use super::core::{Context, Core};
 use super::disk_check;
-use super::loss::RollCall;
+use super::loss::{Awaited, RollCall};
 use super::message::{Cause, Message, Position};
 use super::question::Question;
 use super::role::Role;
@@ -17,6 +17,8 @@ use super::types::{Member, Micros};
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
 /// How long a member in doubt waits for the next of the others to appear.
 const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
+/// How long a leader gets to return with the only copy of the entries that it has announced.
+const PATIENCE_FOR_ANNOUNCED: Micros = Micros::from_seconds(20);
 
 impl Core {
     /// Ends the roll call if this member has all that a leader has committed.
@@ -33,6 +35,16 @@ impl Core {
         }
     }
 
+    /// This member may have committed the entries `through` a position, and lost them (rule R93).
+    ///
+    /// An ordinary restart leaves the same log, and the leader's copy may never return. So the wait
+    /// must end, or two healthy members would be without a leader for ever.
+    pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
+        if through.term >= self.term {
+            self.awaited = Some(Awaited { through, until: now + PATIENCE_FOR_ANNOUNCED });
+        }
+    }
+
     /// Whether the roll call has ended, or `other` has confirmed this member's start.
     fn is_accepted_by(&self, other: Member) -> bool {
         self.roll_call.is_none() || !self.incarnations.silent.contains(other)
@@ -41,6 +53,10 @@ impl Core {
     /// Whether the roll call lets this member help to elect a log that ends at `last`, together
     /// with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
+        if self.awaited.is_some_and(|awaited| last < awaited.through && now < awaited.until) {
+            return false;
+        }
+
         let Some(RollCall { is_in_doubt, longest, news_at, answered_at }) = self.roll_call else {
             return true;
         };

@@ -77,6 +77,7 @@ impl Raft {
             incarnations: Incarnations::default(),
             integrity: Integrity::Whole,
             roll_call: None,
+            awaited: None,
             has_diverged: false,
             outsider: None,
             policies: Policies::SELF_CONTAINED,

@@ -113,6 +113,21 @@ fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.crash(leader, true, OUTAGE);
 }
 
+/// A follower restarts before it gets announced entries. The leader objects, and is then gone.
+fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
+    cluster.silence(leader, other);
+    cluster.silence(leader, follower);
+    cluster.put_until_announced(leader, follower, 1);
+
+    cluster.crash(follower, false, Micros::from_millis(20));
+    cluster.run_for(Micros::from_millis(21));
+    cluster.run_until(SECOND, |it| it.node(follower).raft().leader().is_some());
+    cluster.crash(leader, true, Micros::from_seconds(40));
+
+    cluster.run_for(OUTAGE + OUTAGE);
+    assert!(cluster.call(other, put()).is_ok(), "a healthy majority waits for announced entries");
+}
+
 /// A read waits for announced entries, which the next leader lacks.
 fn abandoned_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.silence(leader, follower);
@@ -148,9 +163,10 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
         return;
     }
     let mut random = RandomStream::new(seed, "distance", 0);
-    let (trap, reads): (fn(&mut Cluster, Hosts), Reads) = match seed / EVERY % 3 {
-        0 => (forgotten_write, Reads::Confirm),
-        1 => (abandoned_entries, Reads::Confirm),
+    let (trap, reads): (fn(&mut Cluster, Hosts), Reads) = match seed / EVERY % 6 {
+        0 | 3 => (forgotten_write, Reads::Confirm),
+        1 | 4 => (abandoned_entries, Reads::Confirm),
+        2 => (missed_entries, Reads::Confirm),
         _ => (refusal_under_a_lease, Reads::Lease),
     };
     let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);

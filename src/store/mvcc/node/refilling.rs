@@ -4,7 +4,7 @@
 //! gap. That state is committed, so it can close an earlier gap of another member, whose readable
 //! entries then take it further.
 
-use laconic_raft::{Loss, Micros};
+use laconic_raft::Micros;
 use laconic_wal::Flag;
 
 use super::Node;
@@ -25,9 +25,7 @@ impl Node {
         let now = self.now;
         self.drive(|raft, out| raft.continue_recovery(now, out));
         let Some(loss) = self.raft.loss() else { return };
-        // The leader names an exact end if only announced entries are missing. That is no damage.
-        let has_lost_acknowledged = loss.through == Loss::end_of_term(loss.through.term);
-        if has_lost_acknowledged && self.refill.take_news() {
+        if self.refill.take_news() {
             let finding = "the log lacks entries that this member has acknowledged";
             self.outbox.push(Action::Damage(DamageEvent::Found(finding.to_owned())));
         }

@@ -1,8 +1,10 @@
 //! A small campaign.
 
 use laconic_campaign::test_seeds;
+use laconic_mvcc::node::Settings;
 
 use crate::case::Case;
+use crate::cluster::{Cluster, Setup};
 
 #[test]
 fn random_clusters_survive_random_faults() {
@@ -166,4 +168,19 @@ fn r92_a_cluster_that_falls_idle_makes_no_survey_and_keeps_its_leader() {
 #[test]
 fn a_follower_that_falls_behind_again_is_not_late() {
     assert_eq!(Case::draw(37_213).run().err(), None);
+}
+
+/// A follower restarts and misses announced entries. Then the leader's disk loses their only copy.
+#[test]
+fn r93_a_follower_does_not_wait_for_ever_for_announced_entries() {
+    assert_eq!(Case::draw(56_675).run().err(), None);
+}
+
+/// Each trap on long links occurs at least ten times.
+#[test]
+fn r93_the_traps_on_long_links_lose_no_write_and_stop_no_cluster() {
+    for seed in 0..240 {
+        let setup = Setup::calm(3, Settings::new(Settings::ELECTION_TIMEOUT));
+        crate::distance::check(&mut Cluster::new(seed, setup), seed);
+    }
 }
