@@ -163,6 +163,8 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
         return;
     }
     let mut random = RandomStream::new(seed, "distance", 0);
+    // Tests keep seeds that have found a fault in the first two traps, so those seeds must keep
+    // their traps.
     let (trap, reads): (fn(&mut Cluster, Hosts), Reads) = match seed / EVERY % 6 {
         0 | 3 => (forgotten_write, Reads::Confirm),
         1 | 4 => (abandoned_entries, Reads::Confirm),
