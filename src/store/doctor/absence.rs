@@ -191,6 +191,32 @@ fn add_why_unjoined(context: &Context, suspect: &mut Suspect, id: u64, link: Opt
     }
 }
 
+/// Describes a member that the others still reached, although the doctor's call failed for `reason`.
+fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
+    // The others need some seconds to miss a member, so their history cannot prove that it runs.
+    suspect.resource = Resource::None;
+    suspect.words = format!(
+        "The other members still reached {name}, so {name} is running unless it has just stopped. \
+         But calls to its client URL fail: {reason}."
+    );
+
+    let check = format!("Run the doctor again in 10 s, to confirm that {name} is still running.");
+    let remedy = match Sign::of(reason) {
+        Some(Sign::Misdirected) => {
+            format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
+        }
+        Some(sign) if sign.is_about_certificates() => {
+            format!("Check --cert-file and --trusted-ca-file of {name}.")
+        }
+        _ => format!(
+            "Check whether {name} has used up its open files, because a client leaks connections: \
+             `ss -tn state established` on its machine lists them. Otherwise look for a firewall \
+             or a proxy in front of its client port."
+        ),
+    };
+    suspect.advice = Advice::from([check, remedy]);
+}
+
 /// A member that does not answer now. `silence` is what the others have noticed.
 fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) -> Suspect {
     let name = context.name(rank);
@@ -206,8 +232,8 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     suspect.advice = Advice::from([
         format!("Start {name}."),
         format!(
-            "If {name} runs, check that its address is still the one in `etcdctl member list`. \
-             If it does not start, read its log."
+            "If {name} runs, check that its process is not paused, and that its address is still \
+             the one in `etcdctl member list`. If it does not start, read its log."
         ),
     ]);
     let latest = context.latest_link_to(rank);
@@ -223,23 +249,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
             format!("The certificate of {name} has expired, so no client can connect to it.");
         suspect.advice = "Renew the files of its --cert-file and --key-file.".into();
     } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
-        suspect.resource = Resource::None;
-        suspect.words = format!(
-            "{name} is running, and the other members reach it. But calls to its client URL fail: \
-             {reason}."
-        );
-        let step = if is_misdirected {
-            format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
-        } else if Sign::of(reason).is_some_and(Sign::is_about_certificates) {
-            format!("Check --cert-file and --trusted-ca-file of {name}.")
-        } else {
-            format!(
-                "Check whether {name} has used up its open files, because a client leaks \
-                 connections: `ss -tn state established` on its machine lists them. Otherwise look \
-                 for a firewall or a proxy in front of its client port."
-            )
-        };
-        suspect.advice = step.into();
+        blame_client_url(&mut suspect, &name, reason);
     } else if period.length() > NOTICE && only_calls_out(&latest) {
         let (why, advice) = rejection(&latest.error, &name, Some(&name));
         suspect.kind = Kind::PeerUnreachable;

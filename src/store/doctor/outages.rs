@@ -83,8 +83,9 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
         suspect.advice = "If this lasts, check the network between their peer URLs.".into();
         suspect
     } else {
-        let cause =
-            suspects.iter_mut().filter(|it| is_current(&&**it)).max_by_key(|it| it.severity);
+        // A missing member explains the lack of a leader better than a lasting distance does.
+        let candidates = suspects.iter_mut().filter(|it| is_current(&&**it));
+        let cause = candidates.max_by_key(|it| (it.severity, it.kind == Kind::MissingMember));
         cause?.add("No member leads, so nothing can be committed.");
         return None;
     };

@@ -220,6 +220,32 @@ fn a_lost_history_does_not_make_another_member_distant() {
     assert!(!distant.advice.contains("move-leader"));
 }
 
+#[test]
+fn a_member_that_was_heard_until_a_moment_ago_may_have_stopped() {
+    let mut world = World::new();
+    world.evidence.members.pop();
+    world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+    world.link(LATE, &Link { received_bytes: 90, ..Link::default() });
+
+    let trouble = world.trouble();
+    assert!(trouble.words.contains("unless it has just stopped"), "{trouble:#?}");
+    assert!(trouble.advice.starts_with("1. Run the doctor again"), "{trouble:#?}");
+    assert!(trouble.advice.contains("--advertise-client-urls"), "{trouble:#?}");
+}
+
+#[test]
+fn the_lack_of_a_leader_is_told_of_the_missing_member_and_not_of_the_distance() {
+    let mut world = World::new();
+    distant_member(&mut world, 200_000);
+    remove(&mut world, 1);
+    no_leader(&mut world, 2);
+
+    let troubles = world.diagnose().troubles;
+    assert!(troubles.iter().any(|it| it.kind == crate::Kind::DistantMember));
+    let cause = troubles.iter().find(|it| it.words.contains("No member leads")).unwrap();
+    assert_eq!(cause.kind, crate::Kind::MissingMember);
+}
+
 pub fn lagging_member(world: &mut World, snapshots: u64) {
     for turn in 1..=snapshots {
         world.event(LEADER, 20 * turn, &Event::SnapshotSent { to: 2, failure: String::new() });
