@@ -191,7 +191,7 @@ fn add_why_unjoined(context: &Context, suspect: &mut Suspect, id: u64, link: Opt
     }
 }
 
-/// Describes a member that the others still reached, although the doctor's call failed for `reason`.
+/// Describes a member that the others still reached when the doctor's call failed for `reason`.
 fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
     // The others need some seconds to miss a member, so their history cannot prove that it runs.
     suspect.resource = Resource::None;

@@ -234,7 +234,7 @@ fn a_member_that_was_heard_until_a_moment_ago_may_have_stopped() {
 }
 
 #[test]
-fn the_lack_of_a_leader_is_told_of_the_missing_member_and_not_of_the_distance() {
+fn the_missing_member_and_not_the_distance_explains_the_lack_of_a_leader() {
     let mut world = World::new();
     distant_member(&mut world, 200_000);
     remove(&mut world, 1);
