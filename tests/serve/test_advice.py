@@ -57,6 +57,8 @@ def test_a_history_that_no_retention_holds_is_compacted_after_its_writer_stops(l
     members = lab.cluster(SMALL_QUOTA)
     operator = Operator(*members)
     fill(members[0], keys=1)
+    # The seconds without growth that follow the alarm must not lower the rate.
+    time.sleep(2)
     advice = operator.advice("quota_full", "stop 127.0.0.1")
     assert "--auto-compaction" not in advice
     operator.follow(advice)

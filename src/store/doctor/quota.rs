@@ -1,7 +1,8 @@
 //! Finds what fills the quota, and computes a remedy that lasts.
 
-use laconic_history::counts::{Storage, part};
+use laconic_history::counts::{Storage, Tally, part};
 use laconic_history::{MemberHistory, Period, Slice, Stock};
+use laconic_raft::Micros;
 use laconic_util::words::percent;
 
 use crate::advice::{Advice, DISARM, REVISION};
@@ -29,37 +30,68 @@ const RETENTIONS_IN_ROOM: f64 = 4.0;
 /// A client has changed if it writes this many times as much as before.
 const RISE: f64 = 2.0;
 
+/// How much history the quota can hold at the writers' rate.
+#[derive(PartialEq)]
+enum Retention {
+    Fits(&'static str),
+    NoneFits,
+    Unknown,
+}
+
 /// How the last third of the store was written.
 struct Filling {
     period: Period,
-    bytes_per_second: f64,
+    /// `None` if the quota filled before the time that the member remembers.
+    bytes_per_second: Option<f64>,
     quota: u64,
     /// What was left of the quota at the end.
     room: u64,
 }
 
 impl Filling {
-    fn of(slices: &[Slice]) -> Option<Filling> {
+    fn of(context: &Context, slices: &[Slice]) -> Option<Filling> {
         let levels =
             slices.iter().filter_map(|it| Some((it.period, it.levels.get(&Stock::Quota)?)));
         let levels = Vec::from_iter(levels);
+        let (start, first) = *levels.first()?;
         let (end, top) = *levels.last()?;
+
         let (from, base) = match levels.iter().rfind(|(_, it)| it.value <= top.peak / 3 * 2) {
             Some((period, level)) if period.until < end.until => (period.until, level.value),
-            _ => (levels[0].0.from, if levels.len() > 1 { levels[0].1.value } else { 0 }),
+            // A level is from the end of its slice, so only the writes show the growth before it.
+            _ => (start.from, first.value.saturating_sub(accepted_bytes(&context.sum(start)))),
         };
         let period = Period::new(from, end.until);
-        let bytes_per_second = top.peak.saturating_sub(base) as f64 / period.seconds();
+        let grown = top.peak.saturating_sub(base);
+
+        // The store cannot grow during an alarm, except in the second in which the alarm begins.
+        let within = slices.iter().filter(|slice| slice.period.from >= from);
+        let alarm = Micros(within.map(|slice| slice.standing.no_space_us).sum());
+        let writable = period.length().since(alarm.since(SECOND));
+        let was_already_full = grown == 0 && alarm > Micros(0);
+        let bytes_per_second = (!was_already_full).then(|| grown as f64 / writable.as_seconds());
+
         let room = top.limit.saturating_sub(top.value);
         Some(Filling { period, bytes_per_second, quota: top.limit, room })
     }
 
     /// The longest retention whose history fits beside this many `live` bytes.
-    fn retention(&self, live: u64) -> Option<&'static str> {
+    fn retention(&self, live: u64) -> Retention {
+        let Some(rate) = self.bytes_per_second else { return Retention::Unknown };
         let room = self.quota.saturating_sub(live) as f64;
-        let fits = |seconds| RETENTIONS_IN_ROOM * seconds * self.bytes_per_second <= room;
-        RETENTIONS.into_iter().find(|(_, seconds)| fits(*seconds)).map(|(text, _)| text)
+        let fits = |seconds| RETENTIONS_IN_ROOM * seconds * rate <= room;
+        let longest = RETENTIONS.into_iter().find(|(_, seconds)| fits(*seconds));
+        longest.map_or(Retention::NoneFits, |(text, _)| Retention::Fits(text))
     }
+}
+
+/// An estimate of the bytes that reached the store. A tally also has the bytes of refused writes.
+fn accepted_bytes(sum: &Slice) -> u64 {
+    let accepted = |tally: &Tally| {
+        let refused = part(tally.failed, tally.requests);
+        (tally.bytes_written as f64 * (1.0 - refused)) as u64
+    };
+    sum.operations.iter().map(|row| accepted(&row.tally)).sum()
 }
 
 /// The slices of `member` up to the last alarm, which has stopped the growth, or else to the end.
@@ -118,12 +150,17 @@ fn advice(
         ]);
     }
     let lasting = match filling.retention(storage.live) {
-        Some(time) => format!(
+        Retention::Fits(time) => format!(
             "{} `--auto-compaction-mode=periodic --auto-compaction-retention={time}` on all \
              members: that much history fits at this rate.",
             writer.map_or("Set".to_owned(), |writer| format!("Slow {writer} down, or set")),
         ),
-        None => format!("{stop} No useful history fits at this rate."),
+        Retention::NoneFits => format!("{stop} No useful history fits at this rate."),
+        Retention::Unknown => {
+            "The members do not remember how fast the quota filled. If it begins \
+                               to fill up again, the doctor advises a retention."
+                .to_owned()
+        }
     };
     Advice::from([format!("Run `etcdctl compact {REVISION}`.{disarm}"), lasting])
 }
@@ -155,7 +192,7 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
     }
     let is_full = suspect.kind == Kind::QuotaFull;
     let growing = while_growing(context, member, is_full);
-    let Some(filling) = Filling::of(growing) else { return };
+    let Some(filling) = Filling::of(context, growing) else { return };
     let storage = context.members().find_map(|member| member.state.storage.as_ref());
     // What fills it now says nothing about an earlier time.
     let is_present = context.is_now() && suspect.was_seen_in(context.end());
@@ -173,8 +210,8 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
         add_storage(suspect, storage);
     }
     // History that a retention can hold needs no limit, and is no fault of its steady writers.
-    let needs_limit =
-        storage.is_some_and(|it| it.live > it.old || filling.retention(it.live).is_none());
+    let needs_limit = storage
+        .is_some_and(|it| it.live > it.old || filling.retention(it.live) == Retention::NoneFits);
     let mut written = context.sum(filling.period.widened(SECOND, SECOND));
     if !is_full {
         containment::drop_contained(context, &mut written, filling.room);

@@ -215,22 +215,6 @@ fn a_member_that_was_replaced_under_its_name_is_a_voter() {
 }
 
 #[test]
-fn the_advised_retention_fits_the_rate() {
-    let advice = |bytes_per_second: u64, live: u64| {
-        let mut world = World::new();
-        let size = |second| 900_000_000 - (99 - second) * bytes_per_second;
-        world.level(Stock::Quota, |second| Level::new(size(second), 1_000_000_000));
-        let storage = counts::Storage { live, old: size(99) - live, ..Default::default() };
-        world.evidence.members[0].state.storage = Some(storage);
-        world.trouble().advice
-    };
-    assert!(advice(60_000, 0).contains("retention=1h"));
-    assert!(advice(60_000, 400_000_000).contains("retention=30m"));
-    assert!(advice(3_000_000, 0).contains("retention=1m"));
-    assert!(advice(60_000, 800_000_000).contains("stop the busiest writers"));
-}
-
-#[test]
 fn many_troubles_share_the_first_screen() {
     let mut world = World::new();
     for kind in [

@@ -9,6 +9,7 @@ mod limits;
 mod manual;
 mod members;
 mod normal;
+mod quota;
 mod requests;
 mod unfit;
 mod week;
