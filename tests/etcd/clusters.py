@@ -195,25 +195,32 @@ def measure(size, folder):
     with Capture(folder / "all.pcap", cluster.peers), cluster:
         leader = cluster.leader()
         time.sleep(1)
-        phases = {"idle": lambda: time.sleep(5), "puts": lambda: put(leader, 300),
-                  "gets": lambda: get(leader, 300)}
-        found = {}
-        for name, act in phases.items():
-            # These begin in the middle of every stream.
-            with Capture(folder / f"{name}.pcap", cluster.peers):
-                act()
+        with Capture(folder / "idle.pcap", cluster.peers):
+            time.sleep(5)
+        put(leader, 300)
+        get(leader, 300)
         put(cluster.clients[0], 50)
         put(cluster.clients[1], 50)
+
     compare(folder / "all.pcap", folder / "run")
-    for name in phases:
-        counts, seconds = imported(folder / f"{name}.pcap", folder / name)
-        found[name] = (counts, seconds)
-    counts, seconds = found["idle"]
-    others = size - 1
-    idle = counts["messages"] / seconds
-    tell("messages a second, idle", idle, 20 * others)
+    counts, seconds = imported(folder / "idle.pcap", folder / "idle")
+    tell("messages a second, idle", counts["messages"] / seconds, 20 * (size - 1))
+
+
+def measure_requests(size, folder):
+    """The messages for each request, from captures that begin in the middle of every stream."""
+    # etcd sends another append if a follower answers a heartbeat while a put is under way. With
+    # frequent heartbeats, the count would therefore rise on a busy machine.
+    cluster = Cluster(folder, size, "--heartbeat-interval=1000", "--election-timeout=5000")
+    with cluster:
+        leader = cluster.leader()
+        time.sleep(1)
+        for name, act in [("puts", put), ("gets", get)]:
+            with Capture(folder / f"{name}.pcap", cluster.peers):
+                act(leader, 300)
+
     for name, expected in [("puts", {3: 7.7, 5: 15.3}), ("gets", {3: 4.1, 5: 8.1})]:
-        counts, _ = found[name]
+        counts, _ = imported(folder / f"{name}.pcap", folder / name)
         each = (counts["messages"] - counts["heartbeats"]) / 300
         near(f"messages for each of 300 {name}", each, expected[size], expected[size] * 0.1)
 
@@ -322,6 +329,7 @@ if __name__ == "__main__":
         with tempfile.TemporaryDirectory() as folder:
             measure(size, pathlib.Path(folder))
             told(pathlib.Path(folder) / "idle")
+            measure_requests(size, pathlib.Path(folder) / "requests")
     with tempfile.TemporaryDirectory() as folder:
         replace(pathlib.Path(folder))
         encrypted(pathlib.Path(folder))
