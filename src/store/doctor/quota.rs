@@ -157,8 +157,8 @@ fn advice(
         ),
         Retention::NoneFits => format!("{stop} No useful history fits at this rate."),
         Retention::Unknown => {
-            "The members do not remember how fast the quota filled. If it begins \
-                               to fill up again, the doctor advises a retention."
+            "The members do not remember how fast the quota filled. If the quota begins to fill \
+             up again, the doctor advises a retention."
                 .to_owned()
         }
     };
