@@ -64,11 +64,8 @@ impl Filling {
         let period = Period::new(from, end.until);
         let grown = top.peak.saturating_sub(base);
 
-        // The store cannot grow during an alarm, except in the second in which the alarm begins.
-        let within = slices.iter().filter(|slice| slice.period.from >= from);
-        let alarm = Micros(within.map(|slice| slice.standing.no_space_us).sum());
-        let writable = period.length().since(alarm.since(SECOND));
-        let was_already_full = grown == 0 && alarm > Micros(0);
+        let was_already_full = grown == 0 && slices.last().is_some_and(has_alarm);
+        let writable = writable_time(context, period);
         let bytes_per_second = (!was_already_full).then(|| grown as f64 / writable.as_seconds());
 
         let room = top.limit.saturating_sub(top.value);
@@ -83,6 +80,28 @@ impl Filling {
         let longest = RETENTIONS.into_iter().find(|(_, seconds)| fits(*seconds));
         longest.map_or(Retention::NoneFits, |(text, _)| Retention::Fits(text))
     }
+}
+
+fn has_alarm(slice: &Slice) -> bool {
+    slice.standing.no_space_us > 0
+}
+
+/// How long the store could grow during `period`, because its members ran and had no alarm.
+fn writable_time(context: &Context, period: Period) -> Micros {
+    let without_alarm =
+        |slice: &Slice| slice.period.length().0.saturating_sub(slice.standing.no_space_us);
+    let histories = context.members().map(|member| member.during(period));
+    let mut times: Vec<u64> = histories
+        .filter(|slices| !slices.is_empty())
+        .map(|slices| slices.iter().map(without_alarm).sum())
+        .collect();
+
+    // A write needs a majority, so the median counts.
+    times.sort_unstable();
+    let median = Micros(times.get(times.len() / 2).copied().unwrap_or(0));
+
+    // The store also grows in the second in which an alarm begins.
+    (median + SECOND).min(period.length())
 }
 
 /// An estimate of the bytes that reached the store. A tally also has the bytes of refused writes.
@@ -101,9 +120,10 @@ fn while_growing<'a>(
     is_full: bool,
 ) -> &'a [Slice] {
     let slices = context.so_far(member);
-    let has_alarm = |slice: &Slice| slice.standing.no_space_us > 0;
-    let raised = slices.windows(2).rposition(|pair| !has_alarm(&pair[0]) && has_alarm(&pair[1]));
-    raised.filter(|_| is_full).map_or(slices, |place| &slices[..place + 2])
+    let Some(last) = slices.iter().rposition(has_alarm).filter(|_| is_full) else { return slices };
+    let before = slices[..last].iter().rposition(|slice| !has_alarm(slice));
+    let raised = before.map_or(0, |place| place + 1);
+    &slices[..=raised]
 }
 
 fn add_storage(suspect: &mut Suspect, storage: &Storage) {

@@ -1,9 +1,12 @@
 //! The retention that the doctor advises must hold the history at the writers' real rate.
 
+use std::ops::Range;
+
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{Level, Operation, Stock};
 
 use super::world::*;
+use crate::kind::Kind;
 
 const QUOTA: u64 = 1_000_000_000;
 
@@ -27,8 +30,17 @@ fn put(bytes_written: u64) -> Tally {
     Tally { bytes_written, ..requests(1) }
 }
 
-/// The advice for a store of old versions that has the `size` of each second. A client made the
-/// `first_put` in the first second that the members remember.
+/// The advice for a quota that is full of old versions.
+fn quota_advice(mut world: World) -> String {
+    let storage = Storage { old: QUOTA, ..Default::default() };
+    world.evidence.members[0].state.storage = Some(storage);
+
+    let mut troubles = world.diagnose().troubles.into_iter();
+    troubles.find(|trouble| trouble.kind == Kind::QuotaFull).unwrap().advice
+}
+
+/// The advice for a store that has the `size` of each second. A client made the `first_put` in
+/// the first second that the members remember.
 fn advice_when_full(first_put: Tally, size: fn(u64) -> u64, has_alarm: fn(u64) -> bool) -> String {
     let mut world = World::new();
     world.level(Stock::Quota, |second| Level::new(size(second), QUOTA));
@@ -38,10 +50,7 @@ fn advice_when_full(first_put: Tally, size: fn(u64) -> u64, has_alarm: fn(u64) -
             slice.standing.no_space_us = slice.period.length().0;
         }
     });
-
-    let storage = Storage { old: QUOTA, ..Default::default() };
-    world.evidence.members[0].state.storage = Some(storage);
-    world.trouble().advice
+    quota_advice(world)
 }
 
 #[test]
@@ -67,4 +76,49 @@ fn no_retention_is_advised_if_the_quota_filled_before_all_that_is_remembered() {
     let advice = advice_when_full(refused, |_| QUOTA, |_| true);
     assert!(advice.contains("etcdctl compact") && advice.contains("do not remember"), "{advice}");
     assert!(!advice.contains("at this rate"), "{advice}");
+}
+
+#[test]
+fn deletions_during_an_alarm_say_nothing_about_the_rate() {
+    // Each deletion adds a tombstone.
+    let advice = advice_when_full(Tally::default(), |second| QUOTA + 100 * second, |_| true);
+    assert!(advice.contains("do not remember"), "{advice}");
+}
+
+/// The advice for a store that grows by 3 MB in each second that `written` counts. The `stopped`
+/// members are down from second 5 to second 85.
+fn advice_after_downtime(stopped: Range<u8>, written: fn(u64) -> u64, alarm: Range<u64>) -> String {
+    let mut world = World::new();
+    let size = |second| QUOTA - (written(99) - written(second)) * 3_000_000;
+    world.level(Stock::Quota, |second| Level::new(size(second), QUOTA));
+    world
+        .each(LEADER, 0..1, |_, slice| add_use(slice, CLIENT, Operation::Put, "/", put(3_000_000)));
+    world.each(ALL, alarm, |_, slice| slice.standing.no_space_us = slice.period.length().0);
+    for rank in stopped {
+        world.stop(rank, 5..85);
+    }
+    quota_advice(world)
+}
+
+#[test]
+fn the_downtime_of_the_cluster_does_not_lower_the_rate() {
+    let written = |second: u64| second.min(4) + second.clamp(84, 94);
+    let advice = advice_after_downtime(ALL, written, 95..100);
+    assert!(advice.contains("retention=1m"), "{advice}");
+}
+
+#[test]
+fn the_downtime_of_one_member_does_not_raise_the_rate() {
+    for rank in ALL {
+        let advice = advice_after_downtime(rank..rank + 1, |second| second.min(94), 95..100);
+        assert!(advice.contains("retention=1m"), "{rank}: {advice}");
+    }
+}
+
+#[test]
+fn the_downtime_of_a_member_during_an_alarm_does_not_lower_the_rate() {
+    for rank in ALL {
+        let advice = advice_after_downtime(rank..rank + 1, |_| 0, 0..100);
+        assert!(advice.contains("retention=1m"), "{rank}: {advice}");
+    }
 }
