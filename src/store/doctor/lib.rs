@@ -38,6 +38,7 @@ mod document;
 mod effects;
 mod etcd;
 mod expected;
+mod filling;
 mod folders;
 mod groups;
 mod kind;

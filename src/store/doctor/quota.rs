@@ -1,130 +1,22 @@
 //! Finds what fills the quota, and computes a remedy that lasts.
 
-use laconic_history::counts::{Storage, Tally, part};
-use laconic_history::{MemberHistory, Period, Slice, Stock};
-use laconic_raft::Micros;
+use laconic_history::counts::{Storage, part};
+use laconic_history::{MemberHistory, Period, Slice};
 use laconic_util::words::percent;
 
 use crate::advice::{Advice, DISARM, REVISION};
 use crate::containment::{self, Target};
 use crate::context::{Context, SECOND};
 use crate::etcd;
+use crate::filling::{Filling, Retention, while_growing};
 use crate::kind::Kind;
 use crate::past::{SHORTEST_PAST, work};
 use crate::phrases::{about, top_writer};
 use crate::suspect::Suspect;
 use crate::trend::stopped_compaction;
 
-/// The retentions to choose from, with their seconds. With less, watchers could not reconnect.
-const RETENTIONS: [(&str, f64); 7] = [
-    ("1h", 3_600.0),
-    ("30m", 1_800.0),
-    ("10m", 600.0),
-    ("5m", 300.0),
-    ("1m", 60.0),
-    ("30s", 30.0),
-    ("10s", 10.0),
-];
-/// A history grows to twice its retention before it is compacted, and should fill half of the room.
-const RETENTIONS_IN_ROOM: f64 = 4.0;
 /// A client has changed if it writes this many times as much as before.
 const RISE: f64 = 2.0;
-
-/// How much history the quota can hold at the writers' rate.
-#[derive(PartialEq)]
-enum Retention {
-    Fits(&'static str),
-    NoneFits,
-    Unknown,
-}
-
-/// How the last third of the store was written.
-struct Filling {
-    period: Period,
-    /// `None` if the quota filled before the time that the member remembers.
-    bytes_per_second: Option<f64>,
-    quota: u64,
-    /// What was left of the quota at the end.
-    room: u64,
-}
-
-impl Filling {
-    fn of(context: &Context, slices: &[Slice]) -> Option<Filling> {
-        let levels =
-            slices.iter().filter_map(|it| Some((it.period, it.levels.get(&Stock::Quota)?)));
-        let levels = Vec::from_iter(levels);
-        let (start, first) = *levels.first()?;
-        let (end, top) = *levels.last()?;
-
-        let (from, base) = match levels.iter().rfind(|(_, it)| it.value <= top.peak / 3 * 2) {
-            Some((period, level)) if period.until < end.until => (period.until, level.value),
-            // A level is from the end of its slice, so only the writes show the growth before it.
-            _ => (start.from, first.value.saturating_sub(accepted_bytes(&context.sum(start)))),
-        };
-        let period = Period::new(from, end.until);
-        let grown = top.peak.saturating_sub(base);
-
-        let was_already_full = grown == 0 && slices.last().is_some_and(has_alarm);
-        let writable = writable_time(context, period);
-        let bytes_per_second = (!was_already_full).then(|| grown as f64 / writable.as_seconds());
-
-        let room = top.limit.saturating_sub(top.value);
-        Some(Filling { period, bytes_per_second, quota: top.limit, room })
-    }
-
-    /// The longest retention whose history fits beside this many `live` bytes.
-    fn retention(&self, live: u64) -> Retention {
-        let Some(rate) = self.bytes_per_second else { return Retention::Unknown };
-        let room = self.quota.saturating_sub(live) as f64;
-        let fits = |seconds| RETENTIONS_IN_ROOM * seconds * rate <= room;
-        let longest = RETENTIONS.into_iter().find(|(_, seconds)| fits(*seconds));
-        longest.map_or(Retention::NoneFits, |(text, _)| Retention::Fits(text))
-    }
-}
-
-fn has_alarm(slice: &Slice) -> bool {
-    slice.standing.no_space_us > 0
-}
-
-/// How long the store could grow during `period`, because its members ran and had no alarm.
-fn writable_time(context: &Context, period: Period) -> Micros {
-    let without_alarm =
-        |slice: &Slice| slice.period.length().0.saturating_sub(slice.standing.no_space_us);
-    let histories = context.members().map(|member| member.during(period));
-    let mut times: Vec<u64> = histories
-        .filter(|slices| !slices.is_empty())
-        .map(|slices| slices.iter().map(without_alarm).sum())
-        .collect();
-
-    // A write needs a majority, so the median counts.
-    times.sort_unstable();
-    let median = Micros(times.get(times.len() / 2).copied().unwrap_or(0));
-
-    // The store also grows in the second in which an alarm begins.
-    (median + SECOND).min(period.length())
-}
-
-/// An estimate of the bytes that reached the store. A tally also has the bytes of refused writes.
-fn accepted_bytes(sum: &Slice) -> u64 {
-    let accepted = |tally: &Tally| {
-        let refused = part(tally.failed, tally.requests);
-        (tally.bytes_written as f64 * (1.0 - refused)) as u64
-    };
-    sum.operations.iter().map(|row| accepted(&row.tally)).sum()
-}
-
-/// The slices of `member` up to the last alarm, which has stopped the growth, or else to the end.
-fn while_growing<'a>(
-    context: &Context<'a>,
-    member: &'a MemberHistory,
-    is_full: bool,
-) -> &'a [Slice] {
-    let slices = context.so_far(member);
-    let Some(last) = slices.iter().rposition(has_alarm).filter(|_| is_full) else { return slices };
-    let before = slices[..last].iter().rposition(|slice| !has_alarm(slice));
-    let raised = before.map_or(0, |place| place + 1);
-    &slices[..=raised]
-}
 
 fn add_storage(suspect: &mut Suspect, storage: &Storage) {
     let all = storage.live + storage.old;

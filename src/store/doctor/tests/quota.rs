@@ -122,3 +122,30 @@ fn the_downtime_of_a_member_during_an_alarm_does_not_lower_the_rate() {
         assert!(advice.contains("retention=1m"), "{rank}: {advice}");
     }
 }
+
+/// The advice after a client has put 20 MB in each second in which it `writes`, until the alarm.
+fn advice_for_writer(writes: fn(u64) -> bool) -> String {
+    const BYTES: u64 = 20_000_000;
+    let mut world = World::new();
+    let puts_after = |second: u64| (second + 1..100).filter(|it| writes(*it)).count() as u64;
+    world.level(Stock::Quota, |second| Level::new(QUOTA - puts_after(second) * BYTES, QUOTA));
+    world.each(LEADER, 0..100, |second, slice| {
+        if writes(second) {
+            add_use(slice, CLIENT, Operation::Put, "/", put(BYTES));
+        }
+    });
+    world.each(ALL, 99..100, |_, slice| slice.standing.no_space_us = slice.period.length().0);
+    quota_advice(world)
+}
+
+#[test]
+fn a_pause_of_the_writer_does_not_lengthen_the_retention() {
+    let advice = advice_for_writer(|second| !(45..95).contains(&second));
+    assert!(advice.contains("retention=10s"), "{advice}");
+}
+
+#[test]
+fn a_quiet_time_before_the_first_remembered_write_does_not_lower_the_rate() {
+    let advice = advice_for_writer(|second| second >= 95);
+    assert!(advice.contains("retention=10s"), "{advice}");
+}
