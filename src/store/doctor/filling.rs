@@ -23,6 +23,8 @@ const RETENTIONS_KEPT: f64 = 2.0;
 #[derive(PartialEq)]
 pub enum Retention {
     Fits(&'static str),
+    /// This retention fits the average rate, but none would have held the busiest time.
+    FitsOnAverage(&'static str),
     NoneFits,
     Unknown,
 }
@@ -81,22 +83,21 @@ impl Filling {
         let Some(rate) = self.bytes_per_second else { return Retention::Unknown };
         let room = self.quota.saturating_sub(live) as f64 / 2.0;
 
-        let mut best = Retention::NoneFits;
-        for (text, seconds) in RETENTIONS {
-            let kept = RETENTIONS_KEPT * seconds;
-            if kept * rate > room {
-                continue;
-            }
-            best = Retention::Fits(text);
+        let fits_average = |(_, seconds): &(&str, f64)| RETENTIONS_KEPT * seconds * rate <= room;
+        let candidates = Vec::from_iter(RETENTIONS.into_iter().filter(fits_average));
+        let Some((longest, _)) = candidates.first() else { return Retention::NoneFits };
 
-            // A pause lowers the average rate, so the busiest time should fit too. That time may
-            // be over for good, so it only shortens the retention, and blames no writer.
-            let old_versions = self.most_written_in(kept) - live as f64;
-            if old_versions <= room {
-                break;
-            }
+        // A pause lowers the average rate, so the busiest time has to fit too.
+        let old_versions = |seconds| self.most_written_in(RETENTIONS_KEPT * seconds) - live as f64;
+        match candidates.iter().find(|(_, seconds)| old_versions(seconds) <= room) {
+            Some((text, _)) => Retention::Fits(text),
+            None => Retention::FitsOnAverage(longest),
         }
-        best
+    }
+
+    /// Whether the member remembers any growth.
+    pub fn was_seen(&self) -> bool {
+        self.bytes_per_second.is_some()
     }
 
     /// The most bytes that the clients wrote within any time of this many `seconds`.

@@ -61,11 +61,20 @@ fn advice(
             stop,
         ]);
     }
+
+    let flags =
+        |time| format!("`--auto-compaction-mode=periodic --auto-compaction-retention={time}`");
     let lasting = match filling.retention(storage.live) {
         Retention::Fits(time) => format!(
-            "{} `--auto-compaction-mode=periodic --auto-compaction-retention={time}` on all \
-             members: that much history fits at this rate.",
+            "{} {} on all members: that much history fits at this rate.",
             writer.map_or("Set".to_owned(), |writer| format!("Slow {writer} down, or set")),
+            flags(time),
+        ),
+        Retention::FitsOnAverage(time) => format!(
+            "A burst of writes took much of the quota, and no useful history fits at that rate. \
+             If such a burst can come again, limit its writer. For the average rate, set {} on \
+             all members.",
+            flags(time),
         ),
         Retention::NoneFits => format!("{stop} No useful history fits at this rate."),
         Retention::Unknown => {
@@ -132,6 +141,8 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
         Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| needs_limit)),
         None => top_writer(&written).filter(|_| needs_limit || stopped.is_none()),
     };
+    // Writes that did not make the store grow have not filled the quota.
+    let writer = writer.filter(|_| filling.was_seen());
     if let Some((source, words)) = &writer {
         suspect.add(words);
         suspect.culprit = source.who.clone().into();

@@ -118,6 +118,12 @@ fn no_space(context: &Context) -> Option<Suspect> {
             size(quota.limit),
         );
         suspect.advice = format!("Run {DISARM}.").into();
+        if member.compacts_within.is_some() && ROOMY_QUOTA.is_reached(quota.peak, quota.limit) {
+            suspect.advice.then(
+                "The quota filled up despite the automatic compaction. Shorten the retention on \
+                 all members, or limit the busiest writers.",
+            );
+        }
     } else {
         let state = if lasts { format!("is full, {alarm}") } else { "was full".to_owned() };
         suspect.words = match quota.limit {

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use laconic_history::counts::{Storage, Tally};
 use laconic_history::{Level, Operation, Stock};
+use laconic_raft::Micros;
 
 use super::world::*;
 use crate::kind::Kind;
@@ -123,15 +124,14 @@ fn the_downtime_of_a_member_during_an_alarm_does_not_lower_the_rate() {
     }
 }
 
-/// The advice after a client has put 20 MB in each second in which it `writes`, until the alarm.
-fn advice_for_writer(writes: fn(u64) -> bool) -> String {
-    const BYTES: u64 = 20_000_000;
+/// The advice after a client has put this many `bytes` in each second in which it `writes`.
+fn advice_for_writer(bytes: u64, writes: fn(u64) -> bool) -> String {
     let mut world = World::new();
     let puts_after = |second: u64| (second + 1..100).filter(|it| writes(*it)).count() as u64;
-    world.level(Stock::Quota, |second| Level::new(QUOTA - puts_after(second) * BYTES, QUOTA));
+    world.level(Stock::Quota, |second| Level::new(QUOTA - puts_after(second) * bytes, QUOTA));
     world.each(LEADER, 0..100, |second, slice| {
         if writes(second) {
-            add_use(slice, CLIENT, Operation::Put, "/", put(BYTES));
+            add_use(slice, CLIENT, Operation::Put, "/", put(bytes));
         }
     });
     world.each(ALL, 99..100, |_, slice| slice.standing.no_space_us = slice.period.length().0);
@@ -140,12 +140,44 @@ fn advice_for_writer(writes: fn(u64) -> bool) -> String {
 
 #[test]
 fn a_pause_of_the_writer_does_not_lengthen_the_retention() {
-    let advice = advice_for_writer(|second| !(45..95).contains(&second));
+    let advice = advice_for_writer(20_000_000, |second| !(45..95).contains(&second));
     assert!(advice.contains("retention=10s"), "{advice}");
 }
 
 #[test]
 fn a_quiet_time_before_the_first_remembered_write_does_not_lower_the_rate() {
-    let advice = advice_for_writer(|second| second >= 95);
+    let advice = advice_for_writer(20_000_000, |second| second >= 95);
     assert!(advice.contains("retention=10s"), "{advice}");
+}
+
+#[test]
+fn a_pause_does_not_hide_a_burst_that_no_retention_holds() {
+    let advice = advice_for_writer(100_000_000, |second| !(8..98).contains(&second));
+    assert!(advice.contains("no useful history fits"), "{advice}");
+}
+
+#[test]
+fn a_writer_that_was_only_refused_is_not_blamed() {
+    let mut world = World::new();
+    world.level(Stock::Quota, |_| Level::new(QUOTA, QUOTA));
+    world.each(ALL, 0..100, |_, slice| {
+        slice.standing.no_space_us = slice.period.length().0;
+        add_use(slice, CLIENT, Operation::Put, "/", Tally { failed: 1, ..put(17) });
+    });
+    assert_ne!(world.trouble().culprit.to_string(), CLIENT);
+}
+
+#[test]
+fn an_alarm_that_outlasts_the_automatic_compaction_needs_more_than_disarming() {
+    let advice = |compacts_within| {
+        let mut world = World::new();
+        world.level(Stock::Quota, |second| Level::new(if second < 70 { QUOTA } else { 1 }, QUOTA));
+        world.each(ALL, 50..100, |_, slice| slice.standing.no_space_us = slice.period.length().0);
+        for member in &mut world.evidence.members {
+            member.compacts_within = compacts_within;
+        }
+        world.trouble().advice
+    };
+    assert!(advice(Some(Micros(60_000_000))).contains("Shorten the retention"));
+    assert_eq!(advice(None), "Run `etcdctl alarm disarm`.");
 }
