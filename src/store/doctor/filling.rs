@@ -103,14 +103,16 @@ impl Filling {
     /// The most bytes that the clients wrote within any time of this many `seconds`.
     fn most_written_in(&self, seconds: f64) -> f64 {
         // An old slice can be longer than that time.
-        let share = |it: &Writes| it.bytes as f64 * (seconds / it.period.seconds()).min(1.0);
+        let length = |it: &Writes| it.period.seconds().min(seconds);
+        let share = |it: &Writes| it.bytes as f64 * length(it) / it.period.seconds();
 
         let mut oldest = self.writes.iter().peekable();
         let mut sum = 0.0;
         let mut most = 0.0_f64;
         for newest in &self.writes {
             let age = |it: &Writes| newest.period.until.since(it.period.until).as_seconds();
-            while let Some(expired) = oldest.next_if(|it| age(it) >= seconds) {
+            // A slice counts while its middle is within that time.
+            while let Some(expired) = oldest.next_if(|it| age(it) + length(it) / 2.0 > seconds) {
                 sum -= share(expired);
             }
             sum += share(newest);
@@ -170,4 +172,26 @@ pub fn while_growing<'a>(
     let before = slices[..last].iter().rposition(|slice| !has_alarm(slice));
     let raised = before.map_or(0, |place| place + 1);
     &slices[..=raised]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busiest_time_has_the_writers_rate_with_slices_of_any_length() {
+        for length in [1_000_000, 9_999_000, 10_001_000, 60_000_000] {
+            let period =
+                |number: u64| Period::new(Micros(number * length), Micros((number + 1) * length));
+            let writes = (0..50).map(|number| Writes { period: period(number), bytes: length });
+            let filling = Filling {
+                period: Period::ALWAYS,
+                bytes_per_second: None,
+                quota: 0,
+                room: 0,
+                writes: writes.collect(),
+            };
+            assert_eq!((filling.most_written_in(20.0) / 1e6).round(), 20.0, "{length}");
+        }
+    }
 }
