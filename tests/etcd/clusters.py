@@ -24,6 +24,9 @@ sys.dont_write_bytecode = True
 import totals
 
 LACONIC = pathlib.Path(sys.argv[1]).resolve()
+# etcd sends another append if a follower answers a heartbeat while a put is under way. With
+# frequent heartbeats, the counts would therefore rise on a busy machine.
+RARE_HEARTBEATS = ["--heartbeat-interval=1000", "--election-timeout=5000"]
 
 
 def free_ports(count):
@@ -209,9 +212,7 @@ def measure(size, folder):
 
 def measure_requests(size, folder):
     """The messages for each request, from captures that begin in the middle of every stream."""
-    # etcd sends another append if a follower answers a heartbeat while a put is under way. With
-    # frequent heartbeats, the count would therefore rise on a busy machine.
-    cluster = Cluster(folder, size, "--heartbeat-interval=1000", "--election-timeout=5000")
+    cluster = Cluster(folder, size, *RARE_HEARTBEATS)
     with cluster:
         leader = cluster.leader()
         time.sleep(1)
@@ -272,12 +273,13 @@ def encrypted(folder):
     print("members that speak TLS")
     shares = {}
     for scheme, flags in [("http", []), ("https", ["--peer-auto-tls"])]:
-        cluster = Cluster(folder / scheme, 3, *flags, peers=scheme)
+        cluster = Cluster(folder / scheme, 3, *RARE_HEARTBEATS, *flags, peers=scheme)
         with cluster:
             leader = cluster.leader()
             time.sleep(1)
             with Capture(folder / f"{scheme}.pcap", cluster.peers):
-                time.sleep(2)
+                # These heartbeats break the bounds if they are taken for entries or for reads.
+                time.sleep(25)
                 put(leader, 200)
                 get(leader, 100)
         counts, _ = imported(folder / f"{scheme}.pcap", folder / f"{scheme}-run")
