@@ -15,6 +15,7 @@ mod api_3281029;
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
+// `d9ea5af` exports the same.
 #[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9f5f770/api.rs"]
 #[rustfmt::skip]
@@ -211,13 +212,16 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
 #[test]
 #[cfg(feature = "serve")]
 fn the_chrome_traces_of_three_members_are_merged() {
-    let folder = tempfile::tempdir().unwrap();
-    let [traces, merged] = ["traces", "merged.json"].map(|name| folder.path().join(name));
-    unpack(&of("9f5f770", "traces"), &traces);
-    told(&["trace", traces.to_str().unwrap(), "-o", merged.to_str().unwrap()]);
-    let merged = fs::read_to_string(merged).unwrap();
-    for label in ["leads term 1", "m3 role", "m3 spans", ": forward (replicate)"] {
-        assert!(merged.contains(label), "{label}");
+    for commit in ["9f5f770", "d9ea5af"] {
+        let folder = tempfile::tempdir().unwrap();
+        let [traces, merged] = ["traces", "merged.json"].map(|name| folder.path().join(name));
+        unpack(&of(commit, "traces"), &traces);
+        told(&["trace", traces.to_str().unwrap(), "-o", merged.to_str().unwrap()]);
+
+        let merged = fs::read_to_string(merged).unwrap();
+        for label in ["leads term 1", "m3 role", "m3 spans", ": forward (replicate)"] {
+            assert!(merged.contains(label), "{commit}: {label}");
+        }
     }
 }
 

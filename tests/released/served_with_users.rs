@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use crate::member::{Member, PATIENCE, free_address};
 use crate::{assert_agrees, of, read_json, told, unpack, unpacked};
 
-const COMMITS: [&str; 4] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770"];
+const COMMITS: [&str; 5] = ["9fc8b99", "e561a3a", "55edc3c", "9f5f770", "d9ea5af"];
 /// `answers.json` has only the length and the checksum of a longer text.
 const MAX_TEXT_BYTES: usize = 100;
 
