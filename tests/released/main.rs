@@ -15,7 +15,7 @@ mod api_3281029;
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
-// `d9ea5af` exports the same.
+// `d9ea5af` exports the same items as `9f5f770`.
 #[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9f5f770/api.rs"]
 #[rustfmt::skip]

@@ -4,10 +4,11 @@
 use laconic_history::counts::{Tally, bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Operation, PrefixLimit, Slice, Stock, Use};
+use laconic_util::words::size;
 
 use crate::advice::quoted;
 use crate::context::Context;
-use crate::suspect::Suspect;
+use crate::suspect::{Containment, Suspect};
 use crate::thresholds::Percent;
 use crate::trend::Growth;
 
@@ -15,6 +16,9 @@ use crate::trend::Growth;
 const SHARE_OF_ROOM: Percent = Percent(25);
 /// A key with this part of its prefix's writes is limited instead of that prefix.
 const MAIN_KEY: Percent = Percent(90);
+/// A full prefix accepts four updates of each key, and each update may enlarge the key by a
+/// quarter. So the grace can add about this multiple of the live data.
+const GRACE_FACTOR: u64 = 7;
 
 /// What a writer writes to.
 pub enum Target<'a> {
@@ -54,28 +58,48 @@ fn is_lone(key: &str, sum: &Slice) -> bool {
     rows.all(|row| row.what == key && !row.covers_other_keys)
 }
 
-/// The bytes that `prefix` may hold, as a round size.
-fn allowance(context: &Context, prefix: &str) -> Option<String> {
+/// The live and the old bytes of the largest known prefix that overlaps `prefix`.
+fn stored(context: &Context, prefix: &str) -> (u64, u64) {
+    let rows = context.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
+    let own = rows.filter(|(it, ..)| prefix.starts_with(it) || it.starts_with(prefix));
+    own.map(|&(_, live, old)| (live, old)).max_by_key(|(live, old)| live + old).unwrap_or_default()
+}
+
+/// The part of the quota that the other prefixes leave to `prefix`.
+fn room(context: &Context, prefix: &str) -> Option<u64> {
     let levels =
         context.members().filter_map(|it| context.so_far(it).last()?.levels.get(&Stock::Quota));
     let quota = levels.min_by_key(|level| level.limit)?;
-    let rows = context.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
-    let own = rows.filter(|(it, ..)| prefix.starts_with(it) || it.starts_with(prefix));
-    let held = own.map(|(_, live, old)| live + old).max().unwrap_or(0);
-    let bytes = SHARE_OF_ROOM.of((quota.limit + held).saturating_sub(quota.value).min(quota.limit));
-    Some(match bytes {
-        10_000_000.. => format!("{}MB", bytes / 1_000_000),
-        _ => format!("{}kB", (bytes / 1_000).max(1)),
-    })
+    let (live, old) = stored(context, prefix);
+    Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
 }
 
-/// The words of the command for the culprits of `suspect`, if there is a safe one.
+/// Estimates the most that the grace of `prefix` can add. All live keys count, because a writer
+/// that has only created keys so far may be in its first round of rewriting them.
+fn largest_grace(context: &Context, prefix: &str, sum: &Slice) -> u64 {
+    let (live, _) = stored(context, prefix);
+
+    // A single key can be much smaller than the prefix that contains the key.
+    let key = sum.keys.iter().find(|row| row.what == prefix);
+    let mean_put = key.and_then(|row| row.tally.bytes_written.checked_div(row.tally.commits));
+    let limited = mean_put.map_or(live, |put| put.min(live));
+    limited.saturating_mul(GRACE_FACTOR)
+}
+
+fn round_size(bytes: u64) -> String {
+    match bytes {
+        10_000_000.. => format!("{}MB", bytes / 1_000_000),
+        _ => format!("{}kB", (bytes / 1_000).max(1)),
+    }
+}
+
+/// The command for the culprits of `suspect`, if there is a safe one.
 pub fn command(
     context: &Context,
     suspect: &Suspect,
     target: Target,
     sum: &Slice,
-) -> Option<Vec<String>> {
+) -> Option<Containment> {
     let (prefix, rate) = match target.narrowed(sum) {
         Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
         Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
@@ -86,7 +110,13 @@ pub fn command(
     if context.etcd().is_some() || limits(context).iter().any(|limit| limit.prefix == prefix) {
         return None;
     }
-    let mut flags = vec![format!("--bytes={}", allowance(context, prefix)?)];
+
+    let room = room(context, prefix)?;
+    let allowance = SHARE_OF_ROOM.of(room);
+    let grace = largest_grace(context, prefix, sum);
+    let excessive_grace = (grace > room - allowance).then_some(grace);
+
+    let mut flags = vec![format!("--bytes={}", round_size(allowance))];
     flags.extend(rate);
     flags.extend(context.endpoint().map(|url| format!("--endpoints={url}")));
     // JSON cannot hold other bytes, and no argument can hold a zero.
@@ -97,14 +127,22 @@ pub fn command(
     } else {
         words.extend([prefix].into_iter().chain(flags));
     }
-    Some(words)
+    Some(Containment { words, excessive_grace })
 }
 
-/// The step of the advice that runs the command with these `words`.
-pub fn step(words: &[String]) -> String {
+/// The step of the advice that sets this limit.
+pub fn step(Containment { words, excessive_grace }: &Containment) -> String {
     let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
+    let step = format!(
+        "Until that writer is corrected, contain it with `{command}`. Puts beyond that limit and \
+         its grace fail. Other keys stay unlimited."
+    );
+
+    let Some(grace) = excessive_grace.map(size) else { return step };
     format!(
-        "Until that writer is corrected, contain it with `{command}`. Puts beyond that limit fail."
+        "{step} The grace allows a few more updates of each key, which could add {grace} and fill \
+         the quota. So if that writer updates existing keys, stop the writer or raise the quota by \
+         that much."
     )
 }
 

@@ -72,6 +72,15 @@ impl Occurrence {
     }
 }
 
+/// A `laconic limit` for a writer.
+#[derive(Clone, Debug)]
+pub struct Containment {
+    /// The words of the command.
+    pub words: Vec<String>,
+    /// The bytes that the limit's grace could add, if the quota has no room for them.
+    pub excessive_grace: Option<u64>,
+}
+
 /// Something that may have hurt clients.
 #[derive(Clone, Debug)]
 pub struct Suspect {
@@ -91,8 +100,8 @@ pub struct Suspect {
     pub harm: String,
     /// What to do.
     pub advice: Advice,
-    /// The words of the command that would contain its culprit.
-    pub containment: Option<Vec<String>>,
+    /// The limit that would contain its culprit.
+    pub containment: Option<Containment>,
     /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
     pub severity: Option<Severity>,
     /// Whether it is normal for this cluster. It is then a note, unless it has hurt clients.

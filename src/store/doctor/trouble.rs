@@ -156,7 +156,8 @@ impl Trouble {
         };
         let is_over = !is_ongoing && !is_suffered;
         let advice = advice(group, is_over);
-        let containment = told(group).find_map(|suspect| suspect.containment.clone());
+        let containment = told(group).find_map(|suspect| suspect.containment.as_ref());
+        let containment = containment.map(|limit| limit.words.clone());
         Trouble {
             kind,
             headline: match culprit.names() {

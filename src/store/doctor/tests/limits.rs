@@ -73,6 +73,26 @@ fn the_forecast_blames_the_prefix_that_no_limit_holds() {
 }
 
 #[test]
+fn the_advice_warns_if_the_quota_has_no_room_for_the_grace() {
+    let advice = |mut world: World, live_mb: u64, old_mb: u64| {
+        let (live, old) = (live_mb * 1_000_000, old_mb * 1_000_000);
+        let prefixes = vec![("/jobs/".to_owned(), live, old)];
+        let storage = Storage { live, old, prefixes, ..Storage::default() };
+        world.evidence.members[0].state.storage = Some(storage);
+        world.trouble().advice
+    };
+    assert!(advice(filling(), 30, 20).contains("could add 210 MB"));
+    // This writer may be in its first round over many keys.
+    assert!(advice(filling(), 50, 0).contains("could add 350 MB"));
+
+    let small_prefix = advice(filling(), 5, 0);
+    let small_key = advice(rewriting("/jobs/1", false), 30, 20);
+    for advice in [small_prefix, small_key] {
+        assert!(advice.ends_with("Other keys stay unlimited."), "{advice}");
+    }
+}
+
+#[test]
 fn a_name_that_needs_quotes_gets_them() {
     let advice = |key| rewriting(key, false).trouble().advice;
     assert!(advice("my job's").contains(r"`laconic limit 'my job'\''s' --bytes=25MB --writes=1`"));
