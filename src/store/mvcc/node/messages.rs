@@ -146,6 +146,7 @@ impl Node {
     /// The connection to `member` is open again. Frames may have been lost.
     pub fn on_connected(&mut self, now: Micros, member: Member) {
         self.now = now;
+        self.liveness.on_connected(member);
         self.timers.forget_rounds(MemberSet::only(member));
         self.leadership.spares.forget_round(member);
         self.ask_again(member);
@@ -162,12 +163,27 @@ impl Node {
         self.drive(|raft, out| raft.on_unreachable(now, member, out));
     }
 
-    /// The machine of `member` has refused a new connection. If that member leads, this starts an
-    /// election as soon as no read lease forbids it (rule R91). Call this once for each outage.
+    /// The machine of `member` has refused a new connection. Call this once for each outage.
     pub fn on_refused(&mut self, now: Micros, member: Member) {
         self.now = now;
-        let leased_until = self.leased_until;
-        self.drive(|raft, out| raft.on_refused(now, member, leased_until, out));
+        self.liveness.on_refused(member);
+        self.replace_if_ended(member);
+    }
+
+    /// A connection has begun to carry the frames of `member`, or the last such one has closed.
+    pub fn on_incoming(&mut self, now: Micros, member: Member, is_open: bool) {
+        self.now = now;
+        self.liveness.on_incoming(member, is_open);
+        self.replace_if_ended(member);
+    }
+
+    /// If `member` leads and its process seems to have ended, this starts an election as soon as no
+    /// read lease forbids it (rule R91).
+    fn replace_if_ended(&mut self, member: Member) {
+        if self.liveness.has_ended(member) {
+            let Node { now, leased_until, .. } = *self;
+            self.drive(|raft, out| raft.on_refused(now, member, leased_until, out));
+        }
     }
 
     /// A large frame from `member` is still arriving. Call this every [`Node::BYTES_NOTICE`] while

@@ -64,8 +64,8 @@ use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announced, Applier, Leadership, LogWriter, Measures, Outbox, Pace, Refill, Repairs, Requests,
-    Saver, Scrub, Subscription, Transfers,
+    Announced, Applier, Leadership, Liveness, LogWriter, Measures, Outbox, Pace, Refill, Repairs,
+    Requests, Saver, Scrub, Subscription, Transfers,
 };
 
 /// One member of the store.
@@ -98,6 +98,7 @@ pub struct Node {
     last_gap: Micros,
     /// Until when a leader's read lease may rely on this member's promises (rule R91).
     leased_until: Micros,
+    liveness: Liveness,
     announced: Option<Announced>,
     placement: Placement,
     timers: Timers,
@@ -161,6 +162,7 @@ impl Node {
             leadership: Leadership::default(),
             last_gap: Micros(0),
             leased_until,
+            liveness: Liveness::default(),
             announced: None,
             placement: Placement::default(),
             timers: Timers::default(),

@@ -1,0 +1,35 @@
+//! What the connections say about the other members' processes (rule R91).
+
+use laconic_raft::{Member, MemberSet};
+
+/// A process has probably ended if its machine refuses this member's calls, and the connection on
+/// which its frames arrived has closed. Either sign alone also comes from a proxy or a firewall.
+#[derive(Debug, Default)]
+pub struct Liveness {
+    /// The members that have refused a call since the last one that they took.
+    refusing: MemberSet,
+    /// The members whose frames can arrive.
+    sending: MemberSet,
+}
+
+impl Liveness {
+    pub fn on_refused(&mut self, member: Member) {
+        self.refusing.insert(member);
+    }
+
+    pub fn on_connected(&mut self, member: Member) {
+        self.refusing.remove(member);
+    }
+
+    pub fn on_incoming(&mut self, member: Member, is_open: bool) {
+        if is_open {
+            self.sending.insert(member);
+        } else {
+            self.sending.remove(member);
+        }
+    }
+
+    pub fn has_ended(&self, member: Member) -> bool {
+        self.refusing.contains(member) && !self.sending.contains(member)
+    }
+}
