@@ -9,7 +9,7 @@ use std::thread;
 
 use laconic_util::lock::lock;
 use laconic_util::private::FILE_MODE;
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+use rustix::fs::{FallocateFlags, fallocate};
 
 use super::blocks::{self, Blocks, Uncached, is_refusal};
 use super::error::{StoreError, is_damage};
@@ -369,6 +369,8 @@ impl Files for Folder {
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
         SYNCS.fetch_add(1, Ordering::Relaxed);
+        // On macOS, `fsync` leaves the data in the drive's cache. Both syncs of std use
+        // `F_FULLFSYNC` there, which flushes that cache too.
         self.file(name)?.sync_data()
     }
 
@@ -426,8 +428,9 @@ impl Files for Folder {
 
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {
         self.sync(name)?;
-        // It is only advice.
-        let _ = fadvise(self.file(name)?, 0, None, Advice::DontNeed);
+        // It is only advice, and macOS takes none.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(self.file(name)?, 0, None, rustix::fs::Advice::DontNeed);
         match self.read(name) {
             Err(error) if is_damage(&error) => blocks::read_each(&self.path.join(name)),
             read => Ok(Pages { content: read?, unreadable: Vec::new() }),
@@ -435,8 +438,9 @@ impl Files for Folder {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_refusal_to_reserve_space_is_no_error() {
-    // Every file system refuses a length of 0.
+    // Linux refuses a length of 0 on every file system.
     assert!(!reserve(&tempfile::tempfile().unwrap(), 0).unwrap());
 }

@@ -1,13 +1,12 @@
 //! A folder for several threads, which read parts of its files while others are written.
 
 use std::fs::{File, Metadata};
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use rustix::io::{ReadWriteFlags, preadv2};
 use rustix::process::{Resource, getrlimit};
 
 use super::blocks::Uncached;
@@ -114,9 +113,18 @@ impl ReadAt for File {
         counted(|| self.read_exact_at(buffer, at))
     }
 
+    #[cfg(target_os = "linux")]
     fn read_cached(&self, at: u64, buffer: &mut [u8]) -> bool {
+        use rustix::io::{ReadWriteFlags, preadv2};
+
         let length = buffer.len();
-        preadv2(self, &mut [IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT) == Ok(length)
+        preadv2(self, &mut [io::IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT) == Ok(length)
+    }
+
+    /// Only Linux has a read that never waits.
+    #[cfg(not(target_os = "linux"))]
+    fn read_cached(&self, _: u64, _: &mut [u8]) -> bool {
+        false
     }
 
     fn stamp(&self) -> Option<Stamp> {

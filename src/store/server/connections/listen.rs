@@ -10,8 +10,6 @@ use std::time::Duration;
 use laconic_common::tls::der;
 use laconic_common::{Failure, Url, VISIT};
 use laconic_history::RequestError;
-use nix::sys::socket::setsockopt;
-use nix::{libc, setsockopt_impl, sockopt_impl};
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -38,11 +36,6 @@ const TOO_MANY: &str = "too many connections";
 const MAX_LOGGED: usize = 1_000;
 /// How many of them the history gets in a second.
 const MAX_REMEMBERED: usize = 16;
-/// The kernel would take megabytes that it cannot send yet. For that long, a client on a slow link
-/// would look as if it had stopped reading. This limit does not count the bytes that are under way.
-const MAX_UNSENT_BYTES: u32 = 128 << 10;
-
-sockopt_impl!(UnsentLimit, SetOnly, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, u32);
 
 /// A connection, with or without TLS.
 pub type Connection = Box<dyn Stream>;
@@ -123,6 +116,20 @@ pub fn tune(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, Duration::from_secs(30))?;
     Ok(sockopt::set_tcp_keepintvl(stream, Duration::from_secs(5))?)
+}
+
+/// The kernel would take megabytes that it cannot send yet. For that long, a client on a slow link
+/// would look as if it had stopped reading. This limit does not count the bytes that are under way.
+#[cfg(target_os = "linux")]
+fn limit_unsent_bytes(stream: &TcpStream) {
+    use nix::sys::socket::setsockopt;
+    use nix::{libc, setsockopt_impl, sockopt_impl};
+
+    const MAX_UNSENT_BYTES: u32 = 128 << 10;
+    sockopt_impl!(UnsentLimit, SetOnly, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, u32);
+
+    // An emulator may lack this option, and the connection works without it.
+    let _ = setsockopt(stream, UnsentLimit, &MAX_UNSENT_BYTES);
 }
 
 /// Serves one accepted connection.
@@ -306,8 +313,8 @@ async fn secure(
 ) -> Option<(Connection, Option<CertificateDer<'static>>)> {
     tune(&stream).ok()?;
     if is_for_clients {
-        // An emulator may lack this option, and the connection works without it.
-        let _ = setsockopt(&stream, UnsentLimit, &MAX_UNSENT_BYTES);
+        #[cfg(target_os = "linux")]
+        limit_unsent_bytes(&stream);
     }
 
     let mut first = [0];

@@ -17,6 +17,12 @@ pub fn raise_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     // If this is not allowed, the old limit counts.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+
+    // macOS begins with 256 files. Some versions refuse their own maximum, which is "unlimited".
+    const MACOS_OPEN_MAX: u64 = 10_240;
+    if cfg!(target_os = "macos") && limit() < MACOS_OPEN_MAX {
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: Some(MACOS_OPEN_MAX), maximum });
+    }
 }
 
 fn limit() -> u64 {

@@ -9,4 +9,5 @@ pub mod holdings;
 pub mod kernel;
 pub mod lease_ages;
 pub mod meters;
+#[cfg_attr(not(target_os = "linux"), path = "tcp_elsewhere.rs")]
 pub mod tcp;
