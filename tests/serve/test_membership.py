@@ -8,7 +8,8 @@ import signal
 import pytest
 
 from budget import observed
-from members import Lab, Member, assert_same_keys, initial_cluster, leader_first, until
+from members import Lab, Member, assert_same_keys, found, initial_cluster, leader_first, stop, until
+from network import Network
 from rpc import fails
 
 
@@ -173,3 +174,18 @@ def test_budget_explains_the_messages_of_a_learner(lab: Lab) -> None:
             leader.client.put(b"a")
     buys = {row["purpose"]: row["buys"] for row in report["trade_offs"]}
     assert "learner" in buys["catching up"]
+
+
+def test_r83_a_plain_list_at_a_follower_has_a_member_that_was_just_added(lab: Lab) -> None:
+    network = Network(lab)
+    leader, *followers = found(network.members)
+    network.spread(0.04)
+    for follower in followers:
+        added = leader.client.call("MemberAdd", peerURLs=["http://127.0.0.1:1"], isLearner=True)
+        assert added.member in follower.client.call("MemberList").members
+        leader.client.call("MemberRemove", ID=added.member.ID)
+        assert added.member not in follower.client.call("MemberList").members
+
+    # The list needs no quorum.
+    stop(leader, followers[0])
+    assert len(followers[1].client.call("MemberList").members) == 3

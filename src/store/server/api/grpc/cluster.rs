@@ -78,6 +78,10 @@ pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<Membe
 pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersResponse, Error> {
     if request.linearizable {
         api.admission.linearizable().await?;
+    } else {
+        // Scripts list the members right after a change, and a follower outside the quorum gets
+        // that entry late (rule R83).
+        api.node.catch_up_if_behind().await;
     }
     Ok(members(&api))
 }
