@@ -12,7 +12,7 @@ use hyper::header::CONTENT_TYPE;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, StatusCode};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use laconic_common::tls::der;
 use laconic_history::{ErrorKind, Operation, RequestError, Stock};
 use laconic_mvcc::Error;
@@ -31,9 +31,11 @@ use super::grpc::{self, Call, Client, Method, Route};
 use super::{evidence, pages};
 use crate::connections::authority;
 use crate::connections::cork::Corked;
+use crate::connections::keep_alive::KeepAlive;
 use crate::connections::listen::{
     Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
 };
+use crate::connections::room::IdleConnections;
 use crate::member::contact::Standing;
 use crate::member::view::View;
 use crate::security::guests::{Counted, Protocol};
@@ -81,6 +83,7 @@ enum Leaving {
 pub struct ClientService {
     api: Arc<Api>,
     kind: PortKind,
+    idle: Arc<IdleConnections>,
     /// By this time a member that has just started should know a leader.
     elected_by: Instant,
 }
@@ -102,8 +105,13 @@ struct Session {
 
 impl ClientService {
     /// What to run for each connection on a port of this `kind`.
-    pub fn for_port(api: Arc<Api>, kind: PortKind, elected_by: Instant) -> Serve {
-        let service = ClientService { api, kind, elected_by };
+    pub fn for_port(
+        api: Arc<Api>,
+        kind: PortKind,
+        idle: Arc<IdleConnections>,
+        elected_by: Instant,
+    ) -> Serve {
+        let service = ClientService { api, kind, idle, elected_by };
         Arc::new(move |connection, info| Box::pin(service.clone().serve(connection, info)))
     }
 
@@ -204,17 +212,37 @@ async fn until_closed(mut stream: impl AsyncRead + Unpin) -> io::Result<()> {
 
 impl Session {
     async fn serve_http1(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {
-        let service = service_fn(|request| self.clone().answer(request));
+        let keep_alive = KeepAlive::new();
+        let service = service_fn(|request| {
+            let serving = keep_alive.on_request();
+            let answer = self.clone().answer(request);
+            async move {
+                let Ok(mut answer) = answer.await;
+                answer.body_mut().keep(serving);
+                Ok::<_, Infallible>(answer)
+            }
+        });
         let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new());
+        builder.header_read_timeout(None);
         // Otherwise hyper may copy a whole answer into a buffer that no room counts.
         builder.writev(true);
-        let mut served = pin!(builder.serve_connection(TokioIo::new(stream), service));
-        if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
-            return result.map_err(io::Error::other);
+
+        let serve = async {
+            let stream = TokioIo::new(keep_alive.observe(stream));
+            let mut served = pin!(builder.serve_connection(stream, service));
+            if let Some(result) = self.leave.run_until_cancelled(&mut served).await {
+                return result;
+            }
+            served.as_mut().graceful_shutdown();
+            served.await
+        };
+        tokio::select! {
+            biased;
+            result = serve => result.map_err(io::Error::other),
+            () = keep_alive.until_overdue(&self.service.idle, &self.leave) => {
+                Err(io::Error::other("the headers of a request have not arrived in time"))
+            }
         }
-        served.as_mut().graceful_shutdown();
-        served.await.map_err(io::Error::other)
     }
 
     async fn serve_http2(self: &Arc<Self>, stream: impl Stream) -> io::Result<()> {

@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
+use super::room::Room;
 use crate::flags::Flags;
 use crate::security::tls::Tls;
 use crate::tasks::{self, BoxFuture, locked};
@@ -227,11 +228,11 @@ fn resolve(url: &Url) -> io::Result<SocketAddr> {
 impl Port {
     /// Runs `serve` for each connection, with at most as many at a time as `room` allows. A few
     /// more may be short visits.
-    pub async fn accept(self, room: Arc<Semaphore>, serve: Serve) {
+    pub async fn accept(self, room: Arc<Room>, serve: Serve) {
         static SPARE: Semaphore = Semaphore::const_new(SPARE_CONNECTIONS);
         loop {
             let (stream, from) = self.next().await;
-            let Ok(permit) = room.clone().try_acquire_owned() else {
+            let Some(permit) = room.enter().await else {
                 match SPARE.try_acquire() {
                     Ok(spare) => drop(tasks::spawn(visit(
                         stream,

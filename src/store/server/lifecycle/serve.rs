@@ -20,7 +20,6 @@ use laconic_util::supervision::Notice;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::bootstrap::{self, Opened};
@@ -30,6 +29,7 @@ use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
 use crate::connections::listen::{self, Port};
+use crate::connections::room::Room;
 use crate::driver::compactor::Retention;
 use crate::driver::waiting::Waiting;
 use crate::driver::{Driver, Exit, Wiring};
@@ -233,7 +233,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         telemetry.profiler.record(Event::Damage { words: repair });
     }
 
-    let room = Arc::new(Semaphore::new(OTHER_CONNECTIONS));
+    let room = Room::new(OTHER_CONNECTIONS);
     for port in peer_ports {
         tasks::spawn(port.accept(room.clone(), peers.service()));
     }
@@ -319,12 +319,12 @@ impl ClientPorts {
         elected_by: Instant,
         threads: &Runtime,
     ) -> impl Future<Output = ()> + use<> {
-        let service = |kind| ClientService::for_port(api.clone(), kind, elected_by);
+        let service = |kind, idle| ClientService::for_port(api.clone(), kind, idle, elected_by);
         let own = api.node.clone();
         tasks::spawn_on(threads, async move { own.inbox.ring_for_clients().await });
-        let room = Arc::new(Semaphore::new(max));
+        let room = Room::new(max);
         for port in self.clients {
-            let accept = port.accept(room.clone(), service(PortKind::Clients));
+            let accept = port.accept(room.clone(), service(PortKind::Clients, room.idle.clone()));
             let stopping = api.stopping.clone();
             tasks::spawn_on(threads, async move {
                 // The drain takes all room, so one more accept would report too many connections.
@@ -337,12 +337,11 @@ impl ClientPorts {
         }
         let each = OTHER_CONNECTIONS / self.metrics.len().max(1);
         for port in self.metrics {
-            tasks::spawn_on(threads, port.accept_newest(each, service(PortKind::Metrics)));
+            // This port closes its oldest connection, whether that is idle or not.
+            let service = service(PortKind::Metrics, Arc::default());
+            tasks::spawn_on(threads, port.accept_newest(each, service));
         }
-        async move {
-            // Each connection holds one permit.
-            let _all = room.acquire_many(max as u32).await;
-        }
+        async move { room.until_empty().await }
     }
 }
 

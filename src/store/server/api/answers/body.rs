@@ -13,6 +13,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::outlet::{Next, Outlet, Parcel, Queued};
+use crate::connections::keep_alive::Serving;
 use crate::security::guests::{GuestCall, Unsent};
 
 pub type Answer = hyper::Response<AnswerBody>;
@@ -39,7 +40,7 @@ impl Outflow {
     }
 
     pub const fn into_body(self, ending: Ending) -> AnswerBody {
-        AnswerBody { source: Source::Outlet(self, ending), guest: None }
+        AnswerBody { source: Source::Outlet(self, ending), guest: None, serving: None }
     }
 }
 
@@ -52,6 +53,7 @@ impl Drop for Outflow {
 pub struct AnswerBody {
     source: Source,
     guest: Option<Arc<GuestCall>>,
+    serving: Option<Serving>,
 }
 
 enum Source {
@@ -62,7 +64,7 @@ enum Source {
 
 impl From<Body> for AnswerBody {
     fn from(body: Body) -> AnswerBody {
-        AnswerBody { source: Source::Plain(body), guest: None }
+        AnswerBody { source: Source::Plain(body), guest: None, serving: None }
     }
 }
 
@@ -77,6 +79,11 @@ impl AnswerBody {
     /// Keeps a call without a user open, and counts its bytes, until the client has them.
     pub fn count_for(&mut self, guest: Arc<GuestCall>) {
         self.guest = Some(guest);
+    }
+
+    /// Keeps a connection of HTTP/1 from counting as idle until it has taken this whole body.
+    pub fn keep(&mut self, serving: Serving) {
+        self.serving = Some(serving);
     }
 
     fn chunk(&self, parcel: Parcel, origin: Option<Origin>) -> Chunk {
