@@ -22,7 +22,9 @@ class Authority:
     def issue(self, name: str, host: str | None) -> tuple[Path, Path]:
         cert, key = self.lab.folder / f"{name}.cert", self.lab.folder / f"{name}.key"
         request = [*REQUEST, "-subj", "/CN=member", "-addext", "basicConstraints=CA:FALSE"]
-        request += ["-addext", f"subjectAltName=IP:{host}"] if host else []
+        if host:
+            kind = "DNS" if host[0].isalpha() else "IP"
+            request += ["-addext", f"subjectAltName={kind}:{host}"]
         run(*request, "-CA", self.ca, "-CAkey", self.ca_key, "-out", cert, "-keyout", key)
         return cert, key
 

@@ -36,6 +36,8 @@ class Network:
         self.cut: set[tuple[Member, Member]] = set()
         """The senders and receivers between which no packet passes."""
         self.devices: list[int] = []
+        self.entries: dict[Member, list[str]] = {}
+        """The words that run a command in each member's namespace."""
         self.members = [self.attach(lab, rank) for rank in range(3)]
         self.stopped = threading.Event()
         router = threading.Thread(target=self.route)
@@ -63,8 +65,15 @@ class Network:
         lab.cleanup.callback(run, "ip", "link", "delete", f"member{rank}")
         run(*enter, "ip", "-batch", "-", input=inside)
         member = Member(lab, self.store, host)
+        self.entries[member] = enter
         member.command = [*enter, *member.command, *["--allow-plaintext"] * (self.store != "etcd")]
         return member
+
+    def filter(self, member: Member, hook: str, rule: str) -> None:
+        """Applies an nftables `rule` to the member's `input` from its peers, or its `output`."""
+        device = "iifname" if hook == "input" else "oifname"
+        chain = f"type filter hook {hook} priority 0; {device} peers {rule};"
+        run(*self.entries[member], "nft", f"table ip wall {{ chain {hook} {{ {chain} }}; }}")
 
     def spread(self, round_trip: float) -> None:
         """Gives all links this round trip, in seconds."""

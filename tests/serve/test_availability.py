@@ -12,7 +12,8 @@ from aetcd.rpc import rpc_pb2
 
 import http2
 from load import Load, balanced
-from members import Lab, Member, Store, etcdctl, leader_first, page, run, until
+from members import Lab, Member, Store, etcdctl, found, leader_first, page, run, until
+from network import Network, links
 from rpc import ALL, PATIENCE, Watch, fails
 
 HANDLED = "grpc_server_handled_total"
@@ -113,10 +114,12 @@ def test_removed_member_sends_its_clients_away_before_it_exits(lab: Lab) -> None
 
 
 def test_clients_avoid_a_member_that_is_not_ready_but_can_back_it_up(lab: Lab) -> None:
-    *_, lonely = members = lab.cluster("--election-timeout=1000")
+    network = Network(lab)
+    *others, lonely = members = found(network.members, "--election-timeout=1000")
     lonely.process.kill()
-    # The others cannot reach it there, so it never learns of a leader.
-    lonely.start(f"--listen-peer-urls={Member(lab).peer_url}")
+    # Its clients reach it, but it never learns of a leader.
+    network.cut = links(lonely, *others)
+    lonely.start()
     assert until(lambda: lonely.client.call("Status")).errors == ["etcdserver: no leader"]
     lonely.etcdctl("snapshot", "save", lab.folder / "backup")
     with fails("UNAVAILABLE", ""):

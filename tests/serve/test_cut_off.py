@@ -72,6 +72,32 @@ def test_r72_follower_with_a_cut_link_sends_its_clients_elsewhere(lab: Lab, dire
     assert len(plain.through(until(lambda: cut.client.put(b"a", b"healed")))) == 13
 
 
+def test_r72_follower_behind_a_rejecting_firewall_sends_its_clients_elsewhere(lab: Lab) -> None:
+    network = Network(lab)
+    leader, other, cut = found(network.members, CHEAP)
+    root = enable(leader.client)
+    token = log_in(cut.client, "root").token
+    refusals = cut.process.log().count("Connection refused")
+    reject = "tcp flags & rst == 0 reject with tcp reset"
+    network.filter(cut, "input", reject)
+    for member in leader, other:
+        network.filter(member, "input", f"ip saddr {cut.address.partition(':')[0]} {reject}")
+    root.call("UserChangePassword", name="root", password="new")
+
+    # Both other members must have refused a call.
+    until(lambda: cut.process.log().count("Connection refused") >= 2 + refusals)
+    cut.process.wait_for("sends its clients elsewhere")
+    for _ in range(3):
+        with fails("UNAVAILABLE", ""):
+            lab.connect(cut.address).using(token).put(b"a", timeout=2)
+
+    # The refusals make it no last survivor, so the old password gets no backup (rule R71).
+    with fails(*CUT_OFF):
+        log_in(lab.connect(cut.address), "root")
+    with fails(*CUT_OFF):
+        next(lab.connect(cut.address).using(token).method("Snapshot")(iter([{}])))
+
+
 def test_r71_deleted_user_can_do_nothing_at_a_member_that_lags_or_is_cut_off(lab: Lab) -> None:
     network = Network(lab)
     leader, other, behind = found(network.members, CHEAP)

@@ -1,8 +1,6 @@
 """Slow and silent links, and stalled disks. `src/store/sim/conditions.rs` checks their delays."""
 
-import contextlib
 import os
-import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -18,6 +16,7 @@ from members import (
     until,
 )
 from network import Network
+from proxy import Proxy
 
 
 def test_large_puts_on_slow_links_are_sent_once(lab: Lab) -> None:
@@ -34,37 +33,9 @@ def test_large_puts_on_slow_links_are_sent_once(lab: Lab) -> None:
     assert leader.client.call("Status").raftTerm == term
 
 
-class Proxy:
-    """Forwards connections. Those that are open can go silent, while the kernel acknowledges."""
-
-    def __init__(self, lab: Lab, member: Member) -> None:
-        self.lab, self.port, self.generation = lab, member.port + 1, 0
-        self.listener = lab.cleanup.enter_context(socket.create_server(("127.0.0.1", 0)))
-        member.peer_url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
-        member.command.append(f"--initial-advertise-peer-urls={member.peer_url}")
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self) -> None:
-        for _ in range(1_000):
-            with contextlib.suppress(OSError), contextlib.ExitStack() as opened:
-                near = opened.enter_context(self.listener.accept()[0])
-                far = opened.enter_context(socket.create_connection(("127.0.0.1", self.port)))
-                self.lab.cleanup.push(opened.pop_all())
-                for ends in (near, far), (far, near):
-                    threading.Thread(target=self.copy, args=ends, daemon=True).start()
-
-    def copy(self, source: socket.socket, sink: socket.socket) -> None:
-        born = self.generation
-        with contextlib.suppress(OSError):
-            while (data := source.recv(65_536)) and born == self.generation:
-                sink.sendall(data)
-            if born == self.generation:
-                sink.shutdown(socket.SHUT_RDWR)
-
-
 def test_connections_that_go_silent_behind_a_proxy_are_replaced(lab: Lab) -> None:
     members = [Member(lab) for _ in range(3)]
-    proxies = [Proxy(lab, member) for member in members]
+    proxies = [Proxy(member) for member in members]
     leader, *_ = found(members)
     for proxy in proxies:
         proxy.generation += 1

@@ -22,10 +22,12 @@ from members import (
     found,
     initial_cluster,
     leader_first,
+    move_leader,
     run,
     stop,
     until,
 )
+from names import CLOSED, NameServer, give_name, use_name_servers
 from rpc import Client, fails, put
 from snapshots import save
 from users import CHEAP, add_user, enable, log_in, prefix
@@ -36,6 +38,8 @@ RELEASES_WITH_USERS = RELEASES[1:]
 LAST_FLAT = "55edc3c"
 """0.3.0, the last release that keeps its files directly in the data folder."""
 FLAT_RELEASES = RELEASES[: EARLIER.index(LAST_FLAT) + 1]
+LAST_WITHOUT_CALLBACKS = "d9ea5af"
+"""0.5.0."""
 
 
 def program_of(release: str) -> str:
@@ -92,6 +96,22 @@ def test_rolling_upgrade_under_load_loses_no_write(
     if catch_up == "snapshot":
         assert all("received a snapshot" in member.process.log() for member in members)
     print(f"{len(load.written)} writes were acknowledged, and {len(load.failures)} calls failed")
+
+
+@pytest.mark.extended
+def test_r95_member_that_cannot_call_out_serves_beside_one_without_callbacks(lab: Lab) -> None:
+    server = NameServer(lab, "127.0.0.1")
+    blind, new, old = members = [Member(lab) for _ in range(3)]
+    old.command[0] = program_of(LAST_WITHOUT_CALLBACKS)
+    move_leader(found([give_name(member, server.address) for member in members]), new)
+
+    use_name_servers(blind, CLOSED)
+    blind.restart()
+    assert_same_keys(members)
+    until(lambda: blind.metric("etcd_network_peer_sent_failures_total", f"{old.id():x}") >= 6)
+    assert f"member {new.name} has called back" in blind.process.log()
+    assert f"member {old.name} has called back" not in blind.process.log()
+    assert "rejected a connection" not in old.process.log()
 
 
 @pytest.mark.parametrize("release", RELEASES_WITH_USERS)

@@ -1,6 +1,7 @@
 //! What the server shares with the programs that call a cluster, or read its backups.
 
 pub mod failure;
+pub mod net;
 pub mod tls;
 pub mod unpacking;
 pub mod url;

@@ -5,13 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_common::{Url, VISIT};
+use laconic_common::{Url, VISIT, net};
 use laconic_history::time_of_day;
 use laconic_raft::Micros;
 use laconic_util::http_client;
 use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::UnixTime;
 use tokio_rustls::rustls::{self, CertificateError};
@@ -83,7 +82,7 @@ async fn open_with(
     url: &Url,
     connector: Option<TlsConnector>,
 ) -> Result<Sender, Error> {
-    let mut stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    let mut stream = net::connect(&url.host, url.port).await?;
     stream.set_nodelay(true)?;
     stream.write_all(first).await?;
     match connector.filter(|_| url.is_tls) {
@@ -101,7 +100,7 @@ pub async fn fetch_page(
     connector: Option<TlsConnector>,
     path: &str,
 ) -> Result<String, Error> {
-    let stream = TcpStream::connect((url.host.as_str(), url.port)).await?;
+    let stream = net::connect(&url.host, url.port).await?;
     let mut stream: Box<dyn Stream> = match connector.filter(|_| url.is_tls) {
         Some(connector) => {
             let mut config = rustls::ClientConfig::clone(connector.config());

@@ -164,10 +164,7 @@ fn wake_streams(
 
 fn log_new_standing(old: Standing, new: Standing, node: &Node) {
     match (old, new) {
-        (
-            Standing::InContact | Standing::Refused | Standing::LastSurvivor,
-            Standing::CannotServe,
-        ) => {
+        (Standing::InContact | Standing::LastSurvivor, Standing::CannotServe) => {
             let cause = if node.is_left_behind() {
                 "this member cannot store what the others commit"
             } else {

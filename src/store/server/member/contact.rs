@@ -1,6 +1,6 @@
 //! Decides whether this member can serve, and whether the others still can (rule R72).
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_mvcc::node::Node;
 use laconic_raft::{Member, MemberSet, Micros, Term};
@@ -24,9 +24,6 @@ pub enum Standing {
     /// It cannot serve, and sends its clients away. Either it has had no leader that answers for
     /// longer than that, or its disk has failed and the others commit without it.
     CannotServe,
-    /// It has no leader, and the machines of a majority refuse its connections. Those members are
-    /// probably down, but a firewall in front of members that serve looks the same.
-    Refused,
     /// It has no leader, and knows that the other members have none either.
     LastSurvivor,
 }
@@ -38,8 +35,6 @@ pub struct Signs {
     heard_at: AtomicU64,
     /// When it last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
-    /// Whether its machine, or a firewall, has refused the last call.
-    is_down: AtomicBool,
 }
 
 impl Signs {
@@ -49,14 +44,6 @@ impl Signs {
 
     pub fn on_receipt(&self, now: Micros) {
         self.receipt_at.store(now.0, Ordering::Relaxed);
-    }
-
-    pub fn set_down(&self, is_down: bool) {
-        self.is_down.store(is_down, Ordering::Relaxed);
-    }
-
-    pub fn is_down(&self) -> bool {
-        self.is_down.load(Ordering::Relaxed)
     }
 }
 
@@ -143,16 +130,12 @@ impl Contact {
             self.is_declared_survivor = false;
         }
 
-        let without_quorum = if self.is_declared_survivor {
-            Some(Standing::LastSurvivor)
-        } else {
-            standing_without_quorum(node, links, connected)
-        };
-        if let Some(standing) = without_quorum.filter(|_| leader.is_none()) {
+        let is_survivor = self.is_declared_survivor || lacks_only_partner(node, connected);
+        if is_survivor && leader.is_none() {
             // When the others return, they get the full time for an election.
             self.good_at = now;
             self.is_overdue = false;
-            return standing;
+            return Standing::LastSurvivor;
         }
 
         self.is_overdue = !leads && now.since(self.good_at) >= limit(node);
@@ -197,22 +180,11 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
     voters.iter().map(heard_at).filter(is_of_majority).max().unwrap_or(now)
 }
 
-/// The standing of a member that reaches no majority, and has a sign that the other voters have no
-/// leader. Silence is no such sign: they may be serving behind a broken link.
-fn standing_without_quorum(
-    node: &Node,
-    links: &impl Links,
-    connected: MemberSet,
-) -> Option<Standing> {
+/// Whether this member is one of two voters, and lacks the other, which can do nothing alone. With
+/// more voters, neither silence nor refusals show that the others have no leader: they may be
+/// serving behind a broken link or a firewall.
+fn lacks_only_partner(node: &Node, connected: MemberSet) -> bool {
     let voters = node.raft().configuration().voters;
-    let missing = voters.without(connected);
-    let lacks_quorum = !missing.is_empty() && 2 * missing.len() >= voters.len();
-    if !lacks_quorum {
-        return None;
-    }
-    // One of two voters can do nothing without the other.
-    if voters.len() == 2 && voters.contains(node.raft().member()) {
-        return Some(Standing::LastSurvivor);
-    }
-    missing.iter().all(|member| links.signs(member).is_down()).then_some(Standing::Refused)
+    let is_one_of_two = voters.len() == 2 && voters.contains(node.raft().member());
+    is_one_of_two && !voters.without(connected).is_empty()
 }

@@ -1,19 +1,21 @@
 //! The start of a connection between members, and its framing.
 //!
 //! The caller sends a magic line and a `Hello`, and gets a `Welcome`. After that only the caller
-//! sends frames. Each message has its length before it, in 4 bytes, big-endian.
+//! sends frames, unless both have agreed that the call is a callback. Then only the other member
+//! does. Each message has its length before it, in 4 bytes, big-endian.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::{Duration, Instant};
 
 use laconic_common::Url;
+use laconic_common::net::{Connected, Failed, Race};
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::state::{Members, Slot};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
-use tokio::net::TcpStream;
-use tokio::time::timeout_at;
+use tokio::time::timeout;
 
 use super::stalemate::{LogEnd, Outlook};
 use crate::connections::listen::{Connection, tune};
@@ -25,7 +27,17 @@ pub const MAGIC: &[u8; 15] = b"laconic peer 1\n";
 const MAX_HELLO_BYTES: u32 = 1 << 20;
 /// The kind of error for a call that a process has taken, and has not answered.
 pub const UNANSWERED: ErrorKind = ErrorKind::ResourceBusy;
-const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long one address may take to accept a call, and then to answer it. Looking up its name does
+/// not count.
+pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What a connection carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    Frames,
+    /// Only news, or a snapshot, which heartbeats must not wait behind.
+    Beside,
+}
 
 /// The caller's first message.
 #[derive(Clone, Message)]
@@ -58,6 +70,19 @@ pub struct Hello {
     /// Where the log of a caller ends that waits for the terms of the others.
     #[prost(message, optional, tag = "10")]
     pub waits_at: Option<LogEnd>,
+    /// Whether the caller understands requests for a callback. Versions up to 0.5 would take them
+    /// for receipts.
+    #[prost(bool, tag = "11")]
+    pub offers_callbacks: bool,
+    /// Whether the caller answers such a request, and so wants to receive on this connection.
+    #[prost(bool, tag = "12")]
+    pub is_callback: bool,
+}
+
+impl Hello {
+    pub const fn traffic(&self) -> Traffic {
+        if self.is_for_snapshot { Traffic::Beside } else { Traffic::Frames }
+    }
 }
 
 /// The answer to a [`Hello`].
@@ -89,6 +114,9 @@ pub struct Welcome {
     /// For a caller that waits for the terms of the others.
     #[prost(message, optional, tag = "22")]
     pub outlook: Option<Outlook>,
+    /// Whether the member that answers still waits for this callback, and will send on it.
+    #[prost(bool, tag = "23")]
+    pub takes_callback: bool,
 }
 
 pub async fn write_message(out: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
@@ -112,39 +140,53 @@ pub struct Dialled {
     pub welcome: Welcome,
     /// The stream's socket, to ask the kernel about it. It stays open until this is dropped too.
     pub socket: OwnedFd,
+    pub address: SocketAddr,
 }
 
-/// Connects to the first of `urls` that accepts `hello`.
+/// Connects to the first address of `urls` that accepts `hello`.
 pub async fn dial(urls: &[String], tls: Option<&Tls>, hello: &Hello) -> io::Result<Dialled> {
-    let mut failure = io::Error::other("no peer URL");
-    for url in urls {
-        match dial_one(url, tls, hello).await {
-            Ok(opened) => return Ok(opened),
-            Err(error) => {
-                // The kind must hold for all URLs: a refusal shows that the member is down.
-                let is_same = url == &urls[0] || failure.kind() == error.kind();
-                let kind = if is_same { error.kind() } else { ErrorKind::Other };
-                failure = io::Error::new(kind, format!("{url}: {error}"));
-            }
-        }
-    }
-    Err(failure)
+    dial_again(urls, tls, hello, None).await
 }
 
-async fn dial_one(url: &str, tls: Option<&Tls>, hello: &Hello) -> io::Result<Dialled> {
-    let url: Url = url.parse().map_err(io::Error::other)?;
-    let deadline = tokio::time::Instant::now() + DIAL_TIMEOUT;
-    let stream = timeout_at(deadline, TcpStream::connect((url.host.as_str(), url.port))).await;
-    let stream = stream.map_err(|_| ErrorKind::TimedOut)??;
-    let greeted = timeout_at(deadline, greet(stream, url, tls, hello)).await;
-    greeted.map_err(|_| {
-        io::Error::new(UNANSWERED, "it takes the call, but does not answer as a member")
-    })?
+/// Does what [`dial`] does, for a member that has last answered at `last_used`: see [`Race::new`].
+pub async fn dial_again(
+    urls: &[String],
+    tls: Option<&Tls>,
+    hello: &Hello,
+    last_used: Option<SocketAddr>,
+) -> io::Result<Dialled> {
+    let urls: Vec<Url> = urls.iter().flat_map(|url| url.parse()).collect();
+    if urls.is_empty() {
+        return Err(io::Error::other("no peer URL"));
+    }
+
+    let hosts = urls.iter().map(|url| (url.host.as_str(), url.port));
+    let mut race = Race::new(hosts, last_used, DIAL_TIMEOUT);
+    let mut rejection = None;
+    // One address is greeted at a time, because a member keeps only a caller's last connection.
+    let Failed { host, error } = loop {
+        let connected = match race.next_connection().await {
+            Ok(connected) => connected,
+            // The answer of a process says more than an address without one.
+            Err(failed) => break rejection.unwrap_or(failed),
+        };
+
+        let host = connected.host;
+        let error = match timeout(DIAL_TIMEOUT, greet(connected, &urls[host], tls, hello)).await {
+            Ok(Ok(dialled)) => return Ok(dialled),
+            Ok(Err(error)) => error,
+            Err(_) => {
+                io::Error::new(UNANSWERED, "it takes the call, but does not answer as a member")
+            }
+        };
+        rejection = Some(Failed { host, error });
+    };
+    Err(io::Error::new(error.kind(), format!("{}: {error}", urls[host])))
 }
 
 async fn greet(
-    stream: TcpStream,
-    url: Url,
+    Connected { stream, address, .. }: Connected,
+    url: &Url,
     tls: Option<&Tls>,
     hello: &Hello,
 ) -> io::Result<Dialled> {
@@ -155,7 +197,7 @@ async fn greet(
     let socket = stream.as_fd().try_clone_to_owned()?;
     let mut stream: BufStream<Connection> = BufStream::new(if url.is_tls {
         let tls = tls.ok_or_else(|| io::Error::other("https needs --peer-cert-file"))?;
-        let name = url.host.try_into().map_err(io::Error::other)?;
+        let name = url.host.clone().try_into().map_err(io::Error::other)?;
         Box::new(tls.current().connector.connect(name, stream).await?)
     } else {
         Box::new(stream)
@@ -173,5 +215,5 @@ async fn greet(
         let id = format!("{:x}", hello.to);
         metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]).observe(sent_at.elapsed());
     }
-    Ok(Dialled { stream, welcome, socket })
+    Ok(Dialled { stream, welcome, socket, address })
 }

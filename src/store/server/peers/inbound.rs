@@ -12,13 +12,15 @@ use laconic_raft::Member;
 use metrics::counter;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufStream};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
-use super::handshake::{Hello, MAGIC, Welcome, read_message, write_message};
+use super::handshake::{Hello, MAGIC, Traffic, Welcome, read_message, write_message};
+use super::incoming::{Opener, Succession};
 use super::outbound::Peers;
+use super::sending::{Outgoing, Way};
 use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
 use super::stalemate::Outlook;
 use super::wire::Receiver;
@@ -40,6 +42,16 @@ enum Admission {
     Accepted,
     Removed,
     Refused(String),
+}
+
+/// What becomes of a connection after its handshake.
+enum Greeted {
+    /// The caller has all that it wanted, or is not wanted.
+    Done,
+    /// The caller will send.
+    Receive(Box<Hello>, Slot),
+    /// The call is a callback, for which a task of this member waits.
+    Send { waiter: oneshot::Sender<Outgoing>, to: Slot, version: u32 },
 }
 
 impl Peers {
@@ -65,19 +77,57 @@ impl Peers {
     ) -> io::Result<()> {
         let mut stream = BufStream::new(connection);
         let greeted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, caller));
-        let Some(hello) = greeted.await?? else { return Ok(()) };
-        // A caller that is not a member yet has all that it wanted.
-        let Some(slot) = hello.slot else { return Ok(()) };
-        let rank = Member(hello.rank as u8);
-        // Version 1 does not say which connections carry a snapshot, so none replaces another.
-        let is_main = hello.version > 1 && !hello.is_for_snapshot;
-        let replaced = if is_main { self.replace_inbound(rank) } else { CancellationToken::new() };
-        tokio::select! {
-            ended = self.receive(Receiver::new(stream, hello.version), rank, &slot) => ended,
-            () = self.until_removed(rank, &slot) => Ok(()),
-            () = replaced.cancelled() => Ok(()),
-            () = self.until_too_old(hello.version) => Ok(()),
+        match greeted.await?? {
+            Greeted::Done => Ok(()),
+            Greeted::Send { waiter, to, version } => {
+                // If that task has just got a connection of its own, this one closes.
+                let _ = waiter.send(Outgoing { to, stream, version, way: Way::Callback });
+                Ok(())
+            }
+            Greeted::Receive(hello, slot) => {
+                let rank = Member(hello.rank as u8);
+                self.on_hello(rank, &slot);
+                let requests = hello.offers_callbacks.then(|| self.link(rank).callbacks.on_offer());
+                let input = Receiver::new(stream, hello.version, requests);
+                self.receive(input, rank, &slot, hello.traffic(), Opener::Sender).await
+            }
         }
+    }
+
+    /// Passes what the member in `slot` sends to the node, until the connection is closed.
+    pub(super) async fn receive(
+        &self,
+        input: Receiver,
+        from: Member,
+        slot: &Slot,
+        traffic: Traffic,
+        opener: Opener,
+    ) -> io::Result<()> {
+        let incoming = &self.link(from).incoming;
+        let version = input.version();
+        let has_frames = traffic == Traffic::Frames;
+        // This comes before the last connection is closed, so the node sees no gap between them.
+        if has_frames {
+            incoming.on_opened(&self.handle, from).await;
+        }
+
+        // Version 1 does not say which connections carry a snapshot, so none replaces another.
+        let Succession { replaced, predecessor } = if has_frames && version > 1 {
+            incoming.replace(opener)
+        } else {
+            Succession::default()
+        };
+        let ended = tokio::select! {
+            ended = self.receive_frames(input, from, slot, predecessor) => ended,
+            () = self.until_removed(from, slot) => Ok(()),
+            () = replaced.cancelled() => Ok(()),
+            () = self.until_too_old(version) => Ok(()),
+        };
+
+        if has_frames {
+            incoming.on_ended(&self.handle, from).await;
+        }
+        ended
     }
 
     /// Ends the connection of a removed member that sends nothing.
@@ -87,12 +137,12 @@ impl Peers {
         }
     }
 
-    /// Answers the `Hello`. Returns it, unless the caller was removed.
+    /// Answers the `Hello`.
     async fn greet(
         &self,
         stream: &mut BufStream<Connection>,
         caller: &ConnectionInfo,
-    ) -> io::Result<Option<Hello>> {
+    ) -> io::Result<Greeted> {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
         if magic != *MAGIC {
@@ -107,9 +157,10 @@ impl Peers {
             version: hello.version.min(VERSION),
             ..Welcome::default()
         };
-        if let Some(slot) = &hello.slot {
-            match self.admit(&hello, slot, caller).await {
-                Admission::Accepted => self.on_news(Member(hello.rank as u8), &hello.news),
+        let mut greeted = Greeted::Done;
+        if let Some(slot) = hello.slot.clone() {
+            match self.admit(&hello, &slot, caller).await {
+                Admission::Accepted => greeted = self.on_admitted(hello, slot),
                 Admission::Removed => welcome.is_removed = true,
                 Admission::Refused(reason) => welcome.refusal = reason,
             }
@@ -124,12 +175,31 @@ impl Peers {
                 welcome.outlook = self.outlook().await;
             }
         }
+
+        welcome.takes_callback = matches!(greeted, Greeted::Send { .. });
         write_message(stream, &welcome.encode_to_vec()).await?;
         stream.flush().await?;
         if !welcome.refusal.is_empty() {
             return Err(invalid(welcome.refusal));
         }
-        Ok(if welcome.is_removed { None } else { Some(hello) })
+        Ok(greeted)
+    }
+
+    fn on_admitted(&self, hello: Hello, slot: Slot) -> Greeted {
+        let rank = Member(hello.rank as u8);
+        self.on_news(rank, &hello.news);
+        if !hello.is_callback {
+            return Greeted::Receive(Box::new(hello), slot);
+        }
+
+        // What waits for this rank is not meant for an earlier member that had it.
+        let Some(to) = self.slot(rank).filter(|known| known.since == slot.since) else {
+            return Greeted::Done;
+        };
+        match self.link(rank).callbacks.take_waiter(hello.traffic()) {
+            Some(waiter) => Greeted::Send { waiter, to, version: hello.version.min(VERSION) },
+            None => Greeted::Done,
+        }
     }
 
     async fn outlook(&self) -> Option<Outlook> {
@@ -178,8 +248,15 @@ impl Peers {
         Admission::Accepted
     }
 
-    async fn receive(&self, mut input: Receiver, from: Member, slot: &Slot) -> io::Result<()> {
-        self.on_hello(from, slot);
+    /// The first frame closes the `predecessor` of this connection.
+    async fn receive_frames(
+        &self,
+        mut input: Receiver,
+        from: Member,
+        slot: &Slot,
+        predecessor: CancellationToken,
+    ) -> io::Result<()> {
+        let mut predecessor = Some(predecessor);
         let id = format!("{:x}", slot.member.id);
         let received = counter!(families::PEER_BYTES_RECEIVED.name, "From" => id.clone());
         // A removed member learns of its removal when it connects again.
@@ -193,6 +270,10 @@ impl Peers {
                     .try_send(DriverEvent::call(move |node, now| node.on_bytes(now, from)));
             };
             let (frame, bytes) = input.next(on_bytes).await?;
+            if let Some(predecessor) = predecessor.take() {
+                predecessor.cancel();
+            }
+
             on_heard();
             received.increment(bytes as u64);
             self.meter(from).on_received(bytes);

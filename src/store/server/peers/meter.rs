@@ -1,4 +1,7 @@
 //! Measures this member's connections with another one, for its history.
+//!
+//! A callback does not count as an open connection. The doctor therefore still names a member that
+//! cannot be called, which is often a mistake in its peer URL.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;

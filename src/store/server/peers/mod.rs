@@ -1,13 +1,16 @@
 //! The transport between members: TCP, with mutual TLS for https URLs.
 
 mod blocking;
+mod callback;
 mod certificate;
 mod handshake;
 mod inbound;
+mod incoming;
 mod logged;
 mod meter;
 mod news;
 mod outbound;
+mod sending;
 mod snapshot_input;
 pub mod stalemate;
 mod wire;

@@ -14,8 +14,8 @@ use rustix::fs::statvfs;
 use tokio::task::JoinSet;
 
 use super::certificate::may_act_as;
-use super::handshake::{Hello, dial};
-use super::outbound::{Peers, Traffic};
+use super::handshake::{Hello, Traffic, dial};
+use super::outbound::Peers;
 use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
 use crate::security::tls::Tls;
@@ -109,6 +109,6 @@ impl Peers {
 
     async fn greet_once(self: Arc<Peers>, slot: Slot) {
         // Only the `Hello` matters.
-        let _ = self.connect(&slot, Traffic::Beside).await;
+        let _ = self.connect(&slot, &self.hello(&slot, Traffic::Beside), None).await;
     }
 }

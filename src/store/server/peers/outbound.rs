@@ -1,9 +1,10 @@
-//! The connections on which this member sends: one to each other member, and one for each snapshot.
+//! This member's links with the others: their addresses, their queues, and the calls to them.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
 
 use laconic_history::counts::member_name;
 use laconic_history::{Event, Link, Slice};
@@ -12,24 +13,26 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS, Slot};
 use laconic_raft::{Member, Micros};
 use metrics::counter;
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
-use tracing::{Instrument, Span};
+use tracing::Span;
 
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
-use super::handshake::{Dialled, Hello, dial, write_message};
+use super::callback::Callbacks;
+use super::handshake::{DIAL_TIMEOUT, Dialled, Hello, Traffic, dial_again, write_message};
+use super::incoming::Incoming;
 use super::meter::LinkMeter;
+use super::sending::Outgoing;
 use super::stalemate::WaitingMembers;
-use super::wire::{MAX_FRAME_BYTES, translate, watch_receipts};
+use super::wire::{MAX_FRAME_BYTES, translate};
 use crate::flags::Flags;
 use crate::member::contact::{Links, Signs};
-use crate::member::events::{DriverEvent, LinkState};
+use crate::member::events::DriverEvent;
 use crate::member::handle::Handle;
 use crate::member::values::Patience;
 use crate::security::tls::Tls;
-use crate::tasks::{self, locked};
+use crate::tasks;
 use crate::telemetry::Telemetry;
 use crate::telemetry::metrics::families;
 use crate::telemetry::spans::{Parent, span_below};
@@ -37,33 +40,30 @@ use crate::telemetry::spans::{Parent, span_below};
 /// The limits of the queue to one member. Further frames are dropped, and the core resends.
 const QUEUE_FRAMES: usize = 16_384;
 const QUEUE_BYTES: u32 = MAX_FRAME_BYTES;
-/// A frame that has waited this long for a connection is dropped.
-const STALE_AFTER: Duration = Duration::from_secs(2);
-const REDIAL_AFTER: Duration = Duration::from_millis(500);
 /// How many other URLs of a member are tried after those that it has named last.
 const MAX_EARLIER_URLS: usize = 8;
 
-struct Queued {
-    bytes: Vec<u8>,
-    at: Instant,
-    span: Span,
-    _room: OwnedSemaphorePermit,
+pub(super) struct Queued {
+    pub bytes: Vec<u8>,
+    pub at: Instant,
+    pub span: Span,
+    pub _room: OwnedSemaphorePermit,
 }
 
 /// This member's side of its connections with one rank.
-struct PeerLink {
+pub(super) struct PeerLink {
     /// The latest known member with this rank.
-    slot: watch::Sender<Option<Slot>>,
+    pub slot: watch::Sender<Option<Slot>>,
     queue: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
     /// Signalled when that member has connected to this one, so it is up.
-    is_up: Notify,
+    pub is_up: Notify,
     /// Signalled when an answer is missing, so the connection may be dead.
-    doubt: Notify,
-    /// Closes the connection on which that member sends.
-    inbound: Mutex<CancellationToken>,
-    signs: Signs,
-    meter: LinkMeter,
+    pub doubt: Notify,
+    pub incoming: Incoming,
+    pub callbacks: Callbacks,
+    pub signs: Signs,
+    pub meter: LinkMeter,
 }
 
 impl PeerLink {
@@ -76,20 +76,13 @@ impl PeerLink {
             room: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
             is_up: Notify::new(),
             doubt: Notify::new(),
-            inbound: Mutex::default(),
+            incoming: Incoming::default(),
+            callbacks: Callbacks::default(),
             signs: Signs::default(),
             meter: LinkMeter::default(),
         };
         (link, queued)
     }
-}
-
-/// What a connection carries.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Traffic {
-    Frames,
-    /// Only news, or a snapshot, which heartbeats must not wait behind.
-    Beside,
 }
 
 /// The links to all ranks.
@@ -132,6 +125,8 @@ impl Peers {
         for (rank, queued) in (0..).map(Member).zip(queues) {
             if rank != peers.handle.identity.me() {
                 tasks::spawn(peers.clone().keep_connected(rank, queued));
+                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::Frames));
+                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::Beside));
             }
         }
         peers
@@ -159,13 +154,8 @@ impl Peers {
         link.is_up.notify_one();
     }
 
-    /// Closes the last connection from `rank`, which may be dead without closing by itself. Returns
-    /// what will close the new one.
-    pub(super) fn replace_inbound(&self, rank: Member) -> CancellationToken {
-        let mut inbound = locked(&self.links[rank.rank()].inbound);
-        inbound.cancel();
-        *inbound = CancellationToken::new();
-        inbound.clone()
+    pub(super) fn link(&self, rank: Member) -> &PeerLink {
+        &self.links[rank.rank()]
     }
 
     /// Makes sure that the connection to `member` still delivers.
@@ -242,14 +232,13 @@ impl Peers {
         }
     }
 
-    /// Opens a connection. The version in its welcome is at least 1.
-    pub(super) async fn connect(&self, to: &Slot, traffic: Traffic) -> io::Result<Dialled> {
+    /// This member's first message in a call to the member in `to`.
+    pub(super) fn hello(&self, to: &Slot, traffic: Traffic) -> Hello {
         let identity = &self.handle.identity;
         // A new member's state does not list it yet.
         let own = self.slot(identity.me()).filter(|slot| slot.since == identity.since);
         let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
-        let hello = Hello {
-            waits_at: None,
+        Hello {
             cluster_id: identity.cluster_id,
             to: to.member.id,
             rank: identity.rank,
@@ -258,9 +247,21 @@ impl Peers {
             origin: identity.origin,
             is_for_snapshot: traffic == Traffic::Beside,
             news: self.telemetry.meters.news(),
-            name: String::new(),
-        };
-        let mut dialled = dial(&to.member.peer_urls, self.tls.as_deref(), &hello).await?;
+            ..Hello::default()
+        }
+    }
+
+    /// Opens a connection, with the address `last_used` first. The version in its welcome is at
+    /// least 1.
+    pub(super) async fn connect(
+        &self,
+        to: &Slot,
+        hello: &Hello,
+        last_used: Option<SocketAddr>,
+    ) -> io::Result<Dialled> {
+        let identity = &self.handle.identity;
+        let tls = self.tls.as_deref();
+        let mut dialled = dial_again(&to.member.peer_urls, tls, hello, last_used).await?;
         let welcome = &mut dialled.welcome;
         if welcome.is_removed {
             self.handle.inbox.send(DriverEvent::Removed).await;
@@ -278,111 +279,11 @@ impl Peers {
     }
 
     /// Whether this member should have a connection to the one in `slot`.
-    fn is_needed(&self, rank: Member, slot: &Slot) -> bool {
+    pub(super) fn is_needed(&self, rank: Member, slot: &Slot) -> bool {
         let view = self.handle.view();
         // A member that is being removed counts until the core's configuration has dropped it.
         let still_counts = !slot.is_removed() || view.configured.has(rank);
         still_counts && !view.is_removed(rank, slot.since)
-    }
-
-    /// Connects to whichever member has `rank`, again and again.
-    async fn keep_connected(self: Arc<Peers>, rank: Member, mut queued: mpsc::Receiver<Queued>) {
-        let link = &self.links[rank.rank()];
-        let mut slots = link.slot.subscribe();
-        // A member that stays down is reported once.
-        let mut last_error = None;
-        loop {
-            let Some(slot) = self.slot(rank).filter(|slot| self.is_needed(rank, slot)) else {
-                let _ = slots.changed().await;
-                continue;
-            };
-            let id = format!("{:x}", slot.member.id);
-            let name = member_name(&slot.member.name, slot.member.id);
-            let failures = counter!(families::PEER_FAILURES.name, "To" => id.clone());
-            link.meter.on_dialling(self.telemetry.profiler.clock.now());
-            let connected = self.connect(&slot, Traffic::Frames).await;
-            let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-            link.signs.set_down(connected.as_ref().is_err_and(is_refused));
-            match connected {
-                Ok(dialled) => {
-                    tracing::info!(peer = name, "connected to member {name}");
-                    last_error = None;
-                    let is_replaced = |now: &Option<Slot>| {
-                        now.as_ref().is_some_and(|now| now.since != slot.since)
-                    };
-                    let is_silent = tokio::select! {
-                        biased;
-                        is_silent = self.send_on(dialled, rank, &id, &mut queued) => is_silent,
-                        _ = slots.wait_for(is_replaced) => false,
-                    };
-                    if is_silent {
-                        tracing::warn!(
-                            peer = name,
-                            "the connection to member {name} has gone silent"
-                        );
-                    }
-                    link.meter.on_closed(self.telemetry.profiler.clock.now());
-                    self.report(rank, LinkState::Closed).await;
-                }
-                Err(error) => {
-                    failures.increment(1);
-                    link.meter.on_failed(&error);
-                    let state = if is_refused(&error) {
-                        LinkState::Refused
-                    } else {
-                        LinkState::Unreachable
-                    };
-                    // A process that is ending can still take one call. The next call is refused.
-                    let may_be_ending = last_error.is_none() && !is_refused(&error);
-
-                    let error = error.to_string();
-                    if last_error.as_ref() != Some(&error) {
-                        tracing::warn!(peer = name, "cannot reach member {name}: {error}");
-                        self.report(rank, state).await;
-                        last_error = Some(error);
-                    }
-                    if !may_be_ending {
-                        // A call from that member ends the wait early.
-                        let _ = timeout(REDIAL_AFTER, link.is_up.notified()).await;
-                    }
-                }
-            }
-            // Without a pause, a member that closes each connection would cause a busy loop.
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    }
-
-    /// Sends the `queued` frames until the connection ends. Returns whether it has gone silent.
-    async fn send_on(
-        &self,
-        Dialled { stream, welcome, socket }: Dialled,
-        rank: Member,
-        id: &str,
-        queued: &mut mpsc::Receiver<Queued>,
-    ) -> bool {
-        let PeerLink { signs, meter, doubt, .. } = &self.links[rank.rank()];
-        let clock = self.telemetry.profiler.clock;
-        let version = welcome.version;
-        let on_receipt = || {
-            signs.on_receipt(clock.now());
-            meter.on_receipt(clock.now());
-        };
-        let ask = || {
-            meter.begin_probe(clock.now());
-            self.send(rank, Vec::new(), Span::none());
-        };
-        on_receipt();
-        meter.on_open(clock.now(), socket, version);
-        self.report(rank, LinkState::Open { version }).await;
-        let (input, output) = tokio::io::split(stream);
-        tokio::select! {
-            biased;
-            ended = watch_receipts(input, version, doubt, ask, on_receipt) => {
-                ended.is_err_and(|error| error.kind() == io::ErrorKind::TimedOut)
-            }
-            _ = pump(output, version, queued, id, meter) => false,
-            () = self.until_too_old(version) => false,
-        }
     }
 
     /// Ends when a member that speaks `version` must be refused. One that has never served may be
@@ -395,8 +296,28 @@ impl Peers {
         let _ = views.wait_for(|view| view.refusal_of(version).is_some()).await;
     }
 
-    async fn report(&self, rank: Member, state: LinkState) {
-        self.handle.inbox.send(DriverEvent::Link(rank, state)).await;
+    /// Opens a connection for a snapshot to the member in `slot`, or lets that member open it.
+    async fn connect_for_snapshot(&self, rank: Member, slot: &Slot) -> io::Result<Outgoing> {
+        let callbacks = &self.link(rank).callbacks;
+        let callback = async {
+            if !callbacks.are_offered() {
+                return None;
+            }
+            timeout(2 * DIAL_TIMEOUT, callbacks.ask(Traffic::Beside)).await.ok()
+        };
+
+        let hello = self.hello(slot, Traffic::Beside);
+        let mut failure = None;
+        let dialled = async {
+            let dialled = self.connect(slot, &hello, None).await;
+            dialled.map_err(|error| failure = Some(error))
+        };
+        tokio::select! {
+            biased;
+            Ok(dialled) = dialled => Ok(Outgoing::dialled(slot, dialled)),
+            Some(callback) = callback => Ok(callback),
+            else => Err(failure.expect("the call has failed")),
+        }
     }
 
     /// Sends `frame` and then `snapshot`. The node learns when that has ended, however it went.
@@ -415,8 +336,7 @@ impl Peers {
         let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.clone());
         let _span = span_below!(Parent::Root, "send_snapshot", peer = %name, index = index as i64);
         let transfer = async {
-            let Dialled { mut stream, welcome, .. } = self.connect(&slot, Traffic::Beside).await?;
-            let version = welcome.version;
+            let Outgoing { mut stream, version, .. } = self.connect_for_snapshot(to, &slot).await?;
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
             let mut out = Blocking(stream);
             let encode = move || {
@@ -451,33 +371,4 @@ impl Peers {
         self.telemetry.profiler.record(Event::SnapshotSent { to: to.0, failure });
         self.handle.tell_node(move |node, now| node.on_snapshot_sent(now, to, index)).await;
     }
-}
-
-/// Writes queued frames until the connection closes. No frame is ever sent twice (rule R49).
-async fn pump(
-    mut stream: impl AsyncWrite + Unpin,
-    version: u32,
-    queued: &mut mpsc::Receiver<Queued>,
-    id: &str,
-    meter: &LinkMeter,
-) -> io::Result<()> {
-    let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.to_owned());
-    let opened = Instant::now();
-    while let Some(Queued { bytes, at, span, _room }) = queued.recv().await {
-        let is_stale = at + STALE_AFTER <= opened;
-        let write = async {
-            if !is_stale && let Some(bytes) = translate(bytes, version) {
-                write_message(&mut stream, &bytes).await?;
-                sent.increment(bytes.len() as u64);
-                meter.on_sent(bytes.len());
-            }
-            // Frames that wait together share a packet.
-            if queued.is_empty() {
-                stream.flush().await?;
-            }
-            io::Result::Ok(())
-        };
-        write.instrument(span).await?;
-    }
-    Ok(())
 }

@@ -3,6 +3,8 @@
 //! A proxy can acknowledge bytes that it never delivers. So the receiver writes one byte back, a
 //! *receipt*, while it receives much, and whenever the sender asks with an empty frame. A quiet and
 //! healthy connection carries none. Version 1 of the protocol has no receipts.
+//!
+//! If the sender has offered callbacks, the receiver asks for one with another byte.
 
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -10,10 +12,11 @@ use std::time::Duration;
 use laconic_mvcc::frame::{Frame, REPAIRS_SINCE, needs_repairs, version_1};
 use laconic_mvcc::node::Node;
 use prost::bytes::{BufMut, Bytes};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
-use tokio::sync::Notify;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufStream};
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::handshake::Traffic;
 use crate::connections::listen::Connection;
 
 /// The largest frame. It holds all requests that may wait at one member.
@@ -23,7 +26,12 @@ const RECEIPT_BYTES: usize = 4 << 10;
 /// The shortest time between two receipts, and between two requests for one.
 const RECEIPT_PAUSE: Duration = Duration::from_millis(500);
 /// A connection is dead if a requested receipt takes this long.
-const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+pub const RECEIPT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The bytes that a receiver writes.
+const RECEIPT: u8 = 0;
+const CALL_BACK_FOR_FRAMES: u8 = 1;
+const CALL_BACK_FOR_SNAPSHOT: u8 = 2;
 
 /// An encoded frame for a member that speaks `version`; `None` if that version has no such frame.
 pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
@@ -41,13 +49,14 @@ pub fn translate(frame: Vec<u8>, version: u32) -> Option<Vec<u8>> {
 }
 
 /// Reads receipts until the connection closes or is found dead. After each `doubt`, it calls `ask`,
-/// which must send an empty frame.
+/// which must send an empty frame. It passes each request for a callback to `on_request`.
 pub async fn watch_receipts(
     mut input: impl AsyncRead + Unpin,
     version: u32,
     doubt: &Notify,
     ask: impl Fn(),
     on_receipt: impl Fn(),
+    on_request: impl Fn(Traffic),
 ) -> io::Result<()> {
     loop {
         let doubted = async {
@@ -55,15 +64,28 @@ pub async fn watch_receipts(
             doubt.notified().await;
         };
         tokio::select! {
-            receipt = input.read_u8() => {
+            receipt = read_receipt(&mut input, &on_request) => {
                 receipt?;
             }
             () = doubted, if version > 1 => {
                 ask();
-                timeout(RECEIPT_TIMEOUT, input.read_u8()).await??;
+                timeout(RECEIPT_TIMEOUT, read_receipt(&mut input, &on_request)).await??;
             }
         }
         on_receipt();
+    }
+}
+
+async fn read_receipt(
+    mut input: impl AsyncRead + Unpin,
+    on_request: impl Fn(Traffic),
+) -> io::Result<()> {
+    loop {
+        match input.read_u8().await? {
+            CALL_BACK_FOR_FRAMES => on_request(Traffic::Frames),
+            CALL_BACK_FOR_SNAPSHOT => on_request(Traffic::Beside),
+            _ => return Ok(()),
+        }
     }
 }
 
@@ -75,11 +97,21 @@ pub struct Receiver {
     unconfirmed: usize,
     /// When the next unrequested receipt may be sent.
     receipt_at: Instant,
+    /// The callbacks to ask for; `None` if the sender has offered none.
+    requests: Option<mpsc::Receiver<Traffic>>,
 }
 
 impl Receiver {
-    pub fn new(stream: BufStream<Connection>, version: u32) -> Receiver {
-        Receiver { stream, version, unconfirmed: 0, receipt_at: Instant::now() }
+    pub fn new(
+        stream: BufStream<Connection>,
+        version: u32,
+        requests: Option<mpsc::Receiver<Traffic>>,
+    ) -> Receiver {
+        Receiver { stream, version, unconfirmed: 0, receipt_at: Instant::now(), requests }
+    }
+
+    pub const fn version(&self) -> u32 {
+        self.version
     }
 
     /// The connection, for the snapshot that follows its frame.
@@ -91,6 +123,7 @@ impl Receiver {
     pub async fn next(&mut self, on_bytes: impl Fn()) -> io::Result<(Frame, usize)> {
         let invalid = |why| io::Error::new(ErrorKind::InvalidData, why);
         let length = loop {
+            self.write_requests_until_readable().await?;
             match self.stream.read_u32().await? {
                 0 => self.send_receipt().await?,
                 length @ ..=MAX_FRAME_BYTES => break length as usize,
@@ -124,12 +157,64 @@ impl Receiver {
         Ok((frame.ok_or_else(|| invalid("it sent a malformed message"))?, length))
     }
 
+    async fn write_requests_until_readable(&mut self) -> io::Result<()> {
+        let Some(requests) = &mut self.requests else { return Ok(()) };
+        loop {
+            let request = tokio::select! {
+                biased;
+                Some(traffic) = requests.recv() => match traffic {
+                    Traffic::Frames => CALL_BACK_FOR_FRAMES,
+                    Traffic::Beside => CALL_BACK_FOR_SNAPSHOT,
+                },
+                filled = self.stream.fill_buf() => return filled.map(drop),
+            };
+            self.stream.write_u8(request).await?;
+            self.stream.flush().await?;
+        }
+    }
+
     async fn send_receipt(&mut self) -> io::Result<()> {
         self.unconfirmed = 0;
         self.receipt_at = Instant::now() + RECEIPT_PAUSE;
         if self.version > 1 {
-            self.stream.write_u8(0).await?;
+            self.stream.write_u8(RECEIPT).await?;
         }
         self.stream.flush().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use laconic_mvcc::frame::VERSION;
+    use tokio::io::duplex;
+
+    use super::*;
+
+    #[test]
+    fn r95_a_request_for_a_callback_is_no_receipt() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async {
+            let (near, mut far) = duplex(100);
+            let (requests, to_write) = mpsc::channel(2);
+            requests.try_send(Traffic::Beside).unwrap();
+            requests.try_send(Traffic::Frames).unwrap();
+            let mut receiver =
+                Receiver::new(BufStream::new(Box::new(near)), VERSION, Some(to_write));
+
+            // The sender asks for one receipt, and then ends.
+            far.write_u32(0).await.unwrap();
+            far.shutdown().await.unwrap();
+            assert!(receiver.next(|| {}).await.is_err());
+            drop(receiver);
+
+            let seen = RefCell::new(Vec::new());
+            let on_receipt = || seen.borrow_mut().push(None);
+            let on_request = |traffic| seen.borrow_mut().push(Some(traffic));
+            let doubt = Notify::new();
+            watch_receipts(far, VERSION, &doubt, || {}, on_receipt, on_request).await.unwrap_err();
+            assert_eq!(seen.take(), [Some(Traffic::Beside), Some(Traffic::Frames), None]);
+        });
     }
 }

@@ -283,7 +283,7 @@ impl Call {
                 _ if leader.is_some() => return Ok(()),
                 Standing::CannotServe => return Err(Error::CutOff),
                 Standing::InContact if is_ready => {}
-                Standing::InContact | Standing::Refused | Standing::LastSurvivor => {
+                Standing::InContact | Standing::LastSurvivor => {
                     return Err(Error::NoLeader);
                 }
             }
@@ -303,8 +303,7 @@ impl Call {
         let mut changes = self.api.audience.subscribe_to_rare_changes();
         let mut deadline = None;
         while !self.api.node.cannot_serve() {
-            let standing = self.api.node.view().standing;
-            let lacks_quorum = matches!(standing, Standing::Refused | Standing::LastSurvivor);
+            let lacks_quorum = self.api.node.view().standing == Standing::LastSurvivor;
             let lacks_leader = self.requires_leader && lacks_quorum;
             deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
             let changed = changes.changed();

@@ -23,7 +23,7 @@ pub async fn current(api: &Api) -> Result<State, Error> {
     loop {
         match api.node.view().standing {
             Standing::InContact => {}
-            Standing::CannotServe | Standing::Refused => return Err(Error::CutOff),
+            Standing::CannotServe => return Err(Error::CutOff),
             Standing::LastSurvivor => {
                 let auth = of_whole_log(api).await?;
                 return Ok(State { auth, ..api.node.view().state.clone() });

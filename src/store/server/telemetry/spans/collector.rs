@@ -8,6 +8,7 @@ use std::{fmt, io};
 
 use h2::client::SendRequest;
 use hyper::Request;
+use laconic_common::net;
 use metrics::counter;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
@@ -20,7 +21,6 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
 use prost::bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 use tonic::Code;
@@ -78,9 +78,10 @@ struct Connection {
 
 impl Connection {
     async fn open(destination: &Destination) -> Result<Connection, Box<dyn Error>> {
-        let stream = TcpStream::connect(destination.address.as_str()).await?;
-        stream.set_nodelay(true)?;
         let host = destination.address.host().trim_matches(['[', ']']).to_owned();
+        let port = destination.address.port_u16().ok_or("the address has no port")?;
+        let stream = net::connect(&host, port).await?;
+        stream.set_nodelay(true)?;
         let stream: Box<dyn Stream> = match &destination.tls {
             Some(tls) => Box::new(tls.connect(host.try_into()?, stream).await?),
             None => Box::new(stream),

@@ -1,0 +1,63 @@
+//! Looks host names up, and remembers their last good addresses (rule R94).
+//!
+//! The system's resolver blocks for 5 s for each silent name server, and cannot be interrupted. So
+//! a look-up has a thread of its own, which all callers share, and which outlives them.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::watch;
+
+/// The addresses of a name, with the port 0, or the resolver's error.
+type Answer = Result<Vec<SocketAddr>, String>;
+
+#[derive(Default)]
+struct Name {
+    last_good: Option<Vec<SocketAddr>>,
+    /// Gets the answer of the look-up that is running.
+    running: Option<watch::Receiver<Option<Answer>>>,
+}
+
+fn names() -> MutexGuard<'static, BTreeMap<String, Name>> {
+    static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
+    NAMES.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The addresses from the last look-up of `host` that has succeeded.
+pub fn last_good(host: &str) -> Option<Vec<SocketAddr>> {
+    names().get(host)?.last_good.clone()
+}
+
+/// The current addresses of `host`. This takes as long as the resolver does.
+pub async fn look_up(host: String) -> io::Result<Vec<SocketAddr>> {
+    let mut running = start(host)?;
+    let answer = running.wait_for(Option::is_some).await.map_err(io::Error::other)?;
+    answer.clone().expect("the answer has come").map_err(io::Error::other)
+}
+
+/// Starts a look-up of `host`, unless one is running.
+fn start(host: String) -> io::Result<watch::Receiver<Option<Answer>>> {
+    let mut all = names();
+    let name = all.entry(host.clone()).or_default();
+    if let Some(running) = &name.running {
+        return Ok(running.clone());
+    }
+
+    let (done, running) = watch::channel(None);
+    std::thread::Builder::new().name("resolver".into()).spawn(move || {
+        let found = (host.as_str(), 0).to_socket_addrs();
+        let answer = found.map(Vec::from_iter).map_err(|error| error.to_string());
+
+        let mut all = names();
+        let name = all.entry(host).or_default();
+        name.running = None;
+        if let Ok(addresses) = &answer {
+            name.last_good = Some(addresses.clone());
+        }
+        done.send_replace(Some(answer));
+    })?;
+    name.running = Some(running.clone());
+    Ok(running)
+}

@@ -1,0 +1,121 @@
+//! Reaches a member that this one cannot call, but that can call this one (rule R95).
+//!
+//! This member asks for a *callback* on the connection that the other member has opened. That
+//! member calls once more, and is admitted like any caller. After the handshake, the two swap their
+//! roles. So each connection still carries frames in one direction, and a snapshot has its own.
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+
+use laconic_common::Url;
+use laconic_mvcc::state::Slot;
+use laconic_raft::Member;
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::{Duration, sleep};
+
+use super::handshake::{Dialled, Hello, Traffic};
+use super::incoming::Opener;
+use super::outbound::Peers;
+use super::sending::Outgoing;
+use super::wire::Receiver;
+use crate::tasks::{self, locked};
+
+/// This member's own calls have this much time before it asks, and between two requests. That is
+/// enough for a second call after a refusal.
+const HEAD_START: Duration = Duration::from_millis(600);
+
+/// The callbacks between this member and one other. The arrays are indexed by [`Traffic`].
+#[derive(Default)]
+pub struct Callbacks {
+    /// Takes requests to the latest connection on which the other member has offered callbacks.
+    requests: watch::Sender<Option<mpsc::Sender<Traffic>>>,
+    /// The tasks that wait for a callback.
+    waiting: Mutex<[Option<oneshot::Sender<Outgoing>>; 2]>,
+    /// Signalled when the other member has asked. Repeated requests start only one call.
+    requested: [Notify; 2],
+}
+
+fn is_open(requests: &Option<mpsc::Sender<Traffic>>) -> bool {
+    requests.as_ref().is_some_and(|requests| !requests.is_closed())
+}
+
+impl Callbacks {
+    /// An admitted caller has offered callbacks. Returns the requests to write to its connection.
+    pub fn on_offer(&self) -> mpsc::Receiver<Traffic> {
+        let (requests, to_write) = mpsc::channel(2);
+        self.requests.send_replace(Some(requests));
+        to_write
+    }
+
+    pub fn are_offered(&self) -> bool {
+        is_open(&self.requests.borrow())
+    }
+
+    /// Asks for a callback until one comes. Run this beside a call of this member's own.
+    pub async fn ask(&self, traffic: Traffic) -> Outgoing {
+        loop {
+            let (waiter, callback) = oneshot::channel();
+            locked(&self.waiting)[traffic as usize] = Some(waiter);
+            tokio::select! {
+                callback = callback => match callback {
+                    Ok(outgoing) => return outgoing,
+                    // The handshake has failed at its end, or another task waits now.
+                    Err(_) => sleep(HEAD_START).await,
+                },
+                never = self.repeat_request(traffic) => match never {},
+            }
+        }
+    }
+
+    async fn repeat_request(&self, traffic: Traffic) -> Infallible {
+        let mut offers = self.requests.subscribe();
+        loop {
+            let _ = offers.wait_for(is_open).await;
+            sleep(HEAD_START).await;
+            if let Some(requests) = &*offers.borrow() {
+                // If the queue is full, the next request will do.
+                let _ = requests.try_send(traffic);
+            }
+        }
+    }
+
+    /// The task that waits for the callback which has just come, if it still does.
+    pub fn take_waiter(&self, traffic: Traffic) -> Option<oneshot::Sender<Outgoing>> {
+        locked(&self.waiting)[traffic as usize].take().filter(|waiter| !waiter.is_closed())
+    }
+
+    /// The other member has asked for a callback.
+    pub fn on_request(&self, traffic: Traffic) {
+        // A request during a call is dropped, and comes again if that call fails.
+        self.requested[traffic as usize].notify_waiters();
+    }
+}
+
+impl Peers {
+    /// Calls the member with this `rank` back whenever it asks for that.
+    pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: Traffic) {
+        loop {
+            self.link(rank).callbacks.requested[traffic as usize].notified().await;
+            let Some(slot) = self.slot(rank) else { continue };
+            let Some(input) = self.call_back(slot.clone(), traffic).await else { continue };
+
+            let peers = self.clone();
+            tasks::spawn(async move {
+                // The sender reports a connection that fails.
+                let _ = peers.receive(input, rank, &slot, traffic, Opener::ThisMember).await;
+            });
+        }
+    }
+
+    /// `None` if the call fails, or the other member no longer waits for it.
+    async fn call_back(&self, mut slot: Slot, traffic: Traffic) -> Option<Receiver> {
+        // A member that takes frames only with TLS must not take them from a plaintext URL.
+        if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
+            slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
+        }
+
+        let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
+        let Dialled { stream, welcome, .. } = self.connect(&slot, &hello, None).await.ok()?;
+        welcome.takes_callback.then(|| Receiver::new(stream, welcome.version, None))
+    }
+}

@@ -1,0 +1,67 @@
+//! Keeps track of the connections on which one member's frames arrive.
+//!
+//! A connection may be dead without closing by itself, so its successor closes it.
+
+use std::sync::Mutex;
+
+use laconic_raft::Member;
+use tokio_util::sync::CancellationToken;
+
+use crate::member::handle::Handle;
+use crate::tasks::locked;
+
+/// Which member has opened a connection on which this one receives.
+#[derive(Clone, Copy)]
+pub enum Opener {
+    Sender,
+    /// The connection is a callback.
+    ThisMember,
+}
+
+/// The tokens that close a new connection, and the one whose frames come before its own.
+#[derive(Default)]
+pub struct Succession {
+    pub replaced: CancellationToken,
+    /// The last connection of the other opener. The sender may still be finishing it, so it stays
+    /// until the first frame of the new one.
+    pub predecessor: CancellationToken,
+}
+
+#[derive(Default)]
+pub struct Incoming {
+    /// By [`Opener`], the token that closes the latest connection.
+    latest: Mutex<[CancellationToken; 2]>,
+    /// How many are open. It stays locked while the node is told, which keeps the reports in order.
+    open: tokio::sync::Mutex<usize>,
+}
+
+impl Incoming {
+    /// Closes the last connection of `opener`, because that has opened a new one.
+    pub fn replace(&self, opener: Opener) -> Succession {
+        let [accepted, callback] = &mut *locked(&self.latest);
+        let (own, other) = match opener {
+            Opener::Sender => (accepted, callback),
+            Opener::ThisMember => (callback, accepted),
+        };
+        std::mem::take(own).cancel();
+        Succession { replaced: own.clone(), predecessor: other.clone() }
+    }
+
+    /// Counts a connection from `member`. The node learns of the first one (rule R91).
+    pub async fn on_opened(&self, handle: &Handle, member: Member) {
+        let mut open = self.open.lock().await;
+        *open += 1;
+        if *open == 1 {
+            handle.tell_node(move |node, now| node.on_incoming(now, member, true)).await;
+        }
+    }
+
+    /// A counted connection has ended. The node learns of the last one.
+    pub async fn on_ended(&self, handle: &Handle, member: Member) {
+        let mut open = self.open.lock().await;
+        *open -= 1;
+        if *open == 0 {
+            handle.tell_node(move |node, now| node.on_incoming(now, member, false)).await;
+        }
+    }
+}

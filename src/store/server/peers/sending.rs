@@ -1,0 +1,317 @@
+//! Keeps one connection for the frames to a member open, and writes its queue to it.
+
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use laconic_history::counts::member_name;
+use laconic_mvcc::state::Slot;
+use laconic_raft::Member;
+use metrics::counter;
+use tokio::io::{AsyncWrite, AsyncWriteExt, BufStream};
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, Span};
+
+use super::handshake::{Dialled, Hello, Traffic, write_message};
+use super::meter::LinkMeter;
+use super::outbound::{PeerLink, Peers, Queued};
+use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
+use crate::connections::listen::Connection;
+use crate::member::events::{DriverEvent, LinkState};
+use crate::telemetry::metrics::families;
+
+/// A frame that has waited this long for a connection is dropped.
+const STALE_AFTER: Duration = Duration::from_secs(2);
+const REDIAL_AFTER: Duration = Duration::from_millis(500);
+/// The pause between two calls while a callback carries the frames.
+const REDIAL_BESIDE_CALLBACK_AFTER: Duration = Duration::from_secs(2);
+/// Without a pause, a member that closes each connection would cause a busy loop.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
+
+/// A connection on which this member may send.
+pub struct Outgoing {
+    pub to: Slot,
+    pub stream: BufStream<Connection>,
+    pub version: u32,
+    pub way: Way,
+}
+
+/// How an [`Outgoing`] connection was opened.
+pub enum Way {
+    /// The kernel can be asked about this socket.
+    Dialled(OwnedFd),
+    Callback,
+}
+
+impl Outgoing {
+    pub fn dialled(to: &Slot, Dialled { stream, welcome, socket, .. }: Dialled) -> Outgoing {
+        Outgoing { to: to.clone(), stream, version: welcome.version, way: Way::Dialled(socket) }
+    }
+}
+
+/// Why a connection no longer carries the frames.
+enum Ended {
+    Closed,
+    Silent,
+    /// It was a callback, and this member has reached the other one itself.
+    Succeeded(Box<Outgoing>),
+}
+
+fn name_of(slot: &Slot) -> String {
+    member_name(&slot.member.name, slot.member.id)
+}
+
+/// Makes this member's own calls to whichever member has one rank.
+struct Dialler<'a> {
+    peers: &'a Peers,
+    rank: Member,
+    /// A member that stays down is reported once.
+    last_error: Option<String>,
+    /// Where that member has last answered, unless it has been refused there since.
+    last_used: Option<SocketAddr>,
+}
+
+impl Dialler<'_> {
+    /// The member to call, as soon as there is one.
+    async fn needed_slot(&self) -> Slot {
+        let mut slots = self.peers.link(self.rank).slot.subscribe();
+        loop {
+            let slot = self.peers.slot(self.rank);
+            if let Some(slot) = slot.filter(|slot| self.peers.is_needed(self.rank, slot)) {
+                return slot;
+            }
+            let _ = slots.changed().await;
+        }
+    }
+
+    /// Makes one call, and counts its failure.
+    async fn dial(&mut self, slot: &Slot) -> io::Result<Outgoing> {
+        let meter = self.peers.meter(self.rank);
+        let failures =
+            counter!(families::PEER_FAILURES.name, "To" => format!("{:x}", slot.member.id));
+        meter.on_dialling(self.peers.telemetry.profiler.clock.now());
+
+        let hello = Hello { offers_callbacks: true, ..self.peers.hello(slot, Traffic::Frames) };
+        match self.peers.connect(slot, &hello, self.last_used).await {
+            Ok(dialled) => {
+                self.last_used = Some(dialled.address);
+                Ok(Outgoing::dialled(slot, dialled))
+            }
+            Err(error) => {
+                failures.increment(1);
+                meter.on_failed(&error);
+                if error.kind() == ErrorKind::ConnectionRefused {
+                    self.last_used = None;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    /// Logs `error` if it differs from the last one, and returns whether it does.
+    fn log_if_new(&mut self, slot: &Slot, error: &io::Error) -> bool {
+        let error = error.to_string();
+        let is_new = self.last_error.as_ref() != Some(&error);
+        if is_new {
+            let name = name_of(slot);
+            tracing::warn!(peer = name, "cannot reach member {name}: {error}");
+            self.last_error = Some(error);
+        }
+        is_new
+    }
+
+    /// Calls until the member answers, and tells the driver of the failures.
+    async fn until_connected(&mut self) -> Outgoing {
+        let is_up = &self.peers.link(self.rank).is_up;
+        self.last_error = None;
+        loop {
+            let slot = self.needed_slot().await;
+            let error = match self.dial(&slot).await {
+                Ok(outgoing) => return outgoing,
+                Err(error) => error,
+            };
+
+            let is_first_failure = self.last_error.is_none();
+            if self.log_if_new(&slot, &error) {
+                let is_refused = error.kind() == ErrorKind::ConnectionRefused;
+                let state = if is_refused { LinkState::Refused } else { LinkState::Unreachable };
+                self.peers.report(self.rank, state).await;
+            }
+
+            // The second call follows at once. A process that is ending can still take one call,
+            // and the first one may have tried only the last used address.
+            if !is_first_failure {
+                // A call from that member ends the wait early.
+                let _ = timeout(REDIAL_AFTER, is_up.notified()).await;
+            }
+            sleep(SHORTEST_PAUSE).await;
+        }
+    }
+
+    /// Calls until the member answers. A callback works meanwhile, so the driver is not told.
+    async fn until_connected_beside_callback(&mut self) -> Outgoing {
+        loop {
+            let slot = self.needed_slot().await;
+            match self.dial(&slot).await {
+                Ok(outgoing) => return outgoing,
+                Err(error) => self.log_if_new(&slot, &error),
+            };
+            sleep(REDIAL_BESIDE_CALLBACK_AFTER).await;
+        }
+    }
+}
+
+impl Peers {
+    /// Connects to whichever member has `rank`, again and again.
+    pub(super) async fn keep_connected(
+        self: Arc<Peers>,
+        rank: Member,
+        mut queued: mpsc::Receiver<Queued>,
+    ) {
+        let link = self.link(rank);
+        let mut slots = link.slot.subscribe();
+        let mut dialler = Dialler { peers: &self, rank, last_error: None, last_used: None };
+        let mut successor = None;
+        loop {
+            let outgoing = match successor.take() {
+                Some(outgoing) => outgoing,
+                None => tokio::select! {
+                    biased;
+                    dialled = dialler.until_connected() => dialled,
+                    callback = link.callbacks.ask(Traffic::Frames) => callback,
+                },
+            };
+
+            let (name, since) = (name_of(&outgoing.to), outgoing.to.since);
+            let is_replaced =
+                |now: &Option<Slot>| now.as_ref().is_some_and(|now| now.since != since);
+            let ended = tokio::select! {
+                biased;
+                ended = self.use_connection(outgoing, &mut dialler, &mut queued) => ended,
+                _ = slots.wait_for(is_replaced) => Ended::Closed,
+            };
+            match ended {
+                Ended::Succeeded(outgoing) => {
+                    successor = Some(*outgoing);
+                    continue;
+                }
+                Ended::Silent => {
+                    tracing::warn!(peer = name, "the connection to member {name} has gone silent");
+                }
+                Ended::Closed => {}
+            }
+
+            link.meter.on_closed(self.telemetry.profiler.clock.now());
+            self.report(rank, LinkState::Closed).await;
+            sleep(SHORTEST_PAUSE).await;
+        }
+    }
+
+    /// Sends on `outgoing` until it ends. A callback is used only until the `dialler` gets through.
+    async fn use_connection(
+        &self,
+        outgoing: Outgoing,
+        dialler: &mut Dialler<'_>,
+        queued: &mut mpsc::Receiver<Queued>,
+    ) -> Ended {
+        let name = name_of(&outgoing.to);
+        let is_callback = matches!(outgoing.way, Way::Callback);
+        let finish = CancellationToken::new();
+        let mut sending = pin!(self.send_on(outgoing, dialler.rank, queued, &finish));
+        if !is_callback {
+            tracing::info!(peer = name, "connected to member {name}");
+            return sending.await;
+        }
+
+        tracing::info!(peer = name, "member {name} has called back, so this member can send to it");
+        let dialled = tokio::select! {
+            ended = &mut sending => return ended,
+            dialled = dialler.until_connected_beside_callback() => dialled,
+        };
+
+        // The receiver closes the callback after the last frame. So the change loses no forwarded
+        // write, which would never be sent again (rule R49).
+        finish.cancel();
+        let _ = timeout(RECEIPT_TIMEOUT, sending).await;
+        Ended::Succeeded(Box::new(dialled))
+    }
+
+    /// Sends the `queued` frames until `finish` is cancelled, and returns when the connection ends.
+    async fn send_on(
+        &self,
+        Outgoing { to, stream, version, way }: Outgoing,
+        rank: Member,
+        queued: &mut mpsc::Receiver<Queued>,
+        finish: &CancellationToken,
+    ) -> Ended {
+        let PeerLink { signs, meter, doubt, callbacks, .. } = self.link(rank);
+        let clock = self.telemetry.profiler.clock;
+        let on_receipt = || {
+            signs.on_receipt(clock.now());
+            meter.on_receipt(clock.now());
+        };
+        let ask = || {
+            meter.begin_probe(clock.now());
+            self.send(rank, Vec::new(), Span::none());
+        };
+        let on_request = |traffic| callbacks.on_request(traffic);
+
+        on_receipt();
+        if let Way::Dialled(socket) = way {
+            meter.on_open(clock.now(), socket, version);
+        }
+        self.report(rank, LinkState::Open { version }).await;
+
+        let id = format!("{:x}", to.member.id);
+        let (input, output) = tokio::io::split(stream);
+        tokio::select! {
+            biased;
+            Err(error) = watch_receipts(input, version, doubt, ask, on_receipt, on_request) => {
+                if error.kind() == ErrorKind::TimedOut { Ended::Silent } else { Ended::Closed }
+            }
+            Err(_) = pump(output, version, queued, finish, &id, meter) => Ended::Closed,
+            () = self.until_too_old(version) => Ended::Closed,
+        }
+    }
+
+    async fn report(&self, rank: Member, state: LinkState) {
+        self.handle.inbox.send(DriverEvent::Link(rank, state)).await;
+    }
+}
+
+/// Writes queued frames until `finish` is cancelled, and then ends its direction of the connection.
+/// No frame is ever sent twice (rule R49).
+async fn pump(
+    mut stream: impl AsyncWrite + Unpin,
+    version: u32,
+    queued: &mut mpsc::Receiver<Queued>,
+    finish: &CancellationToken,
+    id: &str,
+    meter: &LinkMeter,
+) -> io::Result<()> {
+    let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.to_owned());
+    let opened = Instant::now();
+    while let Some(Some(frame)) = finish.run_until_cancelled(queued.recv()).await {
+        let Queued { bytes, at, span, _room } = frame;
+        let is_stale = at + STALE_AFTER <= opened;
+        let write = async {
+            if !is_stale && let Some(bytes) = translate(bytes, version) {
+                write_message(&mut stream, &bytes).await?;
+                sent.increment(bytes.len() as u64);
+                meter.on_sent(bytes.len());
+            }
+            // Frames that wait together share a packet.
+            if queued.is_empty() {
+                stream.flush().await?;
+            }
+            io::Result::Ok(())
+        };
+        write.instrument(span).await?;
+    }
+    stream.shutdown().await
+}
