@@ -5,20 +5,13 @@
 //! roles. So each connection still carries frames in one direction, and a snapshot has its own.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
-use laconic_common::Url;
-use laconic_mvcc::state::Slot;
-use laconic_raft::Member;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Duration, sleep};
 
-use super::handshake::{Dialled, Hello, Traffic};
-use super::incoming::Opener;
-use super::outbound::Peers;
-use super::sending::Outgoing;
-use super::wire::Receiver;
-use crate::tasks::{self, locked};
+use super::handshake::{Outgoing, Traffic};
+use crate::tasks::locked;
 
 /// This member's own calls have this much time before it asks, and between two requests. That is
 /// enough for a second call after a refusal.
@@ -89,33 +82,8 @@ impl Callbacks {
         // A request during a call is dropped, and comes again if that call fails.
         self.requested[traffic as usize].notify_waiters();
     }
-}
 
-impl Peers {
-    /// Calls the member with this `rank` back whenever it asks for that.
-    pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: Traffic) {
-        loop {
-            self.link(rank).callbacks.requested[traffic as usize].notified().await;
-            let Some(slot) = self.slot(rank) else { continue };
-            let Some(input) = self.call_back(slot.clone(), traffic).await else { continue };
-
-            let peers = self.clone();
-            tasks::spawn(async move {
-                // The sender reports a connection that fails.
-                let _ = peers.receive(input, rank, &slot, traffic, Opener::ThisMember).await;
-            });
-        }
-    }
-
-    /// `None` if the call fails, or the other member no longer waits for it.
-    async fn call_back(&self, mut slot: Slot, traffic: Traffic) -> Option<Receiver> {
-        // A member that takes frames only with TLS must not take them from a plaintext URL.
-        if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
-            slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
-        }
-
-        let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
-        let Dialled { stream, welcome, .. } = self.connect(&slot, &hello, None).await.ok()?;
-        welcome.takes_callback.then(|| Receiver::new(stream, welcome.version, None))
+    pub async fn until_requested(&self, traffic: Traffic) {
+        self.requested[traffic as usize].notified().await;
     }
 }

@@ -143,6 +143,27 @@ pub struct Dialled {
     pub address: SocketAddr,
 }
 
+/// A connection on which this member may send.
+pub struct Outgoing {
+    pub to: Slot,
+    pub stream: BufStream<Connection>,
+    pub version: u32,
+    pub way: Way,
+}
+
+/// How an [`Outgoing`] connection was opened.
+pub enum Way {
+    /// The kernel can be asked about this socket.
+    Dialled(OwnedFd),
+    Callback,
+}
+
+impl Outgoing {
+    pub fn dialled(to: &Slot, Dialled { stream, welcome, socket, .. }: Dialled) -> Outgoing {
+        Outgoing { to: to.clone(), stream, version: welcome.version, way: Way::Dialled(socket) }
+    }
+}
+
 /// Connects to the first address of `urls` that accepts `hello`.
 pub async fn dial(urls: &[String], tls: Option<&Tls>, hello: &Hello) -> io::Result<Dialled> {
     dial_again(urls, tls, hello, None).await

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use laconic_common::Url;
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
@@ -17,10 +18,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
-use super::handshake::{Hello, MAGIC, Traffic, Welcome, read_message, write_message};
+use super::handshake::{
+    Dialled, Hello, MAGIC, Outgoing, Traffic, Way, Welcome, read_message, write_message,
+};
 use super::incoming::{Opener, Succession};
 use super::outbound::Peers;
-use super::sending::{Outgoing, Way};
 use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
 use super::stalemate::Outlook;
 use super::wire::Receiver;
@@ -94,8 +96,35 @@ impl Peers {
         }
     }
 
+    /// Calls the member with this `rank` back whenever it asks for that.
+    pub(super) async fn keep_calling_back(self: Arc<Peers>, rank: Member, traffic: Traffic) {
+        loop {
+            self.link(rank).callbacks.until_requested(traffic).await;
+            let Some(slot) = self.slot(rank) else { continue };
+            let Some(input) = self.call_back(slot.clone(), traffic).await else { continue };
+
+            let peers = self.clone();
+            tasks::spawn(async move {
+                // The sender reports a connection that fails.
+                let _ = peers.receive(input, rank, &slot, traffic, Opener::ThisMember).await;
+            });
+        }
+    }
+
+    /// `None` if the call fails, or the other member no longer waits for it.
+    async fn call_back(&self, mut slot: Slot, traffic: Traffic) -> Option<Receiver> {
+        // A member that takes frames only with TLS must not take them from a plaintext URL.
+        if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
+            slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
+        }
+
+        let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
+        let Dialled { stream, welcome, .. } = self.connect(&slot, &hello, None).await.ok()?;
+        welcome.takes_callback.then(|| Receiver::new(stream, welcome.version, None))
+    }
+
     /// Passes what the member in `slot` sends to the node, until the connection is closed.
-    pub(super) async fn receive(
+    async fn receive(
         &self,
         input: Receiver,
         from: Member,

@@ -20,10 +20,11 @@ use tracing::Span;
 
 use super::blocking::{Blocking, SILENCE_TIMEOUT};
 use super::callback::Callbacks;
-use super::handshake::{DIAL_TIMEOUT, Dialled, Hello, Traffic, dial_again, write_message};
+use super::handshake::{
+    DIAL_TIMEOUT, Dialled, Hello, Outgoing, Traffic, dial_again, write_message,
+};
 use super::incoming::Incoming;
 use super::meter::LinkMeter;
-use super::sending::Outgoing;
 use super::stalemate::WaitingMembers;
 use super::wire::{MAX_FRAME_BYTES, translate};
 use crate::flags::Flags;

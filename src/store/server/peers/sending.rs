@@ -2,7 +2,6 @@
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::os::fd::OwnedFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,17 +10,16 @@ use laconic_history::counts::member_name;
 use laconic_mvcc::state::Slot;
 use laconic_raft::Member;
 use metrics::counter;
-use tokio::io::{AsyncWrite, AsyncWriteExt, BufStream};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-use super::handshake::{Dialled, Hello, Traffic, write_message};
+use super::handshake::{Hello, Outgoing, Traffic, Way, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, Queued};
 use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
-use crate::connections::listen::Connection;
 use crate::member::events::{DriverEvent, LinkState};
 use crate::telemetry::metrics::families;
 
@@ -32,27 +30,6 @@ const REDIAL_AFTER: Duration = Duration::from_millis(500);
 const REDIAL_BESIDE_CALLBACK_AFTER: Duration = Duration::from_secs(2);
 /// Without a pause, a member that closes each connection would cause a busy loop.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
-
-/// A connection on which this member may send.
-pub struct Outgoing {
-    pub to: Slot,
-    pub stream: BufStream<Connection>,
-    pub version: u32,
-    pub way: Way,
-}
-
-/// How an [`Outgoing`] connection was opened.
-pub enum Way {
-    /// The kernel can be asked about this socket.
-    Dialled(OwnedFd),
-    Callback,
-}
-
-impl Outgoing {
-    pub fn dialled(to: &Slot, Dialled { stream, welcome, socket, .. }: Dialled) -> Outgoing {
-        Outgoing { to: to.clone(), stream, version: welcome.version, way: Way::Dialled(socket) }
-    }
-}
 
 /// Why a connection no longer carries the frames.
 enum Ended {
