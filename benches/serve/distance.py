@@ -80,7 +80,7 @@ def far_follower(network: Network, members: list[Member]) -> Figures:
 
 def far_leader(network: Network, members: list[Member]) -> Figures:
     network.distances[members[0]] = FAR / 2
-    send(members[1], "Put", 32)
+    send(members[1], "Put", 40)
     calls = send(members[1], "Put", 1) + send(members[2], "Put", 1)
     return {"a put at the near members": percentile(calls, 50)}
 
@@ -145,7 +145,9 @@ def one_round(store: Store, condition: str) -> Figures:
     with new_lab() as lab:
         network = Network(lab, store)
         network.spread(NEAR)
-        return CONDITIONS[condition](network, found(network.members))
+        places_leader = store == "laconic" and condition == "far-leader"
+        flags = ["--leader-placement=true"] if places_leader else []
+        return CONDITIONS[condition](network, found(network.members, *flags))
 
 
 def print_distances(rounds: int, conditions: list[str]) -> None:

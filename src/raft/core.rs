@@ -104,6 +104,8 @@ pub(super) struct Core {
     /// `None` once a managed member has caught up with a leader, and for any other member.
     pub roll_call: Option<RollCall>,
     pub awaited: Option<Awaited>,
+    /// The latest pre-vote of this term that a member with streams has refused for its leader.
+    pub refused_pre_vote: Option<(Member, PreVote)>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
@@ -399,6 +401,7 @@ impl Context<'_> {
         self.core.inquiry = None;
         self.core.given_up = false;
         self.core.met = None;
+        self.core.refused_pre_vote = None;
         self.core.heard_round = 0;
         self.core.promised_round = 0;
         self.core.passed_on = Incidental::default();

@@ -8,7 +8,7 @@ use super::core::Context;
 use super::event::Output;
 use super::step::Raft;
 use super::tuning::Reads;
-use super::types::{Index, Member, MemberSet, Micros};
+use super::types::{Index, Member, Micros};
 
 const VOTERS: usize = 3;
 
@@ -32,12 +32,12 @@ impl Raft {
         self.core.voters().len() == VOTERS && confirms_reads && self.leads_healthy_cluster()
     }
 
-    /// Puts `member` first among the receivers of the next batches, until all entries are sent. The
-    /// member then syncs the entries while the leader does.
+    /// Decides whether this leader sends each batch to all healthy followers. Any of them then syncs
+    /// the entries while the leader does, and an entry that one has served has a third copy.
     #[doc(hidden)]
-    pub fn prefer(&mut self, member: Member) {
+    pub fn set_third_copy(&mut self, is_sent: bool) {
         if let Some(leader) = self.leadership_mut() {
-            *leader.preferred = MemberSet::only(member);
+            *leader.sends_third_copy = is_sent;
         }
     }
 

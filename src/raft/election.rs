@@ -276,7 +276,19 @@ pub(super) fn is_behind(core: &Core, last: Position) -> bool {
 
 /// Refuses a pre-vote.
 pub(super) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) {
+    if context.core.policies.has_streams() {
+        context.core.refused_pre_vote = Some((from, request));
+    }
     answer_pre_vote(context, from, request, false);
+}
+
+/// The leader has transferred its role. Its successor's pre-vote may have overtaken that news, and
+/// would not be repeated before the next election timeout (rule R38).
+pub(super) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
+    let refused = context.core.refused_pre_vote.take();
+    if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
+        on_pre_vote(role, context, from, request);
+    }
 }
 
 fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, granted: bool) {

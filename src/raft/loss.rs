@@ -88,6 +88,6 @@ pub(super) struct RollCall {
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Awaited {
     pub through: Position,
-    /// Until then, the member helps to elect no log that lacks those entries (rule R93).
-    pub until: Micros,
+    /// When the leader's objection arrived (rule R93).
+    pub since: Micros,
 }

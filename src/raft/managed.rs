@@ -233,6 +233,8 @@ impl Raft {
                 leader.progress[member.rank()].stream.is_closed = true;
                 leader.suspect(context, member);
                 leader.maybe_widen(context);
+                // The round that a quorum owes may need that member's answer.
+                leader.confirm_wanted |= leader.lease.is_owed();
             }
             Role::Follower if is_leader => failover::on_closed(context),
             _ => {}
@@ -326,6 +328,12 @@ impl Raft {
         self.leadership().is_some_and(|leader| {
             leader.healthy(&self.core).without(leader.prompt(&self.core)).contains(member)
         })
+    }
+
+    /// Whether this leader knows that the disk of `member` has stalled.
+    #[doc(hidden)]
+    pub fn has_stalled_disk(&self, member: Member) -> bool {
+        self.leadership().is_some_and(|leader| leader.progress[member.rank()].stream.is_stalled)
     }
 
     /// Whether this leader knows that `member` is alive and has nearly all of the log.

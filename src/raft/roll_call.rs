@@ -17,8 +17,6 @@ use super::types::{Member, Micros};
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
 /// How long a member in doubt waits for the next of the others to appear.
 const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
-/// How long a leader gets to return with the only copy of the entries that it has announced.
-const PATIENCE_FOR_ANNOUNCED: Micros = Micros::from_seconds(20);
 
 impl Core {
     /// Ends the roll call if this member has all that a leader has committed.
@@ -41,8 +39,15 @@ impl Core {
     /// must end, or two healthy members would be without a leader for ever.
     pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
         if through.term >= self.term {
-            self.awaited = Some(Awaited { through, until: now + PATIENCE_FOR_ANNOUNCED });
+            self.awaited = Some(Awaited { through, since: now });
         }
+    }
+
+    /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
+    fn awaits_announced(&self, now: Micros, last: Position) -> bool {
+        let Some(Awaited { through, since }) = self.awaited else { return false };
+        let leader_heard_at = since.max(self.heard_at);
+        last < through && now < leader_heard_at + self.tuning.election_timeout_min()
     }
 
     /// Whether the roll call has ended, or `other` has confirmed this member's start.
@@ -53,7 +58,7 @@ impl Core {
     /// Whether the roll call lets this member help to elect a log that ends at `last`, together
     /// with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
-        if self.awaited.is_some_and(|awaited| last < awaited.through && now < awaited.until) {
+        if self.awaits_announced(now, last) {
             return false;
         }
 

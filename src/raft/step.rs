@@ -10,7 +10,7 @@ use super::leader::Leader;
 use super::log::Log;
 use super::loss::Integrity;
 use super::mark::{Mark, Marks};
-use super::message::{Append, Cause, Message};
+use super::message::{Append, Cause, Message, Transfer};
 use super::plausible::is_plausible;
 use super::policy::Policies;
 use super::random::Random;
@@ -78,6 +78,7 @@ impl Raft {
             integrity: Integrity::Whole,
             roll_call: None,
             awaited: None,
+            refused_pre_vote: None,
             has_diverged: false,
             outsider: None,
             policies: Policies::SELF_CONTAINED,
@@ -473,6 +474,9 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     recovery::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);
+        if transfer != Transfer::StartElection {
+            election::reconsider_pre_vote(role, context);
+        }
     }
     disposition
 }

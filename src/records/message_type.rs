@@ -17,7 +17,7 @@ pub const ALIVE: (Kind, Why) = (Kind::AppendReply, Why::Own(Cause::Heartbeat));
 pub const REPAIR: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::CatchUp));
 /// A follower says which keys its watchers may wait for.
 pub const WATCHING: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::Commit));
-/// The members measure which of them would commit fastest as the leader.
+/// The members measure which of them would serve the clients fastest as the leader.
 pub const SURVEY: (Kind, Why) = (Kind::AppendReply, Why::Relay(Cause::Heartbeat));
 /// The leader says what is committed. On the wire this is an append.
 const COMMIT_NOTICE: (Kind, Why) = (Kind::Append, Why::Own(Cause::Commit));

@@ -33,6 +33,8 @@ class Network:
         """The extra delay from and to each of these members."""
         self.rate = float("inf")
         """Of each link, in bytes per second. Its queue holds 0.2 s."""
+        self.rates: dict[tuple[Member, Member], float] = {}
+        """The same for single senders and receivers."""
         self.cut: set[tuple[Member, Member]] = set()
         """The senders and receivers between which no packet passes."""
         self.devices: list[int] = []
@@ -91,7 +93,8 @@ class Network:
                 self.data_packets += is_ipv4 and len(packet) > 20 + 4 * (packet[32] >> 4)
                 leaves = max(now := time.monotonic(), free_at.get((sender, receiver), 0))
                 if is_open and leaves < now + 0.2 and random.random() >= self.loss:
-                    free_at[sender, receiver] = leaves + len(packet) / self.rate
+                    rate = self.rates.get((self.members[sender], self.members[receiver]), self.rate)
+                    free_at[sender, receiver] = leaves + len(packet) / rate
                     due = leaves + self.delay * random.uniform(0.5, 1.5)
                     due += sum(self.distances.get(self.members[it], 0) for it in (sender, receiver))
                     heapq.heappush(waiting, (due, self.devices[receiver], packet))

@@ -131,7 +131,7 @@ def test_a_wrong_advertised_url_is_corrected(lab: Lab) -> None:
 
 def test_a_distant_leader_is_moved_and_its_distance_gets_the_profile(lab: Lab) -> None:
     network = Network(lab)
-    distant, near, _ = members = found(network.members, "--leader-placement=false")
+    distant, near, _ = members = found(network.members)
     operator = Operator(distant)
     # A put takes one round trip, and is slow only if that takes more than 100 ms.
     network.distances[distant] = 0.06

@@ -97,14 +97,27 @@ def test_r90_the_report_shows_the_messages_of_spare_followers(lab: Lab) -> None:
     assert "Some answers were late" in str(report["trade_offs"])
 
 
+def test_r93_the_report_shows_the_messages_of_third_copies(lab: Lab) -> None:
+    network = Network(lab)
+    leader, follower, _ = found(network.members)
+    network.spread(0.2)
+    put_ahead(leader, follower)
+
+    with observed(lab, leader) as report:
+        for _ in range(5):
+            follower.client.put(b"a")
+    rows = {row["name"]: row for row in report["purposes"]}
+    assert rows["third copies"]["spent"] > 0
+    assert "Both followers get each batch" in str(report["trade_offs"])
+
+
 @pytest.mark.extended
 def test_r92_the_lead_leaves_a_far_member_and_the_logs_show_the_gain(lab: Lab) -> None:
     network = Network(lab)
-    far, *near = members = found(network.members)
+    far, *near = members = found(network.members, "--leader-placement=true")
     network.distances[far] = 0.04
 
     until(lambda: near[0].client.put(b"a") and leader_first(members)[0] in near)
     assert far.metric(PLACEMENTS) == 1
     assert "moving the lead to" in far.process.log()
-    successor = leader_first(members)[0]
-    until(lambda: successor.client.put(b"a") and "was predicted" in successor.process.log())
+    until(lambda: near[0].client.put(b"a") and "since the lead has moved" in near[0].process.log())

@@ -96,8 +96,8 @@ pub(super) struct Leader {
     pub commit_unannounced: bool,
     /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
     pub is_own_copy_late: bool,
-    /// The follower whose client waits for the unsent entries, if it can commit them (rule R93).
-    pub preferred: Incidental<MemberSet>,
+    /// Whether both followers of three voters get each batch (rule R93).
+    pub sends_third_copy: Incidental<bool>,
 }
 
 /// What one append carries, and where it goes.
@@ -149,6 +149,10 @@ impl Leader {
         if let Some(member) = suspect {
             leader.suspect(context, member);
             leader.suspected_at = Incidental::default();
+            if context.core.policies.has_streams() {
+                // It may only have handed over, and its clients wait until it knows its successor.
+                leader.probe(context, member, Cause::Probe);
+            }
         }
         let next = leader.rounds.newest + 1;
         if context.core.tuning.fan_out == FanOut::Broadcast {
@@ -220,12 +224,11 @@ impl Leader {
         core.others().iter().filter(|member| self.progress[member.rank()].is_healthy()).collect()
     }
 
-    /// The healthy followers that are not slow (rule R26). The limit is twice the round trip of the
-    /// f-th fastest, plus some slack. So if f followers are healthy, at least f are prompt.
+    /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
+    /// the f-th fastest. So if f followers are healthy, at least f are prompt.
     pub fn prompt(&self, core: &Core) -> MemberSet {
         let healthy = self.healthy(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
-        let slack_us = core.tuning.resend_timeout_us / 20;
         let mut trips = [Micros::NEVER; MAX_RANKS];
         let mut known = 0;
         let mut fastest = Micros::NEVER;
@@ -238,11 +241,11 @@ impl Leader {
         }
         let needed = core.others_needed();
         // Fast path: usually all round trips are similar.
-        if known < needed.max(2) || slowest.0 <= fastest.0 * 2 + slack_us {
+        if known < needed.max(2) || slowest <= longest_prompt_trip(core, fastest) {
             return healthy;
         }
         let (_, typical, _) = trips[..known].select_nth_unstable(needed - 1);
-        let most = Micros(typical.0 * 2 + slack_us);
+        let most = longest_prompt_trip(core, *typical);
         healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
     }
 
@@ -252,7 +255,7 @@ impl Leader {
     pub fn turn(&self, prompt: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !prompt.contains(member));
-        (fitness, !self.preferred.contains(member), stream.asked_through, *addressed_at, member)
+        (fitness, stream.asked_through, *addressed_at, member)
     }
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then
@@ -266,6 +269,14 @@ impl Leader {
     pub fn is_lossy(&self, core: &Core) -> bool {
         self.loss.parts_per_million() > core.tuning.silence_is_loss_above_per_mille * 1_000
     }
+}
+
+/// The longest round trip of a prompt follower, beside a `typical` one. A round trip in a chain
+/// depends on the other hops, so only the direct connections of streams can be compared closely.
+fn longest_prompt_trip(core: &Core, typical: Micros) -> Micros {
+    let excess_us = if core.policies.has_streams() { typical.0 / 4 } else { typical.0 };
+    let slack_us = core.tuning.resend_timeout_us / 20;
+    Micros(typical.0 + excess_us + slack_us)
 }
 
 /// Puts a command of the current term at the end of the log.

@@ -61,10 +61,6 @@ impl Leader {
             }
         }
 
-        if self.batched_through == last {
-            *self.preferred = MemberSet::EMPTY;
-        }
-
         // Blocked or done. An answer, or the next proposal, sets the time again.
         self.flush_at = None;
         self.lingering.clear();
@@ -79,11 +75,12 @@ impl Leader {
 
         let round = self.rounds.newest + 1;
         let prompt = self.prompt(core);
-        let mut quorum = self.choose_quorum(core, prompt, end);
-        if core.policies.has_streams() && quorum.len() < self.batch_receivers(core) {
+        let wanted = self.batch_receivers(core).max(self.third_copy_receivers(core));
+        let mut quorum = self.choose_receivers(core, prompt, end, wanted);
+        if core.policies.has_streams() && quorum.len() < wanted {
             // On a stream the batch can follow the backlog at once.
             self.make_room(context, &quorum);
-            quorum = self.choose_quorum(context.core, prompt, end);
+            quorum = self.choose_receivers(context.core, prompt, end, wanted);
         }
 
         if quorum.len() < context.core.others_needed() {
@@ -98,11 +95,27 @@ impl Leader {
         true
     }
 
-    /// Chooses the receivers of the batch up to `end`. These are the next f followers in the
+    /// How many followers need each batch for its third copy (rule R93).
+    fn third_copy_receivers(&self, core: &Core) -> usize {
+        if *self.sends_third_copy { core.others().len() } else { 0 }
+    }
+
+    /// Chooses the followers that a quorum for the entries up to `end` needs.
+    pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
+        self.choose_receivers(core, prompt, end, self.batch_receivers(core))
+    }
+
+    /// Chooses the receivers of the batch up to `end`. These are the next `wanted` followers in the
     /// rotation, `prompt` ones first (rules R17, R26). With `star` and `broadcast` they are all
     /// healthy followers. A follower that lacks more than one append is left out until it has
     /// caught up.
-    pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
+    fn choose_receivers(
+        &self,
+        core: &Core,
+        prompt: MemberSet,
+        end: Index,
+        wanted: usize,
+    ) -> Vec<Member> {
         let mut quorum = Vec::new();
         for member in self.healthy(core).iter() {
             let next = self.progress[member.rank()].next;
@@ -117,7 +130,7 @@ impl Leader {
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
-            quorum.truncate(self.batch_receivers(core) + spares);
+            quorum.truncate(wanted + spares);
         }
         quorum
     }

@@ -16,7 +16,7 @@ use laconic_util::words::{
 
 use super::findings::{Finding, Verified};
 use super::keeping::Resource;
-use super::minimum::SPARES;
+use super::minimum::SURPLUSES;
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
 
@@ -159,8 +159,10 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     let counts = by_type_and_cause(report).into_iter().map(|(count, _)| count);
     blocks.push(heading(BY_TYPE_AND_CAUSE));
     blocks.push(message_table(counts.collect(), report.commits, room));
-    let spares = report.trade_offs.iter().find(|it| it.purpose == SPARES.name);
-    blocks.extend(spares.map(trade_off).map(Block::Paragraph));
+    for surplus in &SURPLUSES {
+        let reason = report.trade_offs.iter().find(|it| it.purpose == surplus.need.name);
+        blocks.extend(reason.map(trade_off).map(Block::Paragraph));
+    }
     blocks.extend(all_costs(report));
     blocks.extend(limits(report));
     blocks.extend(report.budget.latest_decision().map(Block::Paragraph));

@@ -78,15 +78,31 @@ pub const NEEDS: [Need; 6] = [
 ];
 
 /// The part of the first need's messages that a leader has spent on followers beyond its quorum.
-pub const SPARES: Need = Need {
-    name: "spare followers",
-    purposes: &[],
-    minimum: |_| 0,
-    buys: Some(
+pub struct Surplus {
+    pub need: Need,
+    pub spent: fn(&Spent) -> u64,
+}
+
+impl Surplus {
+    const fn new(name: &'static str, spent: fn(&Spent) -> u64, buys: &'static str) -> Surplus {
+        Surplus { need: Need { name, purposes: &[], minimum: |_| 0, buys: Some(buys) }, spent }
+    }
+}
+
+pub const SURPLUSES: [Surplus; 2] = [
+    Surplus::new(
+        "spare followers",
+        |spent| spent.spare_messages,
         "Some answers were late, so the leader asked more followers than a quorum needs. A lost \
          packet or a paused follower then delays no client. This ends after a calm period.",
     ),
-};
+    Surplus::new(
+        "third copies",
+        |spent| spent.third_copy_messages,
+        "The links are long, so a follower answers its clients before the leader has heard from \
+         it. Both followers get each batch, so that such a write survives the loss of one disk.",
+    ),
+];
 
 /// The minimum of all messages in `spent`.
 pub fn min_messages(spent: &Spent) -> u64 {

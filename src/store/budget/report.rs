@@ -19,7 +19,7 @@ use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
 use super::in_force::InForce;
 use super::keeping::Keeping;
-use super::minimum::{NEEDS, Need, SPARES};
+use super::minimum::{NEEDS, Need, SURPLUSES};
 use super::price::{Latency, Settings};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
@@ -171,11 +171,13 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
     let mut costs = Vec::from_iter(NEEDS.iter().map(cost));
 
     // The leader also counts the answers of followers that may be missing from the report.
-    let quorum = &mut costs[0];
-    let spare = totals.spent.spare_messages.min(quorum.spent.saturating_sub(quorum.minimum));
-    if spare > 0 {
-        quorum.spent -= spare;
-        costs.push(Cost { spent: spare, ..cost(&SPARES) });
+    for surplus in &SURPLUSES {
+        let quorum = &mut costs[0];
+        let spent = (surplus.spent)(&totals.spent).min(quorum.spent.saturating_sub(quorum.minimum));
+        if spent > 0 {
+            quorum.spent -= spent;
+            costs.push(Cost { spent, ..cost(&surplus.need) });
+        }
     }
     costs
 }
@@ -183,12 +185,14 @@ fn purposes(totals: &Totals) -> Vec<Cost> {
 /// What the cluster has got for the messages above their minimum, where that is worth a sentence.
 fn trade_offs(purposes: &[Cost]) -> Vec<TradeOff> {
     let all: u64 = purposes.iter().map(|cost| cost.spent).sum();
-    let trade_off = |(need, cost): (&Need, &Cost)| {
+    let trade_off = |need: &Need| {
+        let cost = purposes.iter().find(|cost| cost.name == need.name)?;
         let messages = cost.spent.saturating_sub(cost.minimum);
         let buys = need.buys.filter(|_| part(messages, all) >= MIN_TRADED)?;
         Some(TradeOff { purpose: need.name, messages, buys })
     };
-    NEEDS.iter().chain([&SPARES]).zip(purposes).filter_map(trade_off).collect()
+    let surpluses = SURPLUSES.iter().map(|surplus| &surplus.need);
+    NEEDS.iter().chain(surpluses).filter_map(trade_off).collect()
 }
 
 fn controllers(totals: &Totals, recent: &Slice) -> Vec<Share> {

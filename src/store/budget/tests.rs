@@ -87,7 +87,7 @@ fn a_batch_is_divided_among_its_writes_and_the_shares_add_up() {
 }
 
 #[test]
-fn the_short_report_says_why_spare_followers_were_asked() {
+fn the_short_report_says_why_more_followers_than_a_quorum_were_asked() {
     let sent = vec![Sent {
         purpose: Purpose::Write,
         kind: "append".into(),
@@ -95,11 +95,12 @@ fn the_short_report_says_why_spare_followers_were_asked() {
         messages: 40,
         bytes: 0,
     }];
-    let spent = Spent { spare_messages: 20, ..Spent::default() };
+    let spent = Spent { spare_messages: 20, third_copy_messages: 10, ..Spent::default() };
     let report = Report::of(&[Observation { sent, spent, ..Observation::default() }], Vec::new());
 
     let text = laconic_util::terminal::text(&crate::document::brief(&report, &[]));
     assert!(text.contains("20 for spare followers: Some answers were late"), "{text}");
+    assert!(text.contains("10 for third copies: The links are long"), "{text}");
 }
 
 #[test]

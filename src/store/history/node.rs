@@ -54,6 +54,7 @@ fn spent(node: &Node) -> Spent {
         commits: costs.commits,
         overlaps: costs.overlaps,
         spare_messages: costs.spare_messages,
+        third_copy_messages: costs.third_copy_messages,
         log_syncs: costs.syncs,
         log_sync_us: costs.sync_time.0,
         syncs: costs.syncs,

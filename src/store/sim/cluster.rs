@@ -7,13 +7,13 @@ use std::sync::Arc;
 use laconic_campaign::SharedFiles;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
-use laconic_mvcc::control::BudgetNews;
+use laconic_mvcc::control::{BudgetNews, RequestKind};
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::measure::{LeaderChange, Timeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_mvcc::watch::WatchIndex;
-use laconic_raft::{Index, Member, Micros, Term};
+use laconic_raft::{Index, Member, MemberSet, Micros, Term};
 
 use crate::balance::Balance;
 use crate::judge::{Asked, Judge, Reply};
@@ -132,6 +132,8 @@ pub struct Process {
     pub checked_applied: Index,
     pub asked: BTreeMap<RequestId, Asked>,
     pub links: [Link; RANKS],
+    /// The ranks whose connections to this process it takes for open.
+    pub callers: MemberSet,
     /// By its own clock, since when each follower has lacked one of its commits.
     pub behind_since: BTreeMap<Member, Micros>,
     pub commit_of_last_turn: u64,
@@ -158,6 +160,31 @@ pub struct Link {
     pub repeats: u32,
     /// The frames that wait for a connection, and since when.
     pub waiting: Vec<(Micros, Vec<u8>)>,
+}
+
+/// One direction of the network between two hosts, beside what [`Setup`] says about all of them.
+#[derive(Clone, Copy, Debug)]
+pub struct Path {
+    pub delay: Micros,
+    pub bytes_per_second: u64,
+    /// How many packets in a thousand TCP must send again.
+    pub loss_per_mille: u64,
+}
+
+impl Path {
+    pub const IDEAL: Path =
+        Path { delay: Micros(0), bytes_per_second: u64::MAX, loss_per_mille: 0 };
+}
+
+/// A request that has ended.
+#[derive(Clone, Copy, Debug)]
+pub struct Served {
+    pub host: usize,
+    /// `None` for a question about a lease.
+    pub kind: Option<RequestKind>,
+    pub asked_at: Micros,
+    pub took: Micros,
+    pub has_failed: bool,
 }
 
 /// How long requests have waited.
@@ -187,10 +214,14 @@ pub struct Cluster {
     /// A run with more events has a message storm.
     pub max_events: u64,
     pub hosts: Vec<Host>,
+    /// From one host to another; those that are missing are ideal.
+    pub paths: BTreeMap<(usize, usize), Path>,
     /// Until when nothing gets from one host to another.
     pub blocked: BTreeMap<(usize, usize), Micros>,
     /// Until when the calls from one host to another are refused, and not just unanswered.
     pub refused: BTreeMap<(usize, usize), Micros>,
+    /// Whether the nodes hear of those refusals.
+    pub reports_refusals: bool,
     /// Until then, a client whose write is answered reads at another member at once.
     pub reads_back_until: Micros,
     /// Until then, frames get lost and disks fail in the middle of a snapshot.
@@ -214,6 +245,8 @@ pub struct Cluster {
     /// The longest time that an answer may take.
     pub patience: Micros,
     pub waited: Waited,
+    /// Each request that has ended, if they are wanted.
+    pub served: Option<Vec<Served>>,
     /// What the members have reported about their leaders.
     pub changes: Vec<LeaderChange>,
     /// What the leaders have said about the budget.

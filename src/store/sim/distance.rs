@@ -97,7 +97,7 @@ impl Cluster {
 }
 
 /// A follower answers a write, and its disk forgets that write before the leader has heard of it.
-/// The leader fails just after the follower's next start.
+/// The leader is killed just after the follower's next start, and returns within an election timeout.
 fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.judge.expects_damage = true;
     let before = cluster.copy_of_disk(follower);
@@ -110,7 +110,7 @@ fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.roll_back(follower, before);
     cluster.run_for(Micros::from_millis(21));
     cluster.run_until(SECOND, |it| it.node(follower).raft().leader().is_some());
-    cluster.crash(leader, true, OUTAGE);
+    cluster.crash(leader, false, Settings::ELECTION_TIMEOUT.since(Micros::from_millis(300)));
 }
 
 /// A follower restarts before it gets announced entries. The leader objects, and is then gone.
@@ -124,8 +124,11 @@ fn missed_entries(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.run_until(SECOND, |it| it.node(follower).raft().leader().is_some());
     cluster.crash(leader, true, Micros::from_seconds(40));
 
+    let failed_at = cluster.now;
+    let is_served = cluster.call(other, put()).is_ok();
+    let is_in_time = cluster.now < failed_at + Micros(3 * Settings::ELECTION_TIMEOUT.0);
+    assert!(is_served && is_in_time, "a healthy majority waits for announced entries");
     cluster.run_for(OUTAGE + OUTAGE);
-    assert!(cluster.call(other, put()).is_ok(), "a healthy majority waits for announced entries");
 }
 
 /// A read waits for announced entries, which the next leader lacks.

@@ -84,7 +84,7 @@ impl Cluster {
     /// Cuts `host` off for `span`, so that it looks as if its process had ended.
     pub fn put_behind_firewall(&mut self, host: usize, span: Micros) {
         for other in (0..self.hosts.len()).filter(|other| *other != host) {
-            self.block(host, other, span);
+            self.reject(host, other, span);
             self.reject(other, host, span);
         }
     }
@@ -212,7 +212,7 @@ impl Cluster {
     }
 
     /// Shortening a pause would let new events overtake those that wait for its end.
-    fn pause(&mut self, host: usize, until: Micros) {
+    pub fn pause(&mut self, host: usize, until: Micros) {
         let paused_until = &mut self.hosts[host].paused_until;
         *paused_until = until.max(*paused_until);
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{KeyValue, Request};
 use laconic_mvcc::command::{Caller, Command, Lease, NO_REQUEST, Write};
+use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::permissions::Need;
@@ -25,6 +26,19 @@ pub enum Call {
     Write(Write),
     Read(Request),
     Query(Query),
+    /// A renewal of this lease where there are users. As in the server, a read of those comes first.
+    CheckedRenewal(i64),
+}
+
+impl Call {
+    /// `None` unless it reads or writes.
+    pub const fn kind(&self) -> Option<RequestKind> {
+        match self {
+            Call::Write(_) => Some(RequestKind::Write),
+            Call::Read(_) => Some(RequestKind::Read),
+            Call::Query(_) | Call::CheckedRenewal(_) => None,
+        }
+    }
 }
 
 /// Who makes a call.
@@ -224,6 +238,13 @@ impl Judge {
         if let Some(expected) = expected.as_ref().filter(|_| !self.expects_divergence) {
             assert_eq!(result, expected, "the answer to {write:?} is wrong");
         }
+    }
+
+    /// Checks a read of the users that is answered from `state`, whose keys may be older.
+    pub fn check_users(&self, asked: &Asked, state: &State) {
+        let users = Users::of(&state.auth);
+        let mut during = self.model.points[asked.commit as usize..].iter();
+        assert!(during.any(|point| *point.users == users), "a read of the users is stale");
     }
 
     /// Checks a read that is answered from `state`, or a query that is answered with `result`.

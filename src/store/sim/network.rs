@@ -12,7 +12,7 @@ use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_raft::{Member, Message, Micros};
 
-use crate::cluster::{Cluster, Host, Link, LogEnd, ProcessId};
+use crate::cluster::{Cluster, Host, Link, LogEnd, Path, ProcessId};
 
 const REDIAL_AFTER: Micros = Micros::from_millis(500);
 /// A frame that has waited this long for a connection is dropped.
@@ -21,6 +21,9 @@ const STALE_AFTER: Micros = Micros::from_seconds(2);
 const TCP_TIMEOUT: Micros = Micros::from_seconds(5);
 /// A connection that is checked and does not answer is closed after this time.
 const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
+/// TCP sends a lost packet again after a round trip and this time, as Linux does for the last one.
+const RETRANSMISSION: Micros = Micros::from_millis(200);
+const PACKET_BYTES: usize = 1_400;
 
 pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -53,13 +56,31 @@ impl Link {
 }
 
 impl Cluster {
-    /// The time that `bytes` take on a connection.
-    fn sending_time(&self, bytes: usize) -> Micros {
-        Micros(bytes as u64 * 1_000_000 / self.setup.bandwidth)
+    fn path(&self, from: usize, to: usize) -> Path {
+        self.paths.get(&(from, to)).copied().unwrap_or(Path::IDEAL)
+    }
+
+    /// The time that `bytes` take on a connection that has this `path`.
+    fn sending_time(&self, bytes: usize, path: Path) -> Micros {
+        Micros(bytes as u64 * 1_000_000 / self.setup.bandwidth.min(path.bytes_per_second))
+    }
+
+    /// The part of a message's time that is the same for each one between these hosts.
+    fn distance(&self, from: usize, to: usize) -> Micros {
+        self.hosts[from].distance + self.hosts[to].distance + self.path(from, to).delay
     }
 
     pub fn latency(&mut self, from: usize, to: usize) -> Micros {
-        self.about(self.setup.latency) + self.hosts[from].distance + self.hosts[to].distance
+        self.about(self.setup.latency) + self.distance(from, to)
+    }
+
+    /// How much later a frame of `bytes` arrives because one of its packets is lost.
+    fn loss_delay(&mut self, from: usize, to: usize, bytes: usize) -> Micros {
+        let per_mille = self.path(from, to).loss_per_mille * bytes.div_ceil(PACKET_BYTES) as u64;
+        if per_mille == 0 || self.random.below(1_000) >= per_mille {
+            return Micros(0);
+        }
+        RETRANSMISSION + self.distance(from, to) + self.distance(to, from)
     }
 
     /// The connection from `host` to `to` delivers nothing more, but does not close.
@@ -104,6 +125,30 @@ impl Cluster {
     fn can_connect(&self, from: usize, to: usize) -> bool {
         let free_at = self.blocked_until(from, to).max(self.blocked_until(to, from));
         self.incarnation(to).is_some() && free_at.max(self.hosts[to].paused_until) <= self.now
+    }
+
+    fn is_refused(&self, from: usize, to: usize) -> bool {
+        self.refused.get(&(from, to)).is_some_and(|until| self.now < *until)
+    }
+
+    /// After `delay`, the process on `to` finds out whether it has a connection from `from`.
+    fn report_caller(&mut self, from: usize, to: usize, delay: Micros) {
+        let rank = self.hosts[from].rank;
+        self.at_host(to, self.now + delay, move |cluster| {
+            let receiver = cluster.process_id(to);
+            let is_open =
+                cluster.incarnation(from).is_some() && cluster.link(from, to).peer == receiver;
+            let callers = &mut cluster.process(to).callers;
+            if is_open == callers.contains(rank) {
+                return;
+            }
+            if is_open {
+                callers.insert(rank);
+            } else {
+                callers.remove(rank);
+            }
+            cluster.input(to, |node, now| node.on_incoming(now, rank, is_open));
+        });
     }
 
     /// Whether `host` knows that `other` was removed.
@@ -163,8 +208,11 @@ impl Cluster {
         if !is_wanted {
             return;
         }
+        if self.is_refused(host, to) {
+            return self.refuse(host, to);
+        }
         if !self.can_connect(host, to) {
-            return self.maybe_refuse(host, to);
+            return;
         }
         if self.rejects(to, host) {
             return self.dismiss(host);
@@ -181,6 +229,7 @@ impl Cluster {
         let link = self.link(host, to);
         link.repeats = link.repeats.min(1);
         self.note(host, format_args!("connects to {}", rank.0));
+        self.report_caller(host, to, self.distance(host, to));
         if self.node(host).raft().configuration().has(rank) {
             self.input(host, |node, now| node.on_connected(now, rank));
         }
@@ -189,15 +238,15 @@ impl Cluster {
     }
 
     /// Tells `host` of the first refusal in an outage, as the server does.
-    fn maybe_refuse(&mut self, host: usize, to: usize) {
-        let is_refused = self.refused.get(&(host, to)).is_some_and(|until| self.now < *until);
-        if !is_refused || std::mem::replace(&mut self.link(host, to).was_refused, true) {
+    fn refuse(&mut self, host: usize, to: usize) {
+        if std::mem::replace(&mut self.link(host, to).was_refused, true) {
             return;
         }
         let rank = self.hosts[to].rank;
         let round_trip = self.latency(host, to) + self.latency(to, host);
         self.at_host(host, self.now + round_trip, move |cluster| {
-            if cluster.link(host, to).peer.is_none() {
+            if cluster.link(host, to).peer.is_none() && cluster.reports_refusals {
+                cluster.count("refused calls");
                 cluster.note(host, format_args!("is refused by {}", rank.0));
                 cluster.input(host, |node, now| node.on_refused(now, rank));
             }
@@ -211,6 +260,17 @@ impl Cluster {
         self.at_host(host, self.now, move |cluster| cluster.disconnect(host, to));
     }
 
+    /// The proxy in front of `host` closes the connections to it, and refuses new ones for `span`.
+    /// The host's own calls take another way.
+    pub fn restart_proxy(&mut self, host: usize, span: Micros) {
+        for other in self.running().into_iter().filter(|other| *other != host) {
+            self.refused.insert((other, host), self.now + span);
+            self.at_host(other, self.now, move |cluster| cluster.disconnect(other, host));
+            // As the server does, the caller tries again soon after a refusal.
+            self.at_host(other, self.now + span, move |cluster| cluster.dial_soon(other, host));
+        }
+    }
+
     /// Closes the connection from `host` to `to`.
     pub fn disconnect(&mut self, host: usize, to: usize) {
         let rank = self.hosts[to].rank;
@@ -219,6 +279,7 @@ impl Cluster {
             link.peer = None;
             self.note(host, format_args!("loses its connection to {}", rank.0));
             self.input(host, |node, now| node.on_disconnected(now, rank));
+            self.report_caller(host, to, self.distance(host, to));
         }
         self.dial_soon(host, to);
     }
@@ -236,6 +297,7 @@ impl Cluster {
         let Some(process) = self.process_id(host) else { return };
         for other in self.running() {
             self.disconnect_after(other, process, delay.min(TCP_TIMEOUT));
+            self.report_caller(host, other, delay.min(TCP_TIMEOUT) + self.distance(host, other));
         }
     }
 
@@ -260,7 +322,14 @@ impl Cluster {
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
         let announced = frame.annex.announced.map(|index| LogEnd { term: frame.term, index });
         assert!(announced <= Some(process.synced), "a leader announces an unsynced entry");
-        let link = &mut process.links[to.rank()];
+        if frame.annex.announced.is_some() {
+            self.count("appends of announcing leaders");
+        }
+        if matches!(frame.body, Body::Survey(..)) {
+            self.count("messages of surveys");
+        }
+
+        let link = &mut self.process(host).links[to.rank()];
         let Some(peer) = link.peer else {
             link.waiting.push((now, bytes));
             return;
@@ -285,8 +354,8 @@ impl Cluster {
         if is_lost {
             return;
         }
-        let takes = self.sending_time(bytes.len());
-        let latency = self.latency(host, to);
+        let takes = self.sending_time(bytes.len(), self.path(host, to));
+        let latency = self.latency(host, to) + self.loss_delay(host, to, bytes.len());
         let link = self.link(host, to);
         link.free_at = link.free_at.max(leaves) + takes;
         let arrival = (link.free_at + latency).max(link.last_arrival);
@@ -332,10 +401,11 @@ impl Cluster {
         let is_slow = self.now < self.flaky_until && self.one_in(2);
         let bytes = encoded(&snapshot);
         let index = snapshot.state.index;
-        let end = self.now
-            + self.sending_time(bytes.len())
-            + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
         let to = self.process(host).links[rank.rank()].host;
+        let path = to.map_or(Path::IDEAL, |to| self.path(host, to));
+        let end = self.now
+            + self.sending_time(bytes.len(), path)
+            + self.about(if is_slow { STALE_AFTER } else { Micros(self.setup.latency.0 * 8) });
         if let Some(to) = to.filter(|to| self.can_connect(host, *to)) {
             let frame = Frame::decode(&*frame).expect("a frame can be decoded");
             self.at_host(to, end, move |cluster| {

@@ -6,7 +6,7 @@ use laconic_campaign::SharedFiles;
 use laconic_history::MemberHistory;
 use laconic_mvcc::Error;
 use laconic_mvcc::disk::{Disk, Recovered};
-use laconic_mvcc::frame::ReadResult;
+use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::measure::Timeline;
 use laconic_mvcc::node::{Action, ApplyJob, Node, PlacementNews, RequestId};
 use laconic_mvcc::repair::{DamageEvent, RepairJob};
@@ -17,7 +17,7 @@ use laconic_records::Fact;
 use laconic_wal::{Files, StoreError};
 
 use crate::balance::Balance;
-use crate::cluster::{Cluster, Host, LogEnd, Process};
+use crate::cluster::{Cluster, Host, LogEnd, Process, Served};
 use crate::judge::{Asked, Call, Reply, RequestName, Sender};
 
 /// Small, so that snapshots free segments.
@@ -60,6 +60,7 @@ impl Cluster {
     pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
         let settings = self.setup.settings.clone();
         let seed = self.random.below(u64::MAX);
+        self.refused.retain(|(_, to), _| *to != host);
         self.hosts[host].starts += 1;
         self.hosts[host].process = Some(Process {
             incarnation: recovered.incarnation,
@@ -79,6 +80,7 @@ impl Cluster {
             checked_applied: 0,
             asked: Default::default(),
             links: Default::default(),
+            callers: Default::default(),
             behind_since: Default::default(),
             commit_of_last_turn: 0,
             meters: None,
@@ -173,6 +175,7 @@ impl Cluster {
             },
             Call::Read(_) => node.read(now),
             Call::Query(query) => node.query(now, *query),
+            Call::CheckedRenewal(_) => node.read_users(now),
         });
         self.note(host, format_args!("request {id} of {sender:?}: {call:?}"));
         let asked = Asked { call, sender, at: self.now, commit: self.judge.commit() };
@@ -256,7 +259,10 @@ impl Cluster {
                 if let Some(asked) = self.answered(host, id, result.map(Reply::Read), timeline) {
                     let state = self.node(host).state().clone();
                     let result = result.expect("a read only times out");
-                    self.check_read(host, asked, state, result, REPAIR_ATTEMPTS);
+                    match asked.call {
+                        Call::CheckedRenewal(lease) => self.renew_after_check(host, &asked, lease),
+                        _ => self.check_read(host, asked, state, result, REPAIR_ATTEMPTS),
+                    }
                 }
             }
             Action::Record(record) => {
@@ -279,6 +285,7 @@ impl Cluster {
                 self.count(match news {
                     PlacementNews::Moving { .. } => "moves of the lead for speed",
                     PlacementNews::Measured { .. } => "measured gains of such moves",
+                    PlacementNews::Undoing { .. } => "such moves undone",
                 });
                 self.note(host, format_args!("{news:?}"));
             }
@@ -289,6 +296,12 @@ impl Cluster {
                 self.changes.push(change);
             }
         }
+    }
+
+    /// The users that allow a renewal are known now.
+    fn renew_after_check(&mut self, host: usize, asked: &Asked, lease: i64) {
+        self.judge.check_users(asked, self.node(host).state());
+        self.ask_as(host, Call::Query(Query::Renew(lease)), asked.sender.clone());
     }
 
     /// As in the server, a quick job runs on the core's thread, and any other on its own.
@@ -418,6 +431,10 @@ impl Cluster {
         self.answer = Some(answer);
         let error = answer.err().filter(|_| is_late);
         self.meter(host, |meters, _| meters.count(&asked.call, took, error, timeline.clone()));
+        if let Some(served) = &mut self.served {
+            let kind = asked.call.kind();
+            served.push(Served { host, kind, asked_at: asked.at, took, has_failed: is_late });
+        }
         self.waited.sum += took;
         self.waited.longest = self.waited.longest.max(took);
         self.waited.slow += u64::from(took > MemberHistory::DEFAULT_LATENCY_GOAL);

@@ -30,6 +30,11 @@ pub fn get() -> Call {
     Call::Read(Request::Range(RangeRequest { key: "a".into(), ..RangeRequest::default() }))
 }
 
+/// A renewal of a lease, as the server makes it.
+pub const fn renewal(lease: i64, has_users: bool) -> Call {
+    if has_users { Call::CheckedRenewal(lease) } else { Call::Query(Query::Renew(lease)) }
+}
+
 impl Cluster {
     /// Sends one request or a burst.
     pub fn send_requests(&mut self) {
@@ -38,7 +43,7 @@ impl Cluster {
             let id = 1 + self.number(LEASES);
             let call = match self.number(24) {
                 0..=4 => Call::Read(self.range()),
-                5..=8 => Call::Query(Query::Renew(id)),
+                5..=8 => renewal(id, self.has_users),
                 9 => Call::Query(Query::Remaining(id)),
                 10 | 11 => {
                     let ttl = 2 + self.number(LONGEST_TTL - 1);

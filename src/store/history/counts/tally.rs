@@ -97,6 +97,8 @@ counters! {
         overlaps,
         /// The messages for writes and reads that it has caused by asking spare followers.
         spare_messages,
+        /// Those that it has caused by sending each batch to both followers on long links.
+        third_copy_messages,
         /// The syncs of its log.
         log_syncs,
         /// The time of those syncs together.

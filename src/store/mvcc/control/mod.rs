@@ -23,7 +23,11 @@ pub use budget::{
 };
 pub use goals::Goals;
 pub(crate) use pacing::Pace;
-pub(crate) use placement::{Placement, Search, Survey, commit_time};
+pub use placement::RequestKind;
+pub(crate) use placement::{
+    MAX_PADDING, Placement, Protocol, Search, Step, Survey, Verdict, commit_time,
+    is_worth_announcing,
+};
 pub(crate) use spares::Spares;
 pub(crate) use steering::Bounds;
 pub use steering::Steering;

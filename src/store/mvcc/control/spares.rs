@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use laconic_raft::{Member, MemberSet, Micros, Round};
 
+use crate::measure::Surplus;
 use crate::state::RANKS;
 
 /// A shorter delay is ordinary scheduling.
@@ -42,6 +43,7 @@ struct FanOut {
     first_round: Round,
     asked: MemberSet,
     answers: usize,
+    surplus: Surplus,
 }
 
 impl FanOut {
@@ -116,7 +118,13 @@ impl Spares {
     }
 
     /// Notes an append for a batch or a confirmation. Returns how many followers have got that now.
-    pub fn count_request(&mut self, now: Micros, to: Member, round: Round) -> usize {
+    pub fn count_request(
+        &mut self,
+        now: Micros,
+        to: Member,
+        round: Round,
+        surplus: Surplus,
+    ) -> usize {
         if let Some(last) = self.fan_outs.back_mut()
             && (last.at, last.end_round()) == (now, round)
             && !last.asked.contains(to)
@@ -129,19 +137,16 @@ impl Spares {
             self.fan_outs.pop_front();
         }
         let asked = MemberSet::only(to);
-        self.fan_outs.push_back(FanOut { at: now, first_round: round, asked, answers: 0 });
+        self.fan_outs.push_back(FanOut { at: now, first_round: round, asked, answers: 0, surplus });
         1
     }
 
-    /// Notes an answer to `round`. Returns how many answers its counted request has got now.
-    pub fn count_answer(&mut self, round: Round) -> usize {
+    /// Notes an answer to `round`. If its request was counted, this returns why that went to
+    /// several followers, and how many answers it has got now.
+    pub fn count_answer(&mut self, round: Round) -> Option<(Surplus, usize)> {
         let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
-        match self.fan_outs.get_mut(place).filter(|it| it.first_round <= round) {
-            Some(fan_out) => {
-                fan_out.answers += 1;
-                fan_out.answers
-            }
-            None => 0,
-        }
+        let fan_out = self.fan_outs.get_mut(place).filter(|it| it.first_round <= round)?;
+        fan_out.answers += 1;
+        Some((fan_out.surplus, fan_out.answers))
     }
 }

@@ -49,13 +49,13 @@ pub struct Succession {
     pub pause_us: u64,
 }
 
-/// The time of a commit under two leaders.
+/// The mean time of the clients' requests under two leaders, as a survey estimates it.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Gain {
-    /// The time that the former leader has measured.
+    /// The time under the former leader.
     #[prost(uint64, tag = "1")]
     pub before_us: u64,
-    /// The time that its successor should need.
+    /// The time under its successor.
     #[prost(uint64, tag = "2")]
     pub predicted_us: u64,
 }

@@ -8,6 +8,7 @@ use prost::{Message, Oneof};
 
 use super::annex::Annex;
 use super::repair::{Copies, Fetch};
+use super::survey::SurveyStep;
 use crate::topics::Topics;
 
 /// A question for the leader. It is answered only after the leader has confirmed its role.
@@ -73,6 +74,9 @@ pub struct Answer {
     /// The [`ReadResult`] as a number, whose meaning depends on the query.
     #[prost(int64, tag = "3")]
     value: i64,
+    /// The leader's commit index, if `index` is an announced one after it (rule R93).
+    #[prost(uint64, optional, tag = "4")]
+    committed: Option<Index>,
 }
 
 impl Answer {
@@ -88,7 +92,21 @@ impl Answer {
             (Some(Query::CaughtUp(_)), ReadResult::Behind) => 0,
             (query, result) => unreachable!("{result:?} does not answer {query:?}"),
         };
-        Answer { ask, index, value }
+        Answer { ask, index, value, committed: None }
+    }
+
+    /// This answer from a leader whose followers may have served the entries up to `announced`.
+    #[must_use]
+    pub const fn with_announced(self, announced: Index) -> Answer {
+        if announced <= self.index {
+            return self;
+        }
+        Answer { index: announced, committed: Some(self.index), ..self }
+    }
+
+    /// The index that a read of users and roles needs. No announced entry changes those.
+    pub fn index_for_users(&self) -> Index {
+        self.committed.unwrap_or(self.index)
     }
 
     /// The index that the asker must apply before it answers its client.
@@ -111,17 +129,6 @@ impl Answer {
             (Some(Query::CaughtUp(_)), _) => ReadResult::Behind,
         }
     }
-}
-
-/// A message of a survey, in which each voter measures how fast it would commit (rule R92).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SurveyStep {
-    /// The sender times this link. A ping from the leader also begins the receiver's measurement.
-    Ping,
-    /// The answer to a ping, with the usual time of the sender's syncs.
-    Pong(Micros),
-    /// A follower would need this time for a commit.
-    Estimate(Micros),
 }
 
 /// The content of a frame.

@@ -12,8 +12,9 @@ use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
 use super::annex::{Annex, DiskMeter, Succession, TracedWrite};
-use super::body::{Answer, Ask, Body, Frame, SurveyStep};
+use super::body::{Answer, Ask, Body, Frame};
 use super::repair::{Copies, Fetch};
+use super::survey::{SurveyReport, SurveyStep};
 use crate::state::RANKS;
 use crate::topics::Topics;
 
@@ -33,7 +34,9 @@ const WATCHING: u32 = 26;
 /// These go only to members that have sent [`Annex::sync_us`].
 const PING: u32 = 27;
 const PONG: u32 = 28;
-const ESTIMATE: u32 = 29;
+const REPORT: u32 = 29;
+/// This goes only to members that have sent a [`SurveyReport`].
+const REHEARSE: u32 = 30;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -56,7 +59,7 @@ pub(super) struct Fields {
     pub other_term: u64,
     #[prost(uint64, tag = "8")]
     pub commit: u64,
-    /// Whether an append wants an answer, or a vote is granted.
+    /// Whether an append wants an answer, a vote is granted, or a report is an objection.
     #[prost(bool, tag = "9")]
     pub flag: bool,
     #[prost(uint32, optional, tag = "10")]
@@ -114,6 +117,10 @@ pub(super) struct Fields {
     pub succession: Option<Succession>,
     #[prost(bool, tag = "50")]
     pub has_lost_majority: bool,
+    #[prost(message, optional, boxed, tag = "51")]
+    pub report: Option<Box<SurveyReport>>,
+    #[prost(bytes = "bytes", tag = "52")]
+    pub padding: Bytes,
 }
 
 /// Reads a frame's kind, and skips its other fields.
@@ -186,14 +193,37 @@ impl Fields {
             Body::State => Fields { kind: STATE, ..head },
             Body::Paused(length) => Fields { kind: PAUSED, round_trip_us: length.0, ..head },
             Body::Watching(topics) => Fields { kind: WATCHING, topics: topics.encode(), ..head },
-            Body::Survey(number, step) => {
-                let (kind, time) = match *step {
-                    SurveyStep::Ping => (PING, Micros(0)),
-                    SurveyStep::Pong(sync) => (PONG, sync),
-                    SurveyStep::Estimate(commit) => (ESTIMATE, commit),
-                };
-                Fields { kind, round: *number, round_trip_us: time.0, ..head }
+            Body::Survey(number, step) => Fields { round: *number, ..head }.with_step(step),
+        }
+    }
+
+    fn with_step(self, step: &SurveyStep) -> Fields {
+        match *step {
+            SurveyStep::Ping { padding } => {
+                Fields { kind: PING, padding: vec![0; padding as usize].into(), ..self }
             }
+            SurveyStep::Pong(sync) => Fields { kind: PONG, round_trip_us: sync.0, ..self },
+            SurveyStep::Rehearse { padding } => Fields { kind: REHEARSE, index: padding, ..self },
+            SurveyStep::Report(ref report) => {
+                Fields { report: Some(Box::new(report.clone())), ..self.of_report() }
+            }
+            SurveyStep::Objection => Fields { flag: true, ..self.of_report() },
+        }
+    }
+
+    /// A leader of version 0.5 reads this kind as the time of the sender's commits. It ignores the
+    /// clients, so it gets a time for which it never moves the lead.
+    fn of_report(self) -> Fields {
+        Fields { kind: REPORT, round_trip_us: Micros::NEVER.0, ..self }
+    }
+
+    fn step(&mut self) -> SurveyStep {
+        match self.kind {
+            PING => SurveyStep::Ping { padding: self.padding.len() as u64 },
+            PONG => SurveyStep::Pong(Micros(self.round_trip_us)),
+            REHEARSE => SurveyStep::Rehearse { padding: self.index },
+            _ if self.flag => SurveyStep::Objection,
+            _ => SurveyStep::Report(*self.report.take().unwrap_or_default()),
         }
     }
 
@@ -260,9 +290,7 @@ impl Fields {
             STATE => Body::State,
             PAUSED => Body::Paused(Micros(self.round_trip_us)),
             WATCHING => Body::Watching(Topics::decode(&self.topics)?.into()),
-            PING => Body::Survey(self.round, SurveyStep::Ping),
-            PONG => Body::Survey(self.round, SurveyStep::Pong(Micros(self.round_trip_us))),
-            ESTIMATE => Body::Survey(self.round, SurveyStep::Estimate(Micros(self.round_trip_us))),
+            PING | PONG | REPORT | REHEARSE => Body::Survey(self.round, self.step()),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
                 let entries = self.terms.iter().zip(commands);

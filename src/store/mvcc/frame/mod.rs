@@ -1,16 +1,18 @@
-//! The messages between members: their types in `body`, `repair` and `annex`, and their encoding
-//! in `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
+//! The messages between members: their types in `body`, `repair`, `survey` and `annex`, and their
+//! encoding in `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
 
 mod annex;
 mod body;
 mod encoding;
 mod repair;
+mod survey;
 pub mod version_1;
 
 pub use annex::{Annex, DiskMeter, Gain, Succession, TracedWrite};
-pub use body::{Answer, Ask, Body, Frame, Query, ReadResult, SurveyStep};
+pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
 pub use encoding::needs_repairs;
 pub use repair::{Copies, Copy, Fetch, Wanted};
+pub use survey::{SurveyReport, SurveyStep};
 
 /// The version of the peer protocol. Two members use the lower of their versions.
 pub const VERSION: u32 = 5;

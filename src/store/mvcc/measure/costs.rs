@@ -7,6 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::frame::Body;
 
+/// Why a leader asks more followers than a quorum needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Surplus {
+    /// Some answers have been late (rule R90).
+    Spares,
+    /// A follower may serve the entries before the leader has committed them (rule R93).
+    ThirdCopy,
+}
+
 /// What a message is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -70,6 +79,8 @@ pub struct Costs {
     /// The messages for writes and confirmations that the member has caused as the leader, by
     /// asking more followers than a quorum needs (rule R90). They include those followers' answers.
     pub spare_messages: u64,
+    /// Those that it has caused by sending each batch to both followers on long links (rule R93).
+    pub third_copy_messages: u64,
     /// The syncs of the log.
     pub syncs: u64,
     /// The total time of the log's syncs.

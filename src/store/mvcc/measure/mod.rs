@@ -8,6 +8,6 @@ mod timeline;
 pub use changes::{LeaderChange, OwnCause};
 pub(crate) use changes::{LeaderEvidence, Resignation};
 pub(crate) use costs::FirstCopies;
-pub use costs::{Costs, Minimum, Purpose, Rounds, Traffic};
+pub use costs::{Costs, Minimum, Purpose, Rounds, Surplus, Traffic};
 pub(crate) use timeline::{Agreement, LeaderWrite, Progress};
 pub use timeline::{Awaited, Heavy, Timeline};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::ApplyJob;
 use crate::command::RequestId;
-use crate::control::{BudgetNews, Delays, Plan};
+use crate::control::{BudgetNews, Delays, Plan, RequestKind};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
 use crate::frame::{Gain, ReadResult};
@@ -59,7 +59,7 @@ pub enum Action {
     Damage(DamageEvent),
 }
 
-/// A move of the lead to a member that commits faster (rule R92).
+/// A move of the lead to a member that serves the clients faster (rule R92).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlacementNews {
     /// This leader begins the transfer.
@@ -69,12 +69,21 @@ pub enum PlacementNews {
         /// What it expects.
         gain: Gain,
     },
-    /// This member has got the lead, and has timed its commits.
+    /// This member has timed the requests of its own clients since the move.
     Measured {
-        /// What its predecessor had expected.
-        gain: Gain,
-        /// The usual time of a commit now.
-        measured: Micros,
+        /// Which requests.
+        kind: RequestKind,
+        /// Their usual time before the move.
+        before: Micros,
+        /// Their usual time now.
+        after: Micros,
+    },
+    /// This leader gives the lead back.
+    Undoing {
+        /// Its predecessor.
+        to: Member,
+        /// The member whose clients are worse off.
+        objector: Member,
     },
 }
 

@@ -38,7 +38,7 @@ impl Node {
                     self.leased_until = self.leased_until.max(self.now + append.promise);
                 }
                 if let Some(succession) = annex.succession {
-                    self.placement.on_succession(self.now, succession);
+                    self.placement.on_succession(self.now, from, succession);
                 }
             }
             Message::AppendReply(_) => {

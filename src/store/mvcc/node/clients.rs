@@ -11,6 +11,7 @@ use super::action::Action;
 use super::names::{client_address, request_number};
 use super::parts::{Dispatch, Ended, Work};
 use crate::command::{Caller, Command, RequestId, Write};
+use crate::control::RequestKind;
 use crate::error::Error;
 use crate::frame::{Answer, Body, Query};
 use crate::measure::Timeline;
@@ -244,6 +245,13 @@ impl Node {
             Ended { is_read: !work.is_write(), is_avoidable, progress, index, writing_since };
         let reads = self.settings.tuning.reads;
         let timeline = self.measures.on_request_ended(self.now, &self.raft, reads, &ended);
+
+        let kind = if work.is_write() { RequestKind::Write } else { RequestKind::Read };
+        let took = match ending {
+            Ending::Applied(_) | Ending::Read => self.now.since(progress.since),
+            Ending::Failed => self.settings.request_timeout,
+        };
+        self.judge_placement(kind, took);
 
         // In a record, index 0 means that the request has no entry.
         let entry = self.raft.log().position(index.unwrap_or(0));

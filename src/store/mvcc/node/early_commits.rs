@@ -1,15 +1,11 @@
 //! Lets a follower answer its clients after one round trip (rule R93). The leader announces its own
 //! sync, and the follower commits as soon as it has synced too.
 
-use laconic_raft::{Index, Member, Micros};
+use laconic_raft::{Index, Member};
 
 use super::Node;
 use super::parts::Announced;
-
-/// An announcement can make a follower wait for a sync, so it must save this much beyond that.
-const MIN_SAVING: Micros = Micros::from_millis(5);
-/// A sync is negligible if a round trip takes this many times as long.
-const NEGLIGIBLE_SYNC_FACTOR: u64 = 20;
+use crate::control::is_worth_announcing;
 
 impl Node {
     /// The last index that any member may have served, as far as this member knows. At a leader,
@@ -23,43 +19,26 @@ impl Node {
         self.leadership.announcements.highest
     }
 
-    /// Decides whether this leader announces its syncs in this turn.
+    /// Decides whether this leader announces its syncs in this turn, and sends third copies.
     pub(super) fn allow_announcements(&mut self) {
-        let is_allowed = self.raft.followers().all(|follower| self.is_distant(follower.member))
+        let is_allowed = self.settings.announces
+            && self.raft.followers().all(|follower| self.is_distant(follower.member))
             && !self.writer.has_lost_folder()
             && self.raft.may_announce();
+        let sends_third_copy =
+            is_allowed && self.can_afford_followers(self.leadership.announcements.sends_third_copy);
+
         self.leadership.announcements.are_allowed = is_allowed;
+        self.leadership.announcements.sends_third_copy = sends_third_copy;
+        self.raft.set_third_copy(sends_third_copy);
     }
 
     /// Whether `follower` can take announcements, and its link takes longer than its disk.
     fn is_distant(&self, follower: Member) -> bool {
         let Some(sync) = self.leadership.syncs[follower.rank()] else { return false };
         // The round trip includes one sync.
-        self.timers.round_trip(follower).is_some_and(|trip| trip >= sync + sync + MIN_SAVING)
-    }
-
-    /// Sends the next batch to the member at which its client waits.
-    pub(super) fn prefer_origin(&mut self, origin: Member) {
-        if !self.leadership.announcements.are_allowed || origin == self.origin.member {
-            return;
-        }
-        let mut others = self.other_voters().iter().filter(|member| *member != origin);
-        if !others.any(|other| self.keeps_turn(other, origin)) {
-            self.raft.prefer(origin);
-        }
-    }
-
-    /// Whether `other` keeps its turn to get a batch, although a client waits at `origin`. The
-    /// entries then reach `origin` with the announcement, which is one sync later.
-    fn keeps_turn(&self, other: Member, origin: Member) -> bool {
-        // Without a turn now and then, its failure would go unnoticed.
-        if self.timers.is_stale(self.now, other) {
-            return true;
-        }
-
-        let saves_notice = self.raft.lacks_commit().contains(other);
-        let long_trip = Micros(NEGLIGIBLE_SYNC_FACTOR * self.timers.sync().0);
-        saves_notice && self.timers.round_trip(origin) >= Some(long_trip)
+        let link = self.timers.round_trip(follower).map(|trip| trip.since(sync));
+        link.is_some_and(|link| is_worth_announcing(link, sync))
     }
 
     /// Announces the synced entries that the followers' clients wait for.

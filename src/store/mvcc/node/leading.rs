@@ -78,7 +78,8 @@ impl Node {
     fn answer(&mut self, question: Question, commit: Index, result: ReadResult) {
         let Question { from: to, ask, announced } = question;
         // The result of a query comes from this state, so the asker's must not be older.
-        let answer = Answer::new(ask, commit.max(self.state.index).max(announced), result);
+        let answer =
+            Answer::new(ask, commit.max(self.state.index), result).with_announced(announced);
 
         if to == self.origin.member {
             self.on_answer(self.raft.term(), answer);

@@ -46,6 +46,7 @@ impl Node {
         let is_current_member = sender.incarnation >= self.raft.counts_since(from);
         let disposition = if is_current_member {
             self.leadership.notices.on_frame(sender);
+            self.extend_handover(from);
             self.handle_body(sender, term, body, &annex, snapshot)
         } else {
             Disposition::Stale
@@ -284,7 +285,7 @@ impl Node {
         if let Some(change) = self.measures.on_leader(now, leader, term, longest_wait) {
             self.outbox.push(Action::LeaderChanged(change));
         }
-        self.placement.succession = None;
+        self.placement.on_leader(leader);
 
         // Writes are repeated later, when they are known to be lost (rule R49).
         self.requests.repeat_reads(now);

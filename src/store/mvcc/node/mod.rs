@@ -22,7 +22,7 @@
 //!
 //! - `messages` receives and sends frames, and calls the core. `annexes` adds the store's fields.
 //! - `leading` has a leader's other duties: reads, leases and membership.
-//! - `placing` hands over the lead, and looks for a faster leader.
+//! - `handover` transfers the lead, and `placing` looks for a better leader.
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
 //! - `repairing` fetches copies of damaged values, and runs the scrub.
 //! - `refilling` closes a gap in a damaged log while there is no leader.
@@ -35,6 +35,7 @@ mod applying;
 mod budgeting;
 mod clients;
 mod early_commits;
+mod handover;
 mod leading;
 mod messages;
 mod names;

@@ -1,95 +1,69 @@
-//! Moves the lead to another member: for an operator, before a stop, or because that member would
-//! commit faster (rules R54 and R92).
+//! Moves the lead to a member that would serve the clients faster, and undoes a move that has
+//! harmed them (rule R92).
 
-use laconic_raft::{Member, MemberSet, Micros, Successor};
+use std::collections::BTreeMap;
+
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Member, MemberSet, Micros};
 
 use super::Node;
 use super::action::{Action, PlacementNews};
-use super::parts::Handover;
-use crate::control::{Search, Survey, commit_time};
-use crate::frame::{Body, Gain, Succession, SurveyStep};
+use crate::control::{
+    MAX_PADDING, Protocol, RequestKind, Search, Step, Survey, Verdict, commit_time,
+};
+use crate::frame::{Body, Gain, Succession, SurveyReport, SurveyStep};
 
 impl Node {
-    /// Transfers leadership to one of `candidates`, if this member leads. Writes wait until the
-    /// successor has the whole log, but at most for an election timeout.
-    pub fn hand_over(&mut self, now: Micros, candidates: MemberSet) {
-        self.now = now;
-        self.begin_handover(candidates, None);
-    }
-
-    /// Transfers leadership to the member that an operator has named. That member keeps the lead,
-    /// even if another would be faster.
-    pub fn move_leader(&mut self, now: Micros, to: Member) {
-        self.now = now;
-        if to == self.origin.member {
-            self.leadership.search.is_pinned = true;
-        } else {
-            let succession = Succession { to: to.0.into(), gain: None, pause_us: 0 };
-            self.begin_handover(MemberSet::only(to), Some(succession));
-        }
-    }
-
-    fn begin_handover(&mut self, candidates: MemberSet, succession: Option<Succession>) {
-        if self.raft.is_leader() {
-            let until = self.now + self.settings.tuning.election_timeout_min();
-            self.leadership.handover = Some(Handover { candidates, until, succession });
-        }
-    }
-
-    pub(super) fn continue_handover(&mut self) {
-        let Some(Handover { candidates, until, .. }) = self.leadership.handover else { return };
-        let now = self.now;
-        match self.drive(|raft, out| raft.prepare_successor(now, candidates, out)) {
-            Successor::Ready => self.drive(|raft, out| raft.hand_over_to(now, candidates, out)),
-            Successor::CatchingUp if now < until => {}
-            Successor::CatchingUp | Successor::Unreachable => {
-                self.leadership.handover = None;
-                self.propose();
-            }
-        }
-    }
-
     /// The search of a leader that is elected now.
     pub(super) fn new_search(&self) -> Search {
         let mut search = Search::new(self.now);
         let me = u32::from(self.origin.member.0);
         if let Some(succession) = self.placement.succession.filter(|it| it.to == me) {
             search.is_pinned = succession.gain.is_none();
-            search.expected = succession.gain;
         }
         search
     }
 
-    /// Takes the next step in the search for a faster leader. Heartbeats wake the leader for that.
+    /// Takes the next step in the search for a better leader. Heartbeats wake the leader for that.
     pub(super) fn place_lead(&mut self) {
-        if !self.leadership.search.is_due(self.now) {
+        let now = self.now;
+        if !self.leadership.search.is_due(now) {
             return;
         }
         let followers = self.other_voters();
         let voters = followers.len() + 1;
-
-        let usual = self.usual_commit_time();
-        if let Some(measured) = usual
-            && let Some(gain) = self.leadership.search.expected.take()
-        {
-            self.outbox.push(Action::Placement(PlacementNews::Measured { gain, measured }));
+        if !self.may_move_lead() || !self.usual_commit_time().is_some_and(Search::may_gain) {
+            return self.leadership.search.postpone(now, voters);
         }
-        let Some(usual) = usual.filter(|it| Search::may_gain(*it) && self.may_move_lead()) else {
-            return self.leadership.search.postpone(self.now, voters);
-        };
 
         // If all followers are late, the cause is probably this leader's own link.
         let late = self.leadership.spares.unreliable();
         let unfit = if followers.is_subset_of(late) { MemberSet::EMPTY } else { late };
-        let search = &mut self.leadership.search;
-        if let Some((member, gain)) = search.end_survey(self.origin.member, usual, unfit) {
-            search.postpone(self.now, voters);
-            self.move_for_gain(member, gain);
-        } else if search.is_in_vain() {
-            search.postpone(self.now, voters);
-        } else if !self.has_busy_links() {
-            let number = self.leadership.search.begin_survey(self.now, followers);
-            self.begin_survey(number);
+        let protocol = Protocol {
+            has_read_lease: self.settings.tuning.reads == Reads::Lease,
+            announces: self.settings.announces,
+        };
+
+        match self.leadership.search.next_step(now, self.origin.member, protocol, unfit) {
+            Step::Survey if self.has_busy_links() => {}
+            Step::Survey => {
+                let number = self.leadership.search.begin_survey(now, followers);
+                self.ping_voters(number, 0);
+            }
+            Step::Rehearse { member, padding } => {
+                let number = self.leadership.search.begin_survey(now, followers);
+                self.send(member, Body::Survey(number, SurveyStep::Rehearse { padding }));
+            }
+            Step::Move { to, gain } => {
+                self.leadership.search.postpone(now, voters);
+                self.move_for_gain(to, gain);
+            }
+            Step::Stay => self.leadership.search.postpone(now, voters),
+            Step::TooNarrow => {
+                // Each rehearsal fills those links for a moment, so it must stay rare.
+                self.leadership.search.postpone(now, voters);
+                self.placement.pause(now, self.placement.next_pause());
+            }
         }
     }
 
@@ -118,37 +92,42 @@ impl Node {
     fn move_for_gain(&mut self, to: Member, gain: Gain) {
         let pause = self.placement.next_pause();
         let succession = Succession { to: to.0.into(), gain: Some(gain), pause_us: pause.0 };
-        self.placement.on_succession(self.now, succession);
+        self.placement.on_succession(self.now, self.origin.member, succession);
         self.outbox.push(Action::Placement(PlacementNews::Moving { to, gain }));
         self.begin_handover(MemberSet::only(to), Some(succession));
     }
 
-    fn begin_survey(&mut self, number: u64) {
+    fn ping_voters(&mut self, number: u64, padding: u64) {
         let others = self.other_voters();
         self.placement.survey = Survey::new(self.now, (self.raft.term(), number), others);
         for member in others.iter() {
-            self.send(member, Body::Survey(number, SurveyStep::Ping));
+            self.send(member, Body::Survey(number, SurveyStep::Ping { padding }));
         }
     }
 
     /// Handles a step of the survey that has this `number` in the present term.
     pub(super) fn on_survey(&mut self, from: Member, number: u64, step: SurveyStep) {
-        let own_sync = self.timers.sync();
+        let is_from_leader = self.raft.leader() == Some(from);
         match step {
-            SurveyStep::Ping => {
-                self.send(from, Body::Survey(number, SurveyStep::Pong(own_sync)));
-                if self.raft.leader() == Some(from) && self.offers_to_lead() {
-                    self.begin_survey(number);
+            SurveyStep::Ping { .. } => {
+                self.send(from, Body::Survey(number, SurveyStep::Pong(self.timers.sync())));
+                // A member that does not want to lead still speaks for its clients.
+                if is_from_leader {
+                    self.ping_voters(number, 0);
                 }
             }
-            SurveyStep::Pong(sync) => {
+            SurveyStep::Rehearse { padding } if is_from_leader => {
+                self.ping_voters(number, padding.min(MAX_PADDING));
+            }
+            SurveyStep::Rehearse { .. } => {}
+            SurveyStep::Pong(_) => {
                 let name = (self.raft.term(), number);
-                let trips = self.placement.survey.on_pong(self.now, name, from, sync);
-                if let Some(time) = trips.and_then(|trips| commit_time(own_sync, trips)) {
-                    self.report_estimate(number, time);
+                if let Some(round_trips_us) = self.placement.survey.on_pong(self.now, name, from) {
+                    self.report(number, round_trips_us);
                 }
             }
-            SurveyStep::Estimate(time) => self.leadership.search.on_estimate(number, from, time),
+            SurveyStep::Report(report) => self.leadership.search.on_report(number, from, report),
+            SurveyStep::Objection => self.undo_move(from),
         }
     }
 
@@ -157,13 +136,65 @@ impl Node {
         self.settings.places_leader && has_working_disk && self.placement.is_fit(self.now)
     }
 
-    fn report_estimate(&mut self, number: u64, time: Micros) {
-        match self.raft.leader() {
-            Some(leader) if leader == self.origin.member => {
-                self.leadership.search.on_estimate(number, leader, time);
+    fn report(&mut self, number: u64, round_trips_us: BTreeMap<u32, u64>) {
+        let mut report = SurveyReport {
+            round_trips_us,
+            sync_us: self.timers.sync().0,
+            reads: self.placement.clients.take_count(RequestKind::Read),
+            writes: self.placement.clients.take_count(RequestKind::Write),
+            offers_to_lead: self.offers_to_lead(),
+        };
+
+        // A leader's pings can wait behind its entries, and those of any other leader would too.
+        if self.raft.is_leader() {
+            for (rank, time_us) in &mut report.round_trips_us {
+                let usual = self.timers.round_trip(Member(*rank as u8));
+                *time_us = usual.map_or(*time_us, |usual| usual.0.min(*time_us));
             }
-            Some(leader) => self.send(leader, Body::Survey(number, SurveyStep::Estimate(time))),
+        }
+        self.tell_leader(number, SurveyStep::Report(report));
+    }
+
+    fn tell_leader(&mut self, number: u64, step: SurveyStep) {
+        match self.raft.leader() {
+            Some(leader) if leader == self.origin.member => self.on_survey(leader, number, step),
+            Some(leader) => self.send(leader, Body::Survey(number, step)),
             None => {}
         }
+    }
+
+    /// A request of this member's clients has ended. After a move, it counts for or against that.
+    pub(super) fn judge_placement(&mut self, kind: RequestKind, took: Micros) {
+        self.placement.clients.on_request(kind, took);
+        if self.raft.leader().and_then(|it| self.placement.move_on_trial(self.now, it)).is_none() {
+            return;
+        }
+
+        match self.placement.clients.judge(self.now, kind, took) {
+            Some(Verdict::Measured { before, after }) => {
+                self.outbox.push(Action::Placement(PlacementNews::Measured {
+                    kind,
+                    before,
+                    after,
+                }));
+            }
+            // An objection belongs to no survey, and surveys are numbered from 1.
+            Some(Verdict::WorseOff) => self.tell_leader(0, SurveyStep::Objection),
+            None => {}
+        }
+    }
+
+    /// The clients of `objector` are worse off since this member has got the lead.
+    fn undo_move(&mut self, objector: Member) {
+        let Some(last) = self.placement.move_on_trial(self.now, self.origin.member) else { return };
+        let is_free = self.leadership.handover.is_none() && !self.leadership.search.is_pinned;
+        if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
+            return;
+        }
+
+        // Writes wait during each attempt, so there is only one.
+        self.placement.end_trial();
+        self.outbox.push(Action::Placement(PlacementNews::Undoing { to: last.from, objector }));
+        self.hand_back(last.from);
     }
 }

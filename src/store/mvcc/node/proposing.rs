@@ -90,6 +90,8 @@ impl Node {
         let Proposal { command, origin, request, revokes, since, changes_only_keys, .. } = proposal;
         let write = LeaderWrite { origin: origin.member, since, changes_only_keys };
 
+        self.leadership.search.on_appended(command.len());
+
         // The entry names its request, so the core's ticket is not needed.
         let handled = self.step(Input::Propose { ticket: 0, command });
         let Some(Handled::Put(index)) = handled else { return };
@@ -102,7 +104,6 @@ impl Node {
         });
 
         self.leadership.proposals.on_appended(index, write);
-        self.prefer_origin(origin.member);
         if origin == self.origin {
             self.requests.on_proposed(self.now, request);
         }

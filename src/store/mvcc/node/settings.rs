@@ -31,8 +31,11 @@ pub struct Settings {
     pub usual_silence: Micros,
     /// The time in which the scrub reads all that the member has stored.
     pub scrub_period: Micros,
-    /// Whether this member gives or takes the lead to make commits faster.
+    /// Whether this member gives or takes the lead to serve the clients faster.
     pub places_leader: bool,
+    /// Whether a leader lets its followers commit before it does (rule R93). Only the simulator
+    /// turns this off, to compare.
+    pub announces: bool,
 }
 
 impl Settings {
@@ -91,7 +94,8 @@ impl Settings {
             backlog_bytes: 32 << 20,
             usual_silence: Micros(0),
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
-            places_leader: true,
+            places_leader: false,
+            announces: true,
         }
     }
 

@@ -8,6 +8,7 @@ use super::Node;
 use super::action::{Action, Adjustment};
 use crate::control::{Delays, Goals, Plan, Steering, Timers};
 use crate::frame::Body;
+use crate::measure::Surplus;
 
 impl Node {
     /// The controller's goals.
@@ -98,10 +99,7 @@ impl Node {
     pub(super) fn choose_spares(&mut self) {
         let present = self.raft.tuning().quorum_spares;
         let mut wanted = self.leadership.spares.unreliable().len() as u64;
-
-        // Spares at most double the spending.
-        let factor = if wanted > present { 2.0 } else { 1.0 };
-        if self.steering().is_some_and(|steering| !steering.has_room_for(factor)) {
+        if !self.can_afford_followers(wanted <= present) {
             wanted = 0;
         }
         if wanted != present {
@@ -112,22 +110,37 @@ impl Node {
         }
     }
 
+    /// Whether the budget, if there is one, has room for followers beyond the quorum. Those at most
+    /// double the spending, unless they `are_asked` already.
+    pub(super) fn can_afford_followers(&self, are_asked: bool) -> bool {
+        let factor = if are_asked { 1.0 } else { 2.0 };
+        self.steering().is_none_or(|steering| steering.has_room_for(factor))
+    }
+
     /// An `append` that wants an answer leaves for `to`.
     pub(super) fn time_append(&mut self, to: Member, append: &Append) {
         let spares = &mut self.leadership.spares;
         self.timers.on_asked(self.now, to, append.round);
         spares.on_asked(self.now, to, append.round);
 
-        let asks_quorum = matches!(append.cause, Cause::Replicate | Cause::Confirm);
-        if asks_quorum && self.raft.tuning().quorum_spares > 0 {
-            self.measures.on_fan_out(&self.raft, spares.count_request(self.now, to, append.round));
-        }
+        let has_spares = self.raft.tuning().quorum_spares > 0;
+        let surplus = match append.cause {
+            Cause::Replicate if self.leadership.announcements.sends_third_copy => {
+                Surplus::ThirdCopy
+            }
+            Cause::Replicate | Cause::Confirm if has_spares => Surplus::Spares,
+            _ => return,
+        };
+        let place = spares.count_request(self.now, to, append.round, surplus);
+        self.measures.on_fan_out(&self.raft, surplus, place);
     }
 
     fn time_answer(&mut self, from: Member, round: Round) {
         let spares = &mut self.leadership.spares;
         self.timers.on_answer(self.now, from, round);
-        self.measures.on_fan_out(&self.raft, spares.count_answer(round));
+        if let Some((surplus, place)) = spares.count_answer(round) {
+            self.measures.on_fan_out(&self.raft, surplus, place);
+        }
 
         // No client waits for a learner, or for a follower that is too slow for the quorums.
         spares.on_answer(self.now, from, round, || {

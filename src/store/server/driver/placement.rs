@@ -1,5 +1,6 @@
-//! Tells the log and the metrics what a leader does to make commits faster (rules R90 and R92).
+//! Tells the log and the metrics what a leader does to serve its clients faster (rules R90 and R92).
 
+use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::Gain;
 use laconic_mvcc::node::{Node, PlacementNews};
 use metrics::counter;
@@ -18,21 +19,31 @@ pub fn report(news: PlacementNews, node: &Node) {
             tracing::info!(
                 before_us,
                 predicted_us,
-                "moving the lead to {}, where a commit should take {} instead of {}",
+                "moving the lead to {}, where a request should take {} instead of {}",
                 name_of(&node.state().members, to),
                 shown(predicted_us),
                 shown(before_us)
             );
         }
-        PlacementNews::Measured { gain: Gain { before_us, predicted_us }, measured } => {
+        PlacementNews::Measured { kind, before, after } => {
+            let request = match kind {
+                RequestKind::Read => "read",
+                RequestKind::Write => "write",
+            };
             tracing::info!(
-                before_us,
-                predicted_us,
-                measured_us = measured.0,
-                "since the lead has moved here, a commit takes {} instead of {}; {} was predicted",
-                shown(measured.0),
-                shown(before_us),
-                shown(predicted_us)
+                before_us = before.0,
+                measured_us = after.0,
+                "since the lead has moved, a {request} at this member takes {} instead of {}",
+                shown(after.0),
+                shown(before.0)
+            );
+        }
+        PlacementNews::Undoing { to, objector } => {
+            let members = &node.state().members;
+            tracing::warn!(
+                "giving the lead back to {}, because the clients of {} are worse off since its move",
+                name_of(members, to),
+                name_of(members, objector)
             );
         }
     }

@@ -27,7 +27,7 @@ impl Flags {
         let pinned_timeout = Micros::from_millis(self.election_timeout.unwrap_or_default());
         let mut settings = Settings::with(self.goals()?, pinned_timeout);
         settings.latency_goal = self.latency_goal();
-        settings.places_leader = self.leader_placement.unwrap_or(true);
+        settings.places_leader = self.leader_placement.unwrap_or(false);
         let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
         settings.snapshot_entries = count;
         settings.kept_entries = settings.kept_entries.min(count);

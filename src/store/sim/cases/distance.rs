@@ -1,14 +1,15 @@
 //! What clients wait for on long or imperfect links, and after the end of a leader's process.
 
 use laconic_campaign::test_seeds;
+use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 
 use super::script::{apart, apart_with, seconds};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Path};
 use crate::judge::Call;
-use crate::workload::{get, put};
+use crate::workload::{get, put, renewal};
 
 /// Twice a second, the next of `followers` stands still for 150 ms.
 fn pause_in_turn(cluster: &mut Cluster, followers: &[usize], span: u64) {
@@ -116,6 +117,75 @@ fn r91_a_killed_leader_is_replaced_at_once() {
 }
 
 #[test]
+fn r91_a_refusal_counts_once_the_leaders_own_connection_has_closed_too() {
+    let (mut cluster, [leader, follower, other]) = apart(0, 2);
+    cluster.restart_proxy(leader, Micros::from_millis(200));
+    assert!(time_of(&mut cluster, follower, put()) < 250);
+    cluster.run_for(seconds(3));
+    assert_eq!(cluster.leader(), Some(leader));
+
+    // The refusals come first here. For a killed leader, they come last.
+    cluster.restart_proxy(leader, seconds(5));
+    cluster.run_for(Micros::from_millis(30));
+    for host in [follower, other] {
+        cluster.reject(leader, host, seconds(5));
+    }
+    assert!(time_of(&mut cluster, follower, put()) < 100);
+}
+
+#[test]
+fn r16_a_leader_that_has_handed_over_hears_of_its_successor_at_once() {
+    let (mut cluster, [leader, follower, other]) = apart(0, 2);
+    cluster.hosts[leader].distance = Micros::from_millis(40);
+    // The successor's pre-vote overtakes the leader's last append.
+    cluster.paths.insert((leader, other), Path { delay: Micros::from_millis(15), ..Path::IDEAL });
+    let successor = cluster.hosts[follower].rank;
+    cluster.input(leader, |node, now| node.move_leader(now, successor));
+    cluster.run_until(seconds(1), |it| it.leader() == Some(follower));
+
+    let time = time_of(&mut cluster, leader, get());
+    assert!(time < 200, "{time} ms");
+}
+
+#[test]
+fn r90_a_confirmation_goes_to_another_follower_when_its_connection_closes() {
+    for place in [1, 2] {
+        let (mut cluster, hosts) = apart::<3>(0, 2);
+        cluster.crash(hosts[place], false, seconds(60));
+        let time = time_of(&mut cluster, hosts[0], get());
+        assert!(time < 10, "{time} ms");
+    }
+}
+
+#[test]
+fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
+    for seed in 0..test_seeds::count(40) {
+        let (mut cluster, [leader, successor, others @ ..]) = apart::<5>(seed, 2);
+        for host in others {
+            let path = Path { delay: Micros::from_millis(40), ..Path::IDEAL };
+            cluster.paths.insert((leader, host), path);
+        }
+        let rank = cluster.hosts[successor].rank;
+        cluster.at(cluster.now + seconds(1), move |cluster| {
+            cluster.input(leader, |node, now| node.move_leader(now, rank));
+        });
+
+        let longest = cluster.longest_wait(successor, put, 50, 4);
+        assert!(longest < 300, "seed {seed}: {longest} ms");
+        assert_eq!(cluster.leader(), Some(successor));
+    }
+}
+
+#[test]
+fn r26_a_follower_that_is_half_as_far_again_delays_no_client() {
+    let (mut cluster, [leader, _, far]) = apart(0, 30);
+    cluster.hosts[far].distance += Micros::from_millis(8);
+    cluster.longest_wait(leader, get, 20, 3);
+    let longest = cluster.longest_wait(leader, get, 20, 3);
+    assert!(longest < 40, "{longest} ms");
+}
+
+#[test]
 fn r91_a_read_lease_keeps_its_promises() {
     let cluster = apart_with(0, 2, |settings| settings.tuning.reads = Reads::Lease);
     assert!((790..1_000).contains(&failover::<3>(cluster)));
@@ -142,8 +212,9 @@ fn r91_a_live_leader_survives_resets_and_the_refusals_of_a_minority() {
 }
 
 #[test]
-fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_four_messages() {
-    let (mut cluster, [_, follower, _]) = apart(0, 60);
+fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_six_messages() {
+    let (mut cluster, [leader, follower, _]) = apart(0, 60);
+    let third_copies = cluster.node(leader).costs().third_copy_messages;
     for host in &mut cluster.hosts {
         host.sync_delay = Micros::from_millis(10);
     }
@@ -152,11 +223,12 @@ fn r93_a_put_at_a_follower_takes_one_round_trip_one_sync_and_four_messages() {
     let time = time_of(&mut cluster, follower, put());
     assert!((71..=73).contains(&time), "{time} ms");
     cluster.run_for(Micros::from_millis(100));
-    assert_eq!(cluster.counted("messages"), 4);
+    assert_eq!(cluster.counted("messages"), 6);
+    assert_eq!(cluster.node(leader).costs().third_copy_messages, third_copies + 2);
 
     // Only the other follower still needs a notice.
     cluster.run_for(Micros::from_millis(500));
-    assert_eq!(cluster.counted("messages"), 5);
+    assert_eq!(cluster.counted("messages"), 7);
 }
 
 #[test]
@@ -168,7 +240,61 @@ fn r93_steady_puts_at_one_follower_need_no_notices_for_the_other() {
     assert!(longest <= 66, "{longest} ms");
 
     let per_put = cluster.counted("messages") as f64 / (cluster.judge.commit() - first) as f64;
-    assert!(per_put <= 4.0 * 1.05, "{per_put} messages");
+    assert!(per_put <= 6.0 * 1.05, "{per_put} messages");
+}
+
+#[test]
+fn r93_third_copies_get_only_what_a_budget_leaves() {
+    for (rate, has_copies) in [(10, true), (60, false)] {
+        let (mut cluster, [leader, follower, _]) =
+            apart_with(0, 60, |settings| settings.goals.budget.messages_per_second = Some(200));
+        cluster.longest_wait(follower, put, rate, 8);
+        let before = cluster.node(leader).costs().third_copy_messages;
+        cluster.longest_wait(follower, put, rate, 3);
+        let is_spending = cluster.node(leader).costs().third_copy_messages > before;
+        assert_eq!(is_spending, has_copies, "{rate} puts a second");
+    }
+}
+
+#[test]
+fn r93_an_early_answer_survives_the_leader_and_the_followers_disk() {
+    let (mut cluster, [leader, follower, other]) = apart(0, 60);
+    cluster.judge.expects_damage = true;
+    let before = cluster.copy_of_disk(follower);
+    cluster.call(follower, put()).unwrap();
+    let revision = cluster.revision_at(follower);
+
+    cluster.crash(leader, true, seconds(60));
+    cluster.crash(follower, false, Micros::from_millis(20));
+    cluster.roll_back(follower, before);
+    cluster.run_for(seconds(15));
+    cluster.call(other, get()).unwrap();
+    assert_eq!(cluster.revision_at(other), revision);
+}
+
+#[test]
+fn r93_a_renewal_with_users_passes_an_announced_entry_and_a_read_does_not() {
+    for place in 0..3 {
+        let (mut cluster, hosts @ [leader, one, other]) = apart(0, 40);
+        let grant = Write::Grant(LeaseGrantRequest { id: 1, ttl: 2 });
+        cluster.call(leader, Call::Write(grant)).unwrap();
+        cluster.run_for(Micros::from_millis(200));
+        for host in [one, other] {
+            cluster.hosts[host].stalled_until = cluster.now + seconds(6);
+        }
+        cluster.ask(one, put());
+        cluster.run_for(Micros::from_millis(100));
+        assert!(cluster.node(leader).announced() > cluster.judge.commit());
+
+        cluster.ask(hosts[place], get());
+        cluster.counts.clear();
+        for _ in 0..10 {
+            cluster.ask(hosts[place], renewal(1, true));
+            cluster.run_for(Micros::from_millis(500));
+        }
+        assert_eq!(cluster.counted("requests answered"), 20, "ten checks and ten renewals");
+        assert!(cluster.node(leader).lease_deadline(1).is_some());
+    }
 }
 
 #[test]

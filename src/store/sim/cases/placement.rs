@@ -2,13 +2,31 @@
 
 use laconic_campaign::test_seeds;
 use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
 
 use super::script::{apart, apart_with, seconds};
-use crate::cluster::Cluster;
-use crate::workload::put;
+use crate::cluster::{Cluster, Path};
+use crate::workload::{get, put, put_of};
 
 const FAR: Micros = Micros::from_millis(40);
 const MOVES: &str = "moves of the lead for speed";
+
+const UNDONE: &str = "such moves undone";
+
+/// A cluster with `--leader-placement=true`.
+fn placing<const N: usize>(seed: u64, millis: u64) -> (Cluster, [usize; N]) {
+    apart_with(seed, millis, |settings| settings.places_leader = true)
+}
+
+/// Two followers in an office, each with this bandwidth towards their distant leader.
+fn office(bytes_per_second: u64) -> (Cluster, [usize; 3]) {
+    let (mut cluster, hosts @ [leader, one, other]) = placing(0, 2);
+    cluster.hosts[leader].distance = FAR;
+    for host in [one, other] {
+        cluster.paths.insert((host, leader), Path { bytes_per_second, ..Path::IDEAL });
+    }
+    (cluster, hosts)
+}
 
 /// The leader after `span` seconds with a light load at `host`.
 fn leader_after(cluster: &mut Cluster, host: usize, span: u64) -> usize {
@@ -17,13 +35,13 @@ fn leader_after(cluster: &mut Cluster, host: usize, span: u64) -> usize {
 }
 
 fn leaves_a_far_leader<const N: usize>() {
-    let (mut cluster, hosts) = apart::<N>(0, 2);
+    let (mut cluster, hosts) = placing::<N>(0, 2);
     cluster.hosts[hosts[0]].distance = FAR;
     assert_ne!(leader_after(&mut cluster, hosts[1], 50), hosts[0]);
     assert!(cluster.longest_wait(hosts[1], put, 5, 5) < 10);
 
-    let counts = [MOVES, "measured gains of such moves", "requests timed out"];
-    assert_eq!(counts.map(|name| cluster.counted(name)), [1, 1, 0]);
+    let counts = [MOVES, "measured gains of such moves", UNDONE, "requests timed out"];
+    assert_eq!(counts.map(|name| cluster.counted(name)), [1, 1, 0, 0]);
 }
 
 #[test]
@@ -35,7 +53,7 @@ fn r92_the_lead_leaves_a_far_member() {
 #[test]
 fn r92_the_lead_leaves_a_slow_disk_but_not_for_a_member_that_has_stalled() {
     for stalled in [1, 2] {
-        let (mut cluster, hosts) = apart::<3>(0, 2);
+        let (mut cluster, hosts) = placing::<3>(0, 2);
         cluster.hosts[hosts[0]].sync_delay = Micros::from_millis(30);
         cluster.starve(hosts[stalled], Micros::from_millis(400));
         assert_eq!(leader_after(&mut cluster, hosts[0], 40), hosts[3 - stalled]);
@@ -43,9 +61,9 @@ fn r92_the_lead_leaves_a_slow_disk_but_not_for_a_member_that_has_stalled() {
 }
 
 #[test]
-fn r92_the_lead_stays_with_the_flag_and_while_a_voter_is_down() {
-    let switched_off = apart_with::<5>(0, 2, |settings| settings.places_leader = false);
-    let mut degraded = apart(0, 2);
+fn r92_the_lead_stays_without_the_flag_and_while_a_voter_is_down() {
+    let switched_off = apart::<5>(0, 2);
+    let mut degraded = placing(0, 2);
     degraded.0.switch_off(&[degraded.1[4]]);
     for (mut cluster, [leader, follower, ..]) in [switched_off, degraded] {
         cluster.hosts[leader].distance = FAR;
@@ -54,9 +72,64 @@ fn r92_the_lead_stays_with_the_flag_and_while_a_voter_is_down() {
 }
 
 #[test]
+fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
+    // Five members: a write at the former leader would take two long round trips, not one.
+    let (mut cluster, [leader, near, far @ ..]) = placing::<5>(0, 2);
+    cluster.hosts[leader].distance = FAR;
+    cluster.hosts[near].distance = Micros::from_millis(5);
+    for host in far {
+        cluster.hosts[host].distance = Micros::from_millis(8);
+    }
+    assert_eq!(leader_after(&mut cluster, leader, 45), leader);
+
+    // Most clients would gain, but one reads under the leader's lease.
+    let (mut cluster, [leader, follower, _]) = apart_with(0, 2, |settings| {
+        settings.places_leader = true;
+        settings.tuning.reads = Reads::Lease;
+    });
+    cluster.hosts[leader].distance = FAR;
+    cluster.offer(leader, get, 1, seconds(45));
+    assert_eq!(leader_after(&mut cluster, follower, 45), leader);
+    assert_eq!(cluster.counted(MOVES), 0);
+}
+
+#[test]
+fn r92_a_rehearsal_keeps_the_lead_from_a_narrow_uplink() {
+    for (bytes_per_second, moves) in [(6_000, 0), (1_000_000, 1)] {
+        let (mut cluster, [leader, follower, _]) = office(bytes_per_second);
+        cluster.offer(leader, || put_of(4_000), 2, seconds(45));
+        cluster.longest_wait(follower, put, 4, 45);
+        assert_eq!([MOVES, UNDONE].map(|name| cluster.counted(name)), [moves, 0]);
+    }
+}
+
+#[test]
+fn r92_a_move_is_undone_if_a_later_load_overfills_the_uplink() {
+    let (mut cluster, [leader, follower, _]) = office(10_000);
+    assert_ne!(leader_after(&mut cluster, follower, 45), leader);
+
+    // The backlog takes longer than an election timeout to reach the former leader.
+    cluster.longest_wait(leader, || put_of(3_000), 8, 15);
+    assert_eq!(cluster.leader(), Some(leader));
+    assert_eq!([UNDONE, "requests timed out"].map(|name| cluster.counted(name)), [1, 0]);
+    assert!(cluster.longest_wait(leader, || put_of(3_000), 8, 3) < 200);
+}
+
+#[test]
+fn r92_one_stall_undoes_no_move() {
+    let (mut cluster, [leader, follower, _]) = office(u64::MAX);
+    let successor = leader_after(&mut cluster, follower, 45);
+    assert_ne!(successor, leader);
+
+    cluster.partition(&[leader], seconds(1));
+    cluster.hosts[successor].applies_from = cluster.now + seconds(3);
+    assert_eq!(leader_after(&mut cluster, successor, 10), successor);
+}
+
+#[test]
 fn r92_an_operators_choice_stands() {
     for chosen in [0, 1] {
-        let (mut cluster, hosts) = apart::<3>(0, 2);
+        let (mut cluster, hosts) = placing::<3>(0, 2);
         let rank = cluster.hosts[hosts[chosen]].rank;
         cluster.hosts[hosts[chosen]].distance = FAR;
         cluster.input(hosts[0], |node, now| node.move_leader(now, rank));
@@ -66,25 +139,26 @@ fn r92_an_operators_choice_stands() {
 
 #[test]
 fn r92_the_pause_doubles_after_each_move() {
-    let (mut cluster, [mut leader, ..]) = apart::<3>(0, 2);
-    for pause in [0, 300, 600] {
-        cluster.hosts[leader].distance = FAR;
+    let (mut cluster, _) = placing::<3>(0, 2);
+    for (moves, pause) in [(0, 0), (1, 300), (2, 600)] {
         let began = cluster.now;
-        while cluster.leader() == Some(leader) {
-            cluster.call(leader, put()).unwrap();
-            cluster.run_for(seconds(3));
+        while cluster.counted(MOVES) == moves {
+            // Whichever member leads is far from the clients.
+            let leader = cluster.leader().unwrap();
+            for (place, host) in cluster.hosts.iter_mut().enumerate() {
+                host.distance = if place == leader { FAR } else { Micros(0) };
+            }
+            cluster.puts((leader + 1) % 3, 4);
+            cluster.run_for(seconds(2));
             assert!(cluster.now < began + seconds(pause + 60), "the lead stays");
         }
         assert!(cluster.now > began + seconds(pause), "the lead moves within {pause} s");
-
-        cluster.hosts[leader].distance = Micros(0);
-        leader = leader_after(&mut cluster, leader, 1);
     }
 }
 
 #[test]
 fn r92_an_idle_cluster_makes_no_survey() {
-    let (mut cluster, [leader, ..]) = apart::<3>(0, 60);
+    let (mut cluster, [leader, ..]) = placing::<3>(0, 60);
     cluster.puts(leader, 10);
     cluster.run_for(seconds(600));
     let mut types = cluster.node(leader).costs().sent.keys().map(|(_, kind, why)| (*kind, *why));
@@ -95,7 +169,7 @@ fn r92_an_idle_cluster_makes_no_survey() {
 #[test]
 fn r92_equal_members_keep_their_leader_through_jitter_loss_and_pauses() {
     for (seed, latency) in [500, 7_000, 20_000].into_iter().enumerate() {
-        let (mut cluster, _) = apart::<3>(seed as u64, 0);
+        let (mut cluster, _) = placing::<3>(seed as u64, 0);
         let leaders = cluster.judge.leaders.len();
         cluster.setup.latency = Micros(latency);
 

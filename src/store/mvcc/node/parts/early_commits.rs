@@ -9,6 +9,8 @@ use crate::state::RANKS;
 pub struct Announcements {
     /// Whether the conditions for announcements have held in this turn.
     pub are_allowed: bool,
+    /// Whether both followers get each batch. Only a budget forbids that beside announcements.
+    pub sends_third_copy: bool,
     /// The uncommitted entries up to here are synced, and change only keys.
     pub checked: Index,
     /// The highest announced index. A follower may have committed that far.

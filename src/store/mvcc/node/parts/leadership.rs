@@ -21,6 +21,8 @@ pub struct Handover {
     pub until: Micros,
     /// What the others must know about it; `None` if this member only has to give up its role.
     pub succession: Option<Succession>,
+    /// Each sign of life from a candidate postpones `until`, but not beyond this time.
+    pub latest: Micros,
 }
 
 /// The parts of a leader.

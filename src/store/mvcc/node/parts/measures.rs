@@ -11,7 +11,7 @@ use laconic_wal::Written;
 use crate::frame::{Body, DiskMeter};
 use crate::measure::{
     Agreement, Awaited, Costs, FirstCopies, Heavy, LeaderChange, LeaderEvidence, LeaderWrite,
-    Progress, Purpose, Rounds, Timeline,
+    Progress, Purpose, Rounds, Surplus, Timeline,
 };
 use crate::node::settings::Settings;
 use crate::state::{Revision, State};
@@ -118,9 +118,13 @@ impl Measures {
 
     /// This leader has sent or got the message at `place`, counted from 1, among the requests or
     /// the answers of one round.
-    pub fn on_fan_out(&mut self, raft: &Raft, place: usize) {
-        let is_spare = place > 1 && place as u64 > others_needed(raft);
-        self.costs.spare_messages += u64::from(is_spare);
+    pub fn on_fan_out(&mut self, raft: &Raft, surplus: Surplus, place: usize) {
+        let is_beyond_quorum = place > 1 && place as u64 > others_needed(raft);
+        let count = match surplus {
+            Surplus::Spares => &mut self.costs.spare_messages,
+            Surplus::ThirdCopy => &mut self.costs.third_copy_messages,
+        };
+        *count += u64::from(is_beyond_quorum);
     }
 
     /// A write of the log begins.

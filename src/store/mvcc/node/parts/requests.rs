@@ -229,7 +229,6 @@ impl Requests {
     pub fn on_answer(&mut self, now: Micros, answer: &Answer, awaited: Awaited) {
         let ask = &answer.ask;
         let result = answer.result();
-        let needed_index = answer.needed_index();
         // Earlier plain reads arrived before this one was sent, so its index is recent enough for
         // them too (rule R48). A query has its own answer.
         let first = if ask.query.is_some() { ask.request } else { 0 };
@@ -245,6 +244,11 @@ impl Requests {
         let agreement = Agreement { at: now, awaited, requests: served.len() as u32 };
         for (id, pending) in served {
             pending.progress.confirmed = Some(agreement);
+            let needed_index = if self.of_users.contains(id) {
+                answer.index_for_users()
+            } else {
+                answer.needed_index()
+            };
             self.confirmed.insert((needed_index, *id), result);
         }
     }

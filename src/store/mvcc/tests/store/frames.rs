@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use laconic_mvcc::frame::{Answer, Ask, Body, Frame, Query, ReadResult, needs_repairs, version_1};
+use laconic_mvcc::frame::{
+    Answer, Ask, Body, Frame, Query, ReadResult, SurveyReport, SurveyStep, needs_repairs, version_1,
+};
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::message::*;
 use laconic_raft::{Entry, Member, MemberSet, Micros};
@@ -93,4 +95,27 @@ fn a_damaged_frame_is_refused_or_is_another_frame() {
             }
         }
     }
+}
+
+#[test]
+fn r92_the_steps_of_a_survey_survive_their_frames() {
+    let report = SurveyReport { round_trips_us: [(0, 7)].into(), reads: 2, ..Default::default() };
+    let steps = [
+        SurveyStep::Ping { padding: 3 },
+        SurveyStep::Pong(Micros(4)),
+        SurveyStep::Rehearse { padding: 5 },
+        SurveyStep::Report(report),
+        SurveyStep::Objection,
+    ];
+    for step in steps {
+        let frame = Frame::new(99, 7, Body::Survey(1, step));
+        assert_eq!(Frame::decode(&*frame.encode()), Some(frame));
+    }
+}
+
+#[test]
+fn r92_an_estimate_of_version_0_5_is_an_empty_report() {
+    // The kind 29, the survey's number 1, and the estimate of 9 microseconds.
+    let frame = Frame::decode(&[0x18, 29, 0x28, 1, 0x98, 0x01, 9][..]).unwrap();
+    assert_eq!(frame.body, Body::Survey(1, SurveyStep::Report(SurveyReport::default())));
 }

@@ -1,0 +1,96 @@
+//! What the clients of one member ask for, and whether a move of the lead has harmed them.
+
+use laconic_raft::Micros;
+
+/// Clients are worse off if this many requests in a row are slow, for at least this long. So one
+/// stall or one lost packet undoes no move.
+const SLOW_REQUESTS: u32 = 5;
+const SLOW_TIME: Micros = Micros::from_seconds(2);
+/// A request is slow if it takes a quarter longer than before the move, and this much more.
+const SLOW_MARGIN: Micros = Micros::from_millis(5);
+/// After this many requests, their moving average has forgotten the former leader.
+const MEASURED_AFTER: u64 = 32;
+
+/// Reads and writes take different paths, so a move can help one kind and harm the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RequestKind {
+    /// A linearizable read, or a question for the leader.
+    Read,
+    /// A write.
+    Write,
+}
+
+/// What the requests of one kind show about a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Their usual time has gone from `before` to `after`.
+    Measured { before: Micros, after: Micros },
+    /// They are steadily slower.
+    WorseOff,
+}
+
+/// The requests of one kind since a move.
+#[derive(Clone, Copy, Debug, Default)]
+struct Trial {
+    before: Micros,
+    requests: u64,
+    /// How many of the latest requests were all slow, and when the first of those ended.
+    slow_requests: u32,
+    slow_since: Micros,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    /// The requests since the last report.
+    unreported: u64,
+    /// A moving average of their times, in which the newest counts for an eighth.
+    usual: Option<Micros>,
+    trial: Trial,
+}
+
+/// The requests of this member's own clients.
+#[derive(Debug, Default)]
+pub struct Clients {
+    /// By [`RequestKind`].
+    groups: [Group; 2],
+}
+
+impl Clients {
+    /// A request has ended.
+    pub fn on_request(&mut self, kind: RequestKind, took: Micros) {
+        let group = &mut self.groups[kind as usize];
+        group.unreported += 1;
+        group.usual = Some(group.usual.map_or(took, |usual| Micros((7 * usual.0 + took.0) / 8)));
+    }
+
+    /// How many requests of this kind have ended since the last call.
+    pub fn take_count(&mut self, kind: RequestKind) -> u64 {
+        std::mem::take(&mut self.groups[kind as usize].unreported)
+    }
+
+    /// The lead moves. Clients that appear only later are compared with the cluster's `mean`.
+    pub fn begin_trial(&mut self, mean: Micros) {
+        for group in &mut self.groups {
+            group.trial = Trial { before: group.usual.unwrap_or(mean), ..Trial::default() };
+        }
+    }
+
+    /// Compares a request that has ended `now` with those before the move.
+    pub fn judge(&mut self, now: Micros, kind: RequestKind, took: Micros) -> Option<Verdict> {
+        let Group { usual, trial, .. } = &mut self.groups[kind as usize];
+        trial.requests += 1;
+
+        let is_slow = took > trial.before + Micros(trial.before.0 / 4) + SLOW_MARGIN;
+        trial.slow_requests = if is_slow { trial.slow_requests + 1 } else { 0 };
+        if trial.slow_requests == 1 {
+            trial.slow_since = now;
+        }
+        if trial.slow_requests >= SLOW_REQUESTS && now >= trial.slow_since + SLOW_TIME {
+            trial.slow_requests = 0;
+            return Some(Verdict::WorseOff);
+        }
+
+        let after = usual.filter(|_| trial.requests == MEASURED_AFTER)?;
+        Some(Verdict::Measured { before: trial.before, after })
+    }
+}

@@ -1,0 +1,136 @@
+//! Estimates how long the requests at each member would take under a given leader.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, Micros};
+
+use super::clients::RequestKind;
+use crate::frame::{Gain, SurveyReport};
+
+/// An announcement can make a follower wait for a sync, so it must save this much beyond that.
+const MIN_SAVING: Micros = Micros::from_millis(5);
+/// A smaller gain is not worth a transfer.
+pub const MIN_GAIN: Micros = Micros::from_millis(5);
+/// Clients lose nothing that counts if they wait at most a tenth longer, and this much more.
+const NEGLIGIBLE_LOSS: Micros = Micros::from_millis(2);
+/// A longer time in a report counts as this, so that no sum overflows.
+const LONGEST_TIME: Micros = Micros::from_seconds(3_600);
+
+/// The clients of one member that make one kind of request.
+pub type Group = (Member, RequestKind);
+
+/// The settings on which the path of a request depends.
+#[derive(Clone, Copy, Debug)]
+pub struct Protocol {
+    pub has_read_lease: bool,
+    pub announces: bool,
+}
+
+/// Whether a follower gains by committing early, if the round trip of its link and its syncs take
+/// these times (rule R93).
+pub fn is_worth_announcing(link: Micros, sync: Micros) -> bool {
+    link >= sync + MIN_SAVING
+}
+
+/// When a quorum has answered, if the followers need these `trips`.
+fn quorum_time(mut trips: Vec<Micros>) -> Option<Micros> {
+    trips.sort();
+    let needed = trips.len().div_ceil(2);
+    Some(trips[needed.checked_sub(1)?])
+}
+
+/// The time of a commit at a leader that needs `own_sync`, and whose followers need `trips` to
+/// store an entry and to answer.
+pub fn commit_time(own_sync: Micros, trips: Vec<Micros>) -> Option<Micros> {
+    Some(own_sync.max(quorum_time(trips)?))
+}
+
+impl SurveyReport {
+    pub(super) fn round_trip(&self, to: Member) -> Option<Micros> {
+        let time = self.round_trips_us.get(&to.0.into())?;
+        Some(Micros(*time).min(LONGEST_TIME))
+    }
+
+    fn sync(&self) -> Micros {
+        Micros(self.sync_us).min(LONGEST_TIME)
+    }
+}
+
+/// The time of a request of each group under one leader.
+#[derive(Debug)]
+pub struct Latencies(BTreeMap<Group, Micros>);
+
+impl Latencies {
+    /// The times if `leader` leads. `reports` has all voters. `None` if a round trip is missing.
+    pub fn under(
+        leader: Member,
+        reports: &BTreeMap<Member, SurveyReport>,
+        protocol: Protocol,
+    ) -> Option<Latencies> {
+        let own = reports.get(&leader)?;
+        let mut followers = Vec::new();
+        for (member, report) in reports.iter().filter(|(member, _)| **member != leader) {
+            followers.push((*member, own.round_trip(*member)?, report.sync()));
+        }
+
+        let trips_with_syncs = followers.iter().map(|(_, link, sync)| *link + *sync);
+        let commit = commit_time(own.sync(), trips_with_syncs.collect())?;
+        let round = quorum_time(followers.iter().map(|(_, link, _)| *link).collect())?;
+        let confirmation = if protocol.has_read_lease { Micros(0) } else { round };
+        let mut times = BTreeMap::from([
+            ((leader, RequestKind::Read), confirmation),
+            ((leader, RequestKind::Write), commit),
+        ]);
+
+        // One follower of two is a quorum with its leader (rules R48 and R93).
+        let is_quorum_of_two = followers.len() == 2;
+        let commits_early = is_quorum_of_two
+            && protocol.announces
+            && !protocol.has_read_lease
+            && followers.iter().all(|(_, link, sync)| is_worth_announcing(*link, *sync));
+        for (member, link, sync) in followers {
+            let read = if is_quorum_of_two { Micros(0) } else { confirmation };
+            let write = if commits_early { commit.min(sync.max(own.sync())) } else { commit };
+            times.insert((member, RequestKind::Read), link + read);
+            times.insert((member, RequestKind::Write), link + write);
+        }
+        Some(Latencies(times))
+    }
+
+    /// Lowers each time to that in `other`.
+    pub fn keep_best(&mut self, other: &Latencies) {
+        for (group, time) in &mut self.0 {
+            *time = other.of(*group).min(*time);
+        }
+    }
+
+    fn of(&self, group: Group) -> Micros {
+        self.0.get(&group).copied().unwrap_or(LONGEST_TIME)
+    }
+
+    /// The mean time of these `requests`.
+    fn mean(&self, requests: &BTreeMap<Group, u32>) -> Micros {
+        let weighted =
+            |(group, count): (&Group, &u32)| u128::from(self.of(*group).0) * u128::from(*count);
+        let sum: u128 = requests.iter().map(weighted).sum();
+        let count: u128 = requests.values().copied().map(u128::from).sum();
+        Micros((sum / count.max(1)) as u64)
+    }
+
+    /// The gain if these times replace those `before`. `None` unless the `requests` are clearly
+    /// faster on average, and no group of them is worse off.
+    pub fn gain_over(&self, before: &Latencies, requests: &BTreeMap<Group, u32>) -> Option<Gain> {
+        let is_worse_off = |(group, count): (&Group, &u32)| {
+            let time = before.of(*group);
+            *count > 0 && self.of(*group) > time + Micros(time.0 / 10) + NEGLIGIBLE_LOSS
+        };
+        if requests.iter().any(is_worse_off) {
+            return None;
+        }
+
+        let old = before.mean(requests);
+        let new = self.mean(requests);
+        let is_clearly_faster = 3 * new.0 <= 2 * old.0 && new + MIN_GAIN <= old;
+        is_clearly_faster.then_some(Gain { before_us: old.0, predicted_us: new.0 })
+    }
+}

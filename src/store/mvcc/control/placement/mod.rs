@@ -1,0 +1,141 @@
+//! Finds out whether the clients would be clearly better off under another leader (rule R92).
+//!
+//! Followers do not talk to each other, so nobody knows their round trips. In a [`Survey`], each
+//! voter times its links once, and reports them with the requests of its `clients`. From those
+//! reports, `latency` estimates what each client would wait under each leader, and the leader's
+//! `search` compares several surveys. Each member's [`Placement`] remembers what must outlast a
+//! leader.
+
+mod clients;
+mod latency;
+mod search;
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, MemberSet, Micros, Term};
+
+pub use clients::{Clients, RequestKind, Verdict};
+pub use latency::{Protocol, commit_time, is_worth_announcing};
+pub use search::{MAX_PADDING, Search, Step};
+
+use crate::frame::Succession;
+
+/// The pause after a move. Each further move doubles it.
+const FIRST_PAUSE: Micros = Micros::from_seconds(300);
+const LONGEST_PAUSE: Micros = Micros::from_seconds(24 * 3_600);
+/// A member whose process or disk stands still for this long does not offer to lead for a while.
+const STALL: Micros = Micros::from_millis(200);
+const AFTER_STALL: Micros = Micros::from_seconds(300);
+
+/// One voter's measurement of its links.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The leader's term, and the survey's number in that term.
+    name: (Term, u64),
+    began_at: Micros,
+    silent: MemberSet,
+    round_trips_us: BTreeMap<u32, u64>,
+}
+
+impl Survey {
+    /// Pings leave for the `others` now.
+    pub const fn new(now: Micros, name: (Term, u64), others: MemberSet) -> Survey {
+        Survey { name, began_at: now, silent: others, round_trips_us: BTreeMap::new() }
+    }
+
+    /// A voter has answered. After the last answer, this returns the round trips by rank. So a
+    /// member that cannot reach all others makes no report.
+    pub fn on_pong(
+        &mut self,
+        now: Micros,
+        name: (Term, u64),
+        from: Member,
+    ) -> Option<BTreeMap<u32, u64>> {
+        if name != self.name || !self.silent.contains(from) {
+            return None;
+        }
+        self.silent.remove(from);
+        self.round_trips_us.insert(from.0.into(), now.since(self.began_at).0);
+        self.silent.is_empty().then(|| std::mem::take(&mut self.round_trips_us))
+    }
+}
+
+/// The last move of the lead for a gain.
+#[derive(Clone, Copy, Debug)]
+pub struct Move {
+    pub from: Member,
+    pub to: Member,
+}
+
+/// What each member remembers about moves of the lead.
+#[derive(Debug, Default)]
+pub struct Placement {
+    /// The pause after the last move, and its end.
+    pause: Micros,
+    paused_until: Micros,
+    last_move: Option<Move>,
+    /// This member does not offer to lead before then.
+    unfit_until: Micros,
+    /// What the last leader has said about its successor, until there is a new leader.
+    pub succession: Option<Succession>,
+    pub survey: Survey,
+    pub clients: Clients,
+}
+
+impl Placement {
+    /// This member's process or its disk has stood still for `length`.
+    pub fn on_delay(&mut self, now: Micros, length: Micros) {
+        if length >= STALL {
+            self.unfit_until = now + AFTER_STALL;
+        }
+    }
+
+    /// Whether this member may take the lead for a gain.
+    pub fn is_fit(&self, now: Micros) -> bool {
+        now >= self.unfit_until && !self.is_paused(now)
+    }
+
+    pub fn is_paused(&self, now: Micros) -> bool {
+        now < self.paused_until
+    }
+
+    /// The pause that must follow the next move.
+    pub fn next_pause(&self) -> Micros {
+        (self.pause + self.pause).clamp(FIRST_PAUSE, LONGEST_PAUSE)
+    }
+
+    /// Begins a pause of at least `length`, which is longer than the last one.
+    pub fn pause(&mut self, now: Micros, length: Micros) {
+        self.pause = length.clamp(self.next_pause(), LONGEST_PAUSE);
+        self.paused_until = now + self.pause;
+    }
+
+    /// The leader `from`, which may be this member, hands over.
+    pub fn on_succession(&mut self, now: Micros, from: Member, succession: Succession) {
+        self.succession = Some(succession);
+        self.last_move = None;
+        let Some(gain) = succession.gain else { return };
+
+        self.pause(now, Micros(succession.pause_us));
+        self.last_move = u8::try_from(succession.to).ok().map(|to| Move { from, to: Member(to) });
+        self.clients.begin_trial(Micros(gain.before_us));
+    }
+
+    /// `leader` has won a term. Any leader but the chosen successor ends the trial of a move.
+    pub fn on_leader(&mut self, leader: Member) {
+        let is_chosen = self.succession.take().is_some_and(|it| it.to == u32::from(leader.0));
+        if !is_chosen {
+            self.last_move = None;
+        }
+    }
+
+    /// The move that has made `leader` the leader, as long as the clients may have it undone.
+    pub fn move_on_trial(&self, now: Micros, leader: Member) -> Option<Move> {
+        self.last_move.filter(|it| it.to == leader && self.is_paused(now))
+    }
+
+    /// The last move is being undone.
+    pub const fn end_trial(&mut self) {
+        self.last_move = None;
+    }
+}

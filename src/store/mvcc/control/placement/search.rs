@@ -1,0 +1,254 @@
+//! A leader's search for a better successor: several surveys, and then a rehearsal.
+//!
+//! Small pings show nothing of a link's bandwidth. So in the *rehearsal*, the chosen member sends
+//! each other voter as many bytes as the clients write in some time, and must need at most half of
+//! that time.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::{Member, MemberSet, Micros};
+
+use super::clients::RequestKind;
+use super::latency::{Group, Latencies, MIN_GAIN, Protocol};
+use crate::frame::{Gain, SurveyReport};
+
+/// A member must be better in this many consecutive surveys, which are this far apart.
+const SURVEYS: u32 = 5;
+const SURVEY_GAP: Micros = Micros::from_seconds(4);
+/// A new leader needs this long, and this many writes, to know its own speed.
+const SETTLING: Micros = Micros::from_seconds(10);
+const SETTLING_WRITES: u64 = 10;
+/// After a search in vain, the next waits this long, and for this many writes for each message
+/// that the surveys have cost. So surveys add at most 2.5 % to the messages.
+const REST: Micros = Micros::from_seconds(30);
+const WRITES_PER_MESSAGE: u64 = 20;
+/// A rehearsal has the writes of this time and of this many round trips. TCP's slow start may need
+/// two of those round trips, also on a wide link.
+const REHEARSED_TIME: Micros = Micros::from_millis(100);
+const REHEARSED_TRIPS: u64 = 4;
+/// The most bytes in the padding of a ping.
+pub const MAX_PADDING: u64 = 1 << 20;
+
+/// What the leader must do next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// Begin another survey.
+    Survey,
+    /// Let this member rehearse.
+    Rehearse { member: Member, padding: u64 },
+    /// Transfer the lead.
+    Move { to: Member, gain: Gain },
+    /// Give up, because no member is better.
+    Stay,
+    /// Give up, because the links of the best member are too narrow.
+    TooNarrow,
+}
+
+/// The member that has won all surveys.
+#[derive(Debug)]
+struct Rehearsal {
+    member: Member,
+    gain: Gain,
+    /// Its last report without padding.
+    unloaded: SurveyReport,
+    /// How much longer its padded pings may take.
+    allowed: Micros,
+}
+
+impl Rehearsal {
+    fn is_passed(&self, loaded: &SurveyReport) -> bool {
+        let is_in_time = |(rank, unloaded_us): (&u32, &u64)| {
+            let limit = unloaded_us.saturating_add(self.allowed.0);
+            loaded.round_trips_us.get(rank).is_some_and(|time_us| *time_us <= limit)
+        };
+        self.unloaded.round_trips_us.iter().all(is_in_time)
+    }
+}
+
+/// Consecutive surveys. Each compares the followers with the leader's best times so far, so noise
+/// speaks for the leader.
+#[derive(Debug)]
+struct Series {
+    began_at: Micros,
+    surveys: u32,
+    followers: MemberSet,
+    /// The followers that were clearly better in each survey.
+    candidates: MemberSet,
+    leaders_best: Option<Latencies>,
+    requests: BTreeMap<Group, u32>,
+    written_bytes: u64,
+    rehearsal: Option<Rehearsal>,
+}
+
+impl Series {
+    fn count_requests(&mut self, reports: &BTreeMap<Member, SurveyReport>) {
+        for (member, report) in reports {
+            let counts = [(RequestKind::Read, report.reads), (RequestKind::Write, report.writes)];
+            for (kind, count) in counts {
+                let sum = self.requests.entry((*member, kind)).or_default();
+                *sum = sum.saturating_add(count.try_into().unwrap_or(u32::MAX));
+            }
+        }
+    }
+
+    /// Drops the candidates that these `reports` rule out, and returns the best of the others.
+    fn compare(
+        &mut self,
+        leader: Member,
+        reports: &BTreeMap<Member, SurveyReport>,
+        protocol: Protocol,
+    ) -> Option<(Member, Gain)> {
+        // A voter without a report may have clients that a move would harm.
+        let has_reported =
+            |member| reports.get(&member).is_some_and(|it| it.round_trip(leader).is_some());
+        if !self.followers.iter().all(has_reported) {
+            return None;
+        }
+        self.count_requests(reports);
+
+        let mut present = Latencies::under(leader, reports, protocol)?;
+        if let Some(earlier) = &self.leaders_best {
+            present.keep_best(earlier);
+        }
+        let best = self.leaders_best.insert(present);
+
+        let mut gains = Vec::new();
+        for member in self.candidates.iter().filter(|member| reports[member].offers_to_lead) {
+            let times = Latencies::under(member, reports, protocol);
+            let gain = times.and_then(|times| times.gain_over(best, &self.requests));
+            gains.extend(gain.map(|gain| (member, gain)));
+        }
+        self.candidates = gains.iter().map(|(member, _)| *member).collect();
+        gains.into_iter().min_by_key(|(_, gain)| gain.predicted_us)
+    }
+
+    fn rehearse(&mut self, now: Micros, member: Member, gain: Gain, report: SurveyReport) -> Step {
+        let longest_trip = report.round_trips_us.values().max().copied().unwrap_or(0);
+        let time = REHEARSED_TIME + Micros(REHEARSED_TRIPS * longest_trip.min(SURVEY_GAP.0));
+        let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
+        let time_us = (time.0 as f64).min(MAX_PADDING as f64 / bytes_per_us);
+
+        // Requests queue on a link that the writes fill by more than half.
+        let allowed = Micros((time_us / 2.0) as u64);
+        self.rehearsal = Some(Rehearsal { member, gain, unloaded: report, allowed });
+        Step::Rehearse { member, padding: (bytes_per_us * time_us) as u64 }
+    }
+}
+
+/// A leader's search for a better successor.
+#[derive(Debug, Default)]
+pub struct Search {
+    /// The next step waits until then, and for this many further writes.
+    due_at: Micros,
+    writes_left: u64,
+    number: u64,
+    /// The reports of the survey or the rehearsal in progress, including the leader's own.
+    reports: Option<BTreeMap<Member, SurveyReport>>,
+    series: Option<Series>,
+    /// Whether an operator has chosen this leader.
+    pub is_pinned: bool,
+}
+
+impl Search {
+    /// The search of a leader that is elected now.
+    pub fn new(now: Micros) -> Search {
+        Search { due_at: now + SETTLING, writes_left: SETTLING_WRITES, ..Search::default() }
+    }
+
+    /// The leader has appended a write of this size.
+    pub const fn on_appended(&mut self, bytes: usize) {
+        if let Some(series) = &mut self.series {
+            series.written_bytes += bytes as u64;
+        }
+    }
+
+    /// The leader has committed this many `writes`.
+    pub fn on_writes(&mut self, now: Micros, writes: u64) {
+        // Only a write ends the wait, so an idle cluster begins no search.
+        let least = u64::from(now < self.due_at).min(self.writes_left);
+        if writes > 0 {
+            self.writes_left = self.writes_left.saturating_sub(writes).max(least);
+        }
+    }
+
+    /// Whether it is time for the [`Search::next_step`].
+    pub fn is_due(&self, now: Micros) -> bool {
+        now >= self.due_at && self.writes_left == 0 && !self.is_pinned
+    }
+
+    /// Whether any member could be clearly better than a leader with this time for a commit.
+    pub fn may_gain(usual: Micros) -> bool {
+        usual >= MIN_GAIN + MIN_GAIN
+    }
+
+    /// Drops all results, because the lead must not or need not move now.
+    pub fn postpone(&mut self, now: Micros, voters: usize) {
+        let surveys = self.series.take().map_or(0, |series| series.surveys);
+        let messages = u64::from(surveys) * ((2 * voters + 1) * (voters - 1)) as u64;
+        self.reports = None;
+        self.writes_left = (messages * WRITES_PER_MESSAGE).max(1);
+        self.due_at = now + if surveys == 0 { SURVEY_GAP } else { REST };
+    }
+
+    /// Begins a survey among the leader's `followers`, or the rehearsal. Returns its number.
+    pub fn begin_survey(&mut self, now: Micros, followers: MemberSet) -> u64 {
+        let series = self.series.get_or_insert_with(|| Series {
+            began_at: now,
+            surveys: 0,
+            followers,
+            candidates: followers,
+            leaders_best: None,
+            requests: BTreeMap::new(),
+            written_bytes: 0,
+            rehearsal: None,
+        });
+        series.surveys += 1;
+
+        self.reports = Some(BTreeMap::new());
+        // The next step waits for a write too, so that a cluster that falls idle is left alone.
+        self.writes_left = 1;
+        self.due_at = now + SURVEY_GAP;
+        self.number += 1;
+        self.number
+    }
+
+    /// `member` has made its `report` for the survey with this `number`.
+    pub fn on_report(&mut self, number: u64, member: Member, report: SurveyReport) {
+        if let Some(reports) = self.reports.as_mut().filter(|_| number == self.number) {
+            reports.insert(member, report);
+        }
+    }
+
+    /// Ends the survey of `leader` that is in progress, if there is one. The `unfit` members must
+    /// not lead.
+    pub fn next_step(
+        &mut self,
+        now: Micros,
+        leader: Member,
+        protocol: Protocol,
+        unfit: MemberSet,
+    ) -> Step {
+        let (Some(mut reports), Some(series)) = (self.reports.take(), &mut self.series) else {
+            return Step::Survey;
+        };
+
+        if let Some(rehearsal) = &series.rehearsal {
+            let Rehearsal { member, gain, .. } = *rehearsal;
+            return match reports.get(&member).filter(|report| rehearsal.is_passed(report)) {
+                Some(report) if report.offers_to_lead => Step::Move { to: member, gain },
+                Some(_) => Step::Stay,
+                None => Step::TooNarrow,
+            };
+        }
+
+        series.candidates = series.candidates.without(unfit);
+        let Some((member, gain)) = series.compare(leader, &reports, protocol) else {
+            return Step::Stay;
+        };
+        if series.surveys < SURVEYS {
+            return Step::Survey;
+        }
+        let report = reports.remove(&member).expect("a candidate has reported");
+        series.rehearse(now, member, gain, report)
+    }
+}

@@ -1,0 +1,47 @@
+//! The messages with which members find the best place for the lead (rule R92).
+
+use std::collections::BTreeMap;
+
+use laconic_raft::Micros;
+use prost::Message;
+
+/// What a voter has found in a survey. A member of version 0.5 sends an empty one.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct SurveyReport {
+    /// The round trip to each other voter, by rank.
+    #[prost(btree_map = "uint32, uint64", tag = "1")]
+    pub round_trips_us: BTreeMap<u32, u64>,
+    /// The usual time of its syncs.
+    #[prost(uint64, tag = "2")]
+    pub sync_us: u64,
+    /// How many reads its clients have made since its last report.
+    #[prost(uint64, tag = "3")]
+    pub reads: u64,
+    /// How many writes they have made.
+    #[prost(uint64, tag = "4")]
+    pub writes: u64,
+    /// Whether it would take the lead.
+    #[prost(bool, tag = "5")]
+    pub offers_to_lead: bool,
+}
+
+/// A message of a survey, or about the move that has followed one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SurveyStep {
+    /// The sender times this link. A ping from the leader also begins the receiver's measurement.
+    Ping {
+        /// How many bytes the frame carries only to load the link.
+        padding: u64,
+    },
+    /// The answer to a ping, with the usual time of the sender's syncs.
+    Pong(Micros),
+    /// The leader asks its likely successor to time its links again, with padded pings.
+    Rehearse {
+        /// The padding of each ping.
+        padding: u64,
+    },
+    /// A voter has timed all its links.
+    Report(SurveyReport),
+    /// The sender's clients are worse off since the lead has moved.
+    Objection,
+}

@@ -1,0 +1,69 @@
+//! Transfers the lead to another member (rule R54).
+
+use laconic_raft::{Member, MemberSet, Micros, Successor};
+
+use super::Node;
+use super::parts::Handover;
+use crate::frame::Succession;
+
+impl Node {
+    /// Transfers leadership to one of `candidates`, if this member leads. Writes wait until the
+    /// successor has the whole log, but at most for an election timeout.
+    pub fn hand_over(&mut self, now: Micros, candidates: MemberSet) {
+        self.now = now;
+        self.begin_handover(candidates, None);
+    }
+
+    /// Transfers leadership to the member that an operator has named. That member keeps the lead,
+    /// even if another would be faster.
+    pub fn move_leader(&mut self, now: Micros, to: Member) {
+        self.now = now;
+        if to == self.origin.member {
+            self.leadership.search.is_pinned = true;
+        } else {
+            let succession = Succession { to: to.0.into(), gain: None, pause_us: 0 };
+            self.begin_handover(MemberSet::only(to), Some(succession));
+        }
+    }
+
+    pub(super) fn begin_handover(&mut self, candidates: MemberSet, succession: Option<Succession>) {
+        if self.raft.is_leader() {
+            let until = self.now + self.settings.tuning.election_timeout_min();
+            self.leadership.handover =
+                Some(Handover { candidates, until, succession, latest: until });
+        }
+    }
+
+    pub(super) fn continue_handover(&mut self) {
+        let Some(Handover { candidates, until, .. }) = self.leadership.handover else { return };
+        let now = self.now;
+        match self.drive(|raft, out| raft.prepare_successor(now, candidates, out)) {
+            Successor::Ready => self.drive(|raft, out| raft.hand_over_to(now, candidates, out)),
+            Successor::CatchingUp if now < until => {}
+            Successor::CatchingUp | Successor::Unreachable => {
+                self.leadership.handover = None;
+                self.propose();
+            }
+        }
+    }
+
+    /// Returns the lead to `predecessor`. A narrow link may need more than an election timeout for
+    /// the entries that it still holds, so the writes wait longer than in another transfer.
+    pub(super) fn hand_back(&mut self, predecessor: Member) {
+        self.begin_handover(MemberSet::only(predecessor), None);
+        if let Some(handover) = &mut self.leadership.handover {
+            handover.latest = self.now + Micros(2 * self.settings.request_timeout.0);
+        }
+    }
+
+    /// A frame has arrived from `member`, which may be a candidate that is still catching up.
+    pub(super) fn extend_handover(&mut self, member: Member) {
+        if let Some(handover) = &mut self.leadership.handover
+            && handover.candidates.contains(member)
+            && !self.raft.has_stalled_disk(member)
+        {
+            let timeout = self.settings.tuning.election_timeout_min();
+            handover.until = handover.latest.min(self.now + timeout);
+        }
+    }
+}
