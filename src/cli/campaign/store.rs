@@ -53,7 +53,7 @@ impl Subject for Store {
     const MAX_SHRUNK: usize = 5;
 
     fn draw(&self, seed: u64) -> Case {
-        Case::draw(seed)
+        Case::draw(seed).with_pairs()
     }
 
     fn run(&self, case: &Case, sums: &mut Sums) -> Result<(), Violation> {

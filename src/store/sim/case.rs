@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, Counts, SMALL_PAGE_BYTES, Setup};
 use crate::conditions::Condition;
 use crate::faults::LONGEST_FAULT;
 use crate::{
-    accidents, bit_rot, budgets, checks, damage, distance, floods, notices, space, starvation,
+    accidents, bit_rot, budgets, checks, damage, distance, floods, harm, notices, space, starvation,
 };
 
 const FAULTS_END: Micros = Micros::from_seconds(30);
@@ -36,6 +36,8 @@ pub struct Case {
     /// The time of each fault, and the seed of its details.
     faults: Vec<(Micros, u64)>,
     condition: Option<Condition>,
+    /// Whether the run ends with a search for harm.
+    has_pairs: bool,
 }
 
 /// What went wrong in a run.
@@ -60,7 +62,7 @@ pub fn scaled(mut settings: Settings, factor: u64) -> Settings {
 }
 
 impl Case {
-    /// The case of `seed`.
+    /// The faults of `seed`.
     pub fn draw(seed: u64) -> Case {
         let mut random = RandomStream::new(seed, "setup", 0);
         let mut pick = |values: &[u64]| values[random.below(values.len() as u64) as usize];
@@ -74,6 +76,7 @@ impl Case {
         let settings =
             if is_pinned { Settings::new(timeout) } else { Settings::for_goals(goal, wait) };
         let mut settings = scaled(settings, factor);
+        settings.places_leader = true;
         settings.snapshot_entries = pick(&[2, 8, 24]);
         settings.kept_entries = pick(&[1, 4, 16, 5_000]);
         settings.goals.budget = budgets::for_faults(seed);
@@ -112,7 +115,20 @@ impl Case {
             is_spread_out,
             faults,
             condition,
+            has_pairs: false,
         }
+    }
+
+    /// This case, followed by the search for harm in the environment of its seed.
+    #[must_use]
+    pub fn with_pairs(self) -> Case {
+        Case { has_pairs: true, ..self }
+    }
+
+    /// Runs only the search for harm.
+    #[cfg(test)]
+    pub(crate) fn run_pairs(&self) -> Result<(), String> {
+        catch(|| harm::check(&mut self.cluster(), self.seed))
     }
 
     /// Runs only the accidents of this case, which are a small part of its time.
@@ -149,6 +165,7 @@ impl Case {
                 });
             }
         }
+        add(&|case| case.has_pairs = false);
         add(&|case| case.condition = None);
         add(&|case| case.has_users = false);
         add(&|case| case.has_limits = false);
@@ -164,6 +181,7 @@ impl Case {
     /// How many parts could be left out.
     pub fn size(&self) -> usize {
         let parts = [
+            self.has_pairs,
             self.condition.is_some(),
             self.has_users,
             self.has_limits,
@@ -244,6 +262,9 @@ impl Case {
             accidents::check(cluster, self.seed);
             budgets::check(cluster, self.seed);
             floods::check(cluster, self.seed);
+            if self.has_pairs {
+                harm::check(cluster, self.seed);
+            }
         });
         result.map_err(|text| {
             let words = text.split_whitespace().filter(|word| !word.contains(char::is_numeric));

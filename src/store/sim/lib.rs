@@ -19,6 +19,7 @@
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `budgets` gives some runs a budget, and ends them with a new cluster under a changing load.
 //!   `floods` ends others with a greedy client beside a quiet one.
+//! - `harm` ends each run with pairs of new clusters, with and without an optimisation.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
 //! - `replay` runs given requests without faults, and counts their costs.
 
@@ -41,6 +42,7 @@ mod distance;
 mod engine;
 mod faults;
 mod floods;
+mod harm;
 mod judge;
 mod meters;
 mod model;

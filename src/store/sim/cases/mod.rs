@@ -5,6 +5,7 @@ mod costs;
 mod cut_off;
 mod distance;
 mod explaining;
+mod harm;
 mod leases;
 mod notices;
 mod pages;

@@ -1,0 +1,38 @@
+//! The search for harm (rule R96). `tests/planted/store/harm_*` show what it finds.
+
+use std::ops::RangeInclusive;
+
+use crate::Case;
+use crate::harm::{Environment, Optimisation, PAIRS, find_harm, noticed};
+
+fn assert_no_harm(seeds: RangeInclusive<u64>) {
+    for seed in seeds {
+        assert_eq!(Case::draw(seed).run_pairs(), Ok(()), "seed {seed}");
+    }
+}
+
+/// Compares each cluster with itself under other random delays, and allows no price.
+fn assert_margins_cover_chance(seeds: RangeInclusive<u64>) {
+    for seed in seeds {
+        let environment = Environment::draw(seed);
+        let pair = |delays| [delays, delays + PAIRS].map(|it| noticed(&environment, None, it));
+        let harm = find_harm(Optimisation::BareQuorum, pair, |_, _| 0);
+        assert!(harm.is_none(), "seed {seed}: {harm:?}");
+    }
+}
+
+#[test]
+fn r96_no_optimisation_harms_the_clients() {
+    assert_no_harm(1..=1);
+}
+
+#[test]
+fn r96_chance_alone_is_no_harm() {
+    assert_margins_cover_chance(1..=1);
+}
+
+#[test]
+#[ignore = "minutes; run it after a change of the margins or of the environments"]
+fn r96_the_margins_cover_chance_in_many_environments() {
+    assert_margins_cover_chance(1..=1_000);
+}

@@ -1,0 +1,114 @@
+//! A search for harm: no optimisation may make a cluster worse than it is without it (rule R96).
+//!
+//! Each seed draws an `environment`. A cluster has a `run` there with all optimisations, and
+//! further runs that each lack one `optimisation`. The seed fails if the clients are clearly better
+//! off in one of those, beyond the price that the manual states.
+
+mod environment;
+mod optimisation;
+mod run;
+
+use laconic_raft::Micros;
+
+pub use environment::Environment;
+pub use optimisation::{Measure, Optimisation};
+use run::{Noticed, Run, Variant};
+
+use crate::cluster::Cluster;
+
+/// Chance can favour either side of a pair. So a difference counts only if the best of this many
+/// runs with the optimisation is still worse than the worst of as many without it.
+pub const PAIRS: u64 = 6;
+
+/// A measure in which one configuration is clearly worse than another.
+#[derive(Clone, Copy, Debug)]
+pub struct Harm {
+    pub measure: Measure,
+    pub with: u64,
+    pub without: u64,
+}
+
+/// Compares the pairs of runs that `pair` makes for each choice of delays. The first of a pair has
+/// `optimisation`, and may be worse by the `price` for a measure and its value in the second.
+pub fn find_harm(
+    optimisation: Optimisation,
+    mut pair: impl FnMut(u64) -> [Noticed; 2],
+    price: impl Fn(Measure, u64) -> u64,
+) -> Option<Harm> {
+    let mut harms: Option<Vec<Harm>> = None;
+    for delays in 0..PAIRS {
+        let [with, without] = pair(delays);
+        let unknown = |measure: &Measure| Harm { measure: *measure, with: u64::MAX, without: 0 };
+        let harms = harms.get_or_insert_with(|| with.values.keys().map(unknown).collect());
+
+        harms.retain_mut(|harm| {
+            let measure = harm.measure;
+            harm.with = harm.with.min(with.values[&measure]);
+            harm.without = harm.without.max(without.values[&measure]);
+
+            let noise = harm.without + measure.margin(harm.without);
+            let limit = noise.saturating_add(price(measure, harm.without));
+            let is_comparable =
+                with.leader == without.leader || optimisation.explains_across_leaders(measure);
+            is_comparable && harm.with > limit
+        });
+        if harms.is_empty() {
+            return None;
+        }
+    }
+    harms?.first().copied()
+}
+
+/// What the clients notice in a run without this optimisation, or with all.
+pub fn noticed(environment: &Environment, without: Option<Optimisation>, delays: u64) -> Noticed {
+    Run::of(environment, Variant { without, delays, has_story: false }).noticed
+}
+
+/// Whether `optimisation` has done anything in `cluster`. Otherwise a run without it is the same.
+fn has_acted(optimisation: Optimisation, cluster: &Cluster) -> bool {
+    match optimisation {
+        Optimisation::BareQuorum => true,
+        Optimisation::QuickFailover => cluster.counted("refused calls") > 0,
+        Optimisation::Placement => cluster.counted("messages of surveys") > 0,
+        Optimisation::EarlyAnswer => cluster.counted("appends of announcing leaders") > 0,
+        Optimisation::Budget => !cluster.setup.settings.goals.budget.is_empty(),
+    }
+}
+
+/// Compares `first`, which has all optimisations, with runs that lack `optimisation`.
+fn harm_of(optimisation: Optimisation, environment: &Environment, first: &Run) -> Option<Harm> {
+    let pair = |delays| {
+        let with =
+            if delays == 0 { first.noticed.clone() } else { noticed(environment, None, delays) };
+        [with, noticed(environment, Some(optimisation), delays)]
+    };
+    find_harm(optimisation, pair, |measure, value| optimisation.price(measure, value, environment))
+}
+
+/// Replaces `cluster` with one in the environment of `seed`, and checks that no optimisation harms
+/// its clients.
+pub fn check(cluster: &mut Cluster, seed: u64) {
+    let environment = Environment::draw(seed);
+    let has_story = cluster.story.is_some();
+    let first = Run::of(&environment, Variant { without: None, delays: 0, has_story });
+    let compared =
+        Vec::from_iter(Optimisation::ALL.into_iter().filter(|it| has_acted(*it, &first.cluster)));
+    let found = compared.iter().find_map(|it| Some((*it, harm_of(*it, &environment, &first)?)));
+
+    if let (Some(story), Some(more)) = (&mut cluster.story, &first.cluster.story) {
+        *story += "A new cluster is compared with others that lack an optimisation.\n";
+        *story += more;
+    }
+    *cluster.counts.entry("optimisations compared").or_default() += compared.len() as u64;
+
+    if let Some((optimisation, Harm { measure, with, without })) = found {
+        let shown = |value| {
+            if measure.is_time() { format!("{} s", Micros(value)) } else { value.to_string() }
+        };
+        panic!(
+            "{optimisation:?} harms the clients: {measure:?} is {} instead of {}",
+            shown(with),
+            shown(without)
+        );
+    }
+}

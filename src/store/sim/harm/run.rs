@@ -1,0 +1,225 @@
+//! One run in an environment, and what its clients notice.
+
+use std::collections::BTreeMap;
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_mvcc::api::LeaseGrantRequest;
+use laconic_mvcc::command::Write;
+use laconic_mvcc::control::{Goals, RequestKind};
+use laconic_mvcc::node::Settings;
+use laconic_raft::tuning::{FanOut, Reads};
+use laconic_raft::{MemberSet, Micros};
+
+use super::environment::{Client, Environment, Incident};
+use super::optimisation::{Measure, Optimisation};
+use crate::cluster::{Cluster, Served, Setup};
+use crate::judge::Call;
+use crate::workload::{get, put_of, renewal};
+
+/// From the start of the load: when the lead has found its place, when the incident comes, and when
+/// the load ends.
+const SETTLED_AT: Micros = Micros::from_seconds(30);
+const INCIDENT_AT: Micros = Micros::from_seconds(42);
+const END: Micros = Micros::from_seconds(52);
+/// The first leader's controller measures the links for this long before the load begins.
+const WARM_UP: Micros = Micros::from_seconds(8);
+const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 5 };
+const RENEWAL_GAP: Micros = Micros::from_seconds(1);
+const HICCUP: Micros = Micros::from_millis(100);
+const HICCUP_GAP: Micros = Micros::from_seconds(2);
+const PROXY_RESTART: Micros = Micros::from_millis(200);
+const DOWNTIME: Micros = Micros::from_seconds(4);
+
+/// What the clients have noticed in one run.
+#[derive(Clone, Debug)]
+pub struct Noticed {
+    /// Counts, and times in microseconds. Less is better in each.
+    pub values: BTreeMap<Measure, u64>,
+    /// The host that led when the incident came.
+    pub leader: Option<usize>,
+}
+
+/// A finished run.
+pub struct Run {
+    pub cluster: Cluster,
+    pub noticed: Noticed,
+}
+
+/// How a run differs from the others in its environment.
+#[derive(Clone, Copy, Debug)]
+pub struct Variant {
+    pub without: Option<Optimisation>,
+    /// Chooses the random delays. The requests are the same in all variants.
+    pub delays: u64,
+    pub has_story: bool,
+}
+
+fn settings(environment: &Environment, without: Option<Optimisation>) -> Settings {
+    let mut settings = Settings::for_goals(Goals::FAILOVER, environment.batch_wait);
+    settings.tuning.reads = if environment.has_lease_reads { Reads::Lease } else { Reads::Confirm };
+    settings.places_leader = without != Some(Optimisation::Placement);
+    settings.announces = without != Some(Optimisation::EarlyAnswer);
+    if without != Some(Optimisation::Budget) {
+        settings.goals.budget = environment.budget;
+    }
+    if without == Some(Optimisation::BareQuorum) {
+        settings.tuning.fan_out = FanOut::Star;
+    }
+    settings
+}
+
+/// A cluster in `environment` whose leader is host 0.
+fn start(environment: &Environment, variant: Variant) -> Cluster {
+    let members = environment.syncs.len() as u64;
+    let setup = Setup {
+        sync: Micros(200),
+        page_bytes: 512,
+        ..Setup::calm(members, settings(environment, variant.without))
+    };
+    let mut cluster = Cluster::new(environment.seed ^ variant.delays << 48, setup);
+    cluster.story = variant.has_story.then(|| format!("{environment:?}\n{variant:?}\n"));
+    cluster.reports_refusals = variant.without != Some(Optimisation::QuickFailover);
+    cluster.has_users = environment.has_users;
+
+    cluster.run_for(Micros::from_seconds(3));
+    let first = cluster.leader().expect("a calm cluster has a leader");
+    if first != 0 {
+        let successor = MemberSet::only(cluster.hosts[0].rank);
+        cluster.input(first, |node, now| node.hand_over(now, successor));
+    }
+    cluster.run_for(Micros::from_millis(100));
+
+    cluster.paths = environment.paths.clone();
+    for (host, sync) in cluster.hosts.iter_mut().zip(&environment.syncs) {
+        host.sync_delay = *sync;
+    }
+    cluster.run_for(WARM_UP);
+    assert_eq!(cluster.leader(), Some(0), "an idle cluster changes its leader");
+    cluster.call(0, Call::Write(Write::Grant(LEASE))).expect("an idle cluster serves");
+    cluster
+}
+
+impl Cluster {
+    /// At `time`, sends `call` to `host`, or to the next host if that one is down.
+    fn send_at(&mut self, time: Micros, host: usize, call: Call) {
+        self.at(time, move |cluster| {
+            let count = cluster.hosts.len();
+            let mut hosts = (host..host + count).map(|host| host % count);
+            if let Some(host) = hosts.find(|host| cluster.incarnation(*host).is_some()) {
+                cluster.ask(host, call);
+            }
+        });
+    }
+
+    fn schedule_load(&mut self, environment: &Environment) {
+        let start = self.now;
+        let mut random = RandomStream::new(environment.seed, "arrivals", 0);
+        for &Client { host, kind, per_second, bytes } in &environment.clients {
+            let call = if kind == RequestKind::Write { put_of(bytes) } else { get() };
+            // Otherwise chance would decide whether any request meets a short incident.
+            self.send_at(start + INCIDENT_AT + Micros(1), host, call.clone());
+            for _ in 0..per_second * END.0 / 1_000_000 {
+                self.send_at(start + Micros(random.below(END.0)), host, call.clone());
+            }
+        }
+
+        // The renewals outlast the load, so that the lease need not expire before the run ends.
+        let end = END + self.setup.settings.request_timeout;
+        for at in (0..end.0).step_by(RENEWAL_GAP.0 as usize) {
+            let call = renewal(LEASE.id, environment.has_users);
+            self.send_at(start + Micros(at), environment.lease_holder, call);
+        }
+
+        if let Some(host) = environment.has_hiccups {
+            for _ in 0..END.0 / HICCUP_GAP.0 {
+                let at = start + Micros(random.below(END.0));
+                self.at(at, move |cluster| cluster.pause(host, at + HICCUP));
+            }
+        }
+    }
+
+    /// How many leaders there have been, without those that placement has chosen. A move that is
+    /// undone counts.
+    fn elected_leaders(&self) -> u64 {
+        (self.judge.leaders.len() as u64)
+            .saturating_sub(self.counted("moves of the lead for speed"))
+    }
+
+    fn suffer(&mut self, incident: &Incident) {
+        match *incident {
+            Incident::StalledDisks(ref hosts, length) => {
+                for &host in hosts {
+                    self.hosts[host].stalled_until = self.now + length;
+                }
+            }
+            Incident::RestartedProxy(host) => self.restart_proxy(host, PROXY_RESTART),
+            Incident::Pause(host, length) => self.pause(host, self.now + length),
+            Incident::Kill(host) => self.crash(host, false, DOWNTIME),
+            Incident::PowerLoss(host) => self.crash(host, true, DOWNTIME),
+        }
+    }
+}
+
+/// The time that `percent` of these requests do not exceed; 0 if there are none.
+fn percentile<'a>(requests: impl Iterator<Item = &'a Served>, percent: usize) -> u64 {
+    let mut times = Vec::from_iter(requests.map(|request| request.took.0));
+    times.sort_unstable();
+    let place = (times.len() * percent).div_ceil(100);
+    place.checked_sub(1).map_or(0, |place| times[place])
+}
+
+/// The measures of the requests before the incident, and of those after it.
+fn measure_requests(
+    served: &[Served],
+    start: Micros,
+    clients: &[Client],
+) -> BTreeMap<Measure, u64> {
+    let mut values = BTreeMap::new();
+    for kind in [RequestKind::Read, RequestKind::Write] {
+        let of_kind = served.iter().filter(|request| request.kind == Some(kind));
+        let (calm, disturbed): (Vec<&Served>, _) =
+            of_kind.partition(|request| request.asked_at + request.took < start + INCIDENT_AT);
+        let failed = disturbed.iter().filter(|request| request.has_failed).count();
+
+        let failed_in_calm = calm.iter().filter(|request| request.has_failed).count();
+        values.insert(Measure::Failed(kind), failed_in_calm as u64);
+        values.insert(Measure::P99(kind), percentile(calm.iter().copied(), 99));
+        values.insert(Measure::FailedInIncident(kind), failed as u64);
+        values.insert(Measure::Outage(kind), percentile(disturbed.into_iter(), 100));
+    }
+
+    for &Client { host, kind, .. } in clients {
+        let is_settled = |request: &&Served| {
+            (start + SETTLED_AT..start + INCIDENT_AT).contains(&request.asked_at)
+        };
+        let own = served.iter().filter(|it| it.host == host && it.kind == Some(kind));
+        values.insert(Measure::Median(host, kind), percentile(own.filter(is_settled), 50));
+    }
+    values
+}
+
+impl Run {
+    /// Runs a new cluster. The judge checks each answer, as in any other run.
+    pub fn of(environment: &Environment, variant: Variant) -> Run {
+        let mut cluster = start(environment, variant);
+        let start = cluster.now;
+        let first_leaders = cluster.elected_leaders();
+        cluster.served = Some(Vec::new());
+        cluster.schedule_load(environment);
+
+        cluster.run_for(INCIDENT_AT);
+        let calm_leaders = cluster.elected_leaders();
+        let leader = cluster.leader();
+        cluster.suffer(&environment.incident);
+        cluster.run_for(END.since(INCIDENT_AT) + cluster.setup.settings.request_timeout);
+
+        let served = cluster.served.take().unwrap_or_default();
+        let mut values = measure_requests(&served, start, &environment.clients);
+        values.extend([
+            (Measure::Elections, calm_leaders.saturating_sub(first_leaders)),
+            (Measure::ElectionsInIncident, cluster.elected_leaders().saturating_sub(calm_leaders)),
+            (Measure::ExpiredLeases, cluster.judge.expired.len() as u64),
+        ]);
+        Run { cluster, noticed: Noticed { values, leader } }
+    }
+}
