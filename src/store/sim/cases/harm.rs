@@ -6,9 +6,9 @@ use crate::Case;
 use crate::harm::{Environment, Optimisation, PAIRS, find_harm, noticed};
 
 fn assert_no_harm(seeds: RangeInclusive<u64>) {
-    for seed in seeds {
-        assert_eq!(Case::draw(seed).run_pairs(), Ok(()), "seed {seed}");
-    }
+    let harm = |seed| Case::draw(seed).run_pairs().err().map(|text| format!("seed {seed}: {text}"));
+    let found = Vec::from_iter(seeds.filter_map(harm).inspect(|line| println!("{line}")));
+    assert!(found.is_empty(), "{found:#?}");
 }
 
 /// Compares each cluster with itself under other random delays, and allows no price.
@@ -35,4 +35,10 @@ fn r96_chance_alone_is_no_harm() {
 #[ignore = "minutes; run it after a change of the margins or of the environments"]
 fn r96_the_margins_cover_chance_in_many_environments() {
     assert_margins_cover_chance(1..=1_000);
+}
+
+#[test]
+#[ignore = "a quarter of an hour; `laconic campaign --store` runs these seeds with their faults"]
+fn r96_the_pairs_of_5_000_seeds_show_no_harm() {
+    assert_no_harm(1..=5_000);
 }
