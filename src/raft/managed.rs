@@ -233,8 +233,6 @@ impl Raft {
                 leader.progress[member.rank()].stream.is_closed = true;
                 leader.suspect(context, member);
                 leader.maybe_widen(context);
-                // The round that a quorum owes may need that member's answer.
-                leader.confirm_wanted |= leader.lease.is_owed();
             }
             Role::Follower if is_leader => failover::on_closed(context),
             _ => {}

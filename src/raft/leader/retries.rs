@@ -282,6 +282,9 @@ impl Leader {
         if !std::mem::replace(&mut self.progress[member.rank()].suspect, true) {
             context.emit(Event::Suspected { member });
             *self.suspected_at = context.now;
+            // The round that a quorum owes may need this member's answer. On streams, nothing else
+            // would ask another member before the next request (rule R90).
+            self.confirm_wanted |= context.core.policies.has_streams() && self.lease.is_owed();
         }
     }
 

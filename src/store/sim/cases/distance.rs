@@ -158,6 +158,19 @@ fn r90_a_confirmation_goes_to_another_follower_when_its_connection_closes() {
 }
 
 #[test]
+fn r90_a_confirmation_goes_to_another_follower_when_its_own_stays_silent() {
+    let (mut cluster, [leader, slow, silent]) = apart(0, 2);
+    cluster.hosts[slow].sync_delay = Micros::from_millis(20);
+    cluster.puts(leader, 20);
+    cluster.crash(silent, true, seconds(60));
+
+    // The silent follower is still the quickest one when the read arrives.
+    cluster.call(leader, put()).unwrap();
+    let time = time_of(&mut cluster, leader, get());
+    assert!(time < 150, "{time} ms");
+}
+
+#[test]
 fn r38_a_transfer_under_load_is_quick_although_its_pre_votes_overtake_it() {
     for seed in 0..test_seeds::count(40) {
         let (mut cluster, [leader, successor, others @ ..]) = apart::<5>(seed, 2);

@@ -53,9 +53,9 @@ impl Measure {
 
     /// Whether it depends on the role of the member that the incident hits.
     pub const fn depends_on_incident(self) -> bool {
-        matches!(
+        !matches!(
             self,
-            Measure::FailedInIncident(_) | Measure::ElectionsInIncident | Measure::Outage(_)
+            Measure::Failed(_) | Measure::Elections | Measure::P99(_) | Measure::Median(..)
         )
     }
 
@@ -93,7 +93,15 @@ impl Optimisation {
     /// What this optimisation may add to `measure`, which has the `value` without it. The manual
     /// states each of these prices, in the table of rule R96.
     pub fn price(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
-        use Measure::{Elections, FailedInIncident, Median, Outage, P99};
+        // Any change in the timing can make writes overlap, and only such writes wait (rule R59).
+        let has_budget = !environment.budget.is_empty();
+        let batch_wait = if has_budget { BUDGET_WAIT } else { environment.batch_wait };
+        let allowed_wait = if measure.is_time() { batch_wait.0 } else { 0 };
+        self.own_price(measure, value, environment).saturating_add(allowed_wait)
+    }
+
+    fn own_price(self, measure: Measure, value: u64, environment: &Environment) -> u64 {
+        use Measure::{FailedInIncident, Median, Outage, P99};
         use RequestKind::{Read, Write};
 
         let sync = environment.longest_sync().0;
@@ -103,11 +111,10 @@ impl Optimisation {
             (Optimisation::BareQuorum, Median(..)) => value / 4 + PROMPT_SLACK.0 + sync,
             (Optimisation::BareQuorum, P99(_) | Outage(_)) => second_attempt,
 
-            (Optimisation::Budget, Median(_, Write)) => BUDGET_WAIT.0 + sync,
+            (Optimisation::Budget, Median(_, Write)) => sync,
             (Optimisation::Budget, Median(_, Read)) => slowest_answer.min(RESEND_TIMEOUT.0),
-            (Optimisation::Budget, P99(_) | Outage(_)) => BUDGET_WAIT.0 + second_attempt,
+            (Optimisation::Budget, P99(_) | Outage(_)) => second_attempt,
 
-            (Optimisation::Placement, Elections) => 1,
             (Optimisation::Placement, Median(..)) => value / 4 + TRIAL_SLACK.0,
             (Optimisation::Placement, P99(_)) => 4 * slowest_answer,
 

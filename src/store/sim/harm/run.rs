@@ -138,11 +138,11 @@ impl Cluster {
         }
     }
 
-    /// How many leaders there have been, without those that placement has chosen. A move that is
-    /// undone counts.
+    /// How many leaders there have been, without those that placement has chosen.
     fn elected_leaders(&self) -> u64 {
-        (self.judge.leaders.len() as u64)
-            .saturating_sub(self.counted("moves of the lead for speed"))
+        let chosen =
+            self.counted("moves of the lead for speed") + self.counted("such moves undone");
+        (self.judge.leaders.len() as u64).saturating_sub(chosen)
     }
 
     fn suffer(&mut self, incident: &Incident) {
