@@ -368,7 +368,7 @@ fn tests_of_rules() -> BTreeMap<u32, BTreeSet<String>> {
 #[test]
 fn every_rule_has_a_test_and_every_such_test_a_rule() {
     let rules = rule_numbers();
-    assert_eq!(rules, (1..=95).collect::<Vec<u32>>());
+    assert_eq!(rules, (1..=96).collect::<Vec<u32>>());
     let tests = tests_of_rules();
     let without: Vec<String> = rules
         .iter()
