@@ -75,6 +75,7 @@ impl Lab {
     }
 
     /// The most memory that it has used, in megabytes.
+    #[cfg(target_os = "linux")]
     fn most_megabytes(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
@@ -185,9 +186,8 @@ fn the_lab_survives_any_request_in_bounded_memory() {
     });
     drop(slow);
     assert_eq!(lab.post("/run", "seed=3")["report"]["run"]["seed"], 3);
-    let most = lab.most_megabytes();
-    println!("at most {most} MB");
-    assert!(most < 500, "{most} MB");
+    #[cfg(target_os = "linux")]
+    assert!(lab.most_megabytes() < 500, "{} MB", lab.most_megabytes());
 }
 
 #[test]

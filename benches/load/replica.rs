@@ -59,6 +59,7 @@ impl Replica {
         count: usize,
     ) -> Result<Replica, Box<dyn Error>> {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
+        laconic_util::udp::allow_long_datagrams(&socket)?;
         socket.set_nonblocking(true)?;
         let port = socket.local_addr()?.port().to_string();
         let others = (0..count).filter(|other| *other != rank).map(id);

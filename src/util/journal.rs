@@ -215,8 +215,8 @@ mod tests {
             }
             assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
         }
-        let refused = opened(Path::new("/dev/full"), &head, false).unwrap_err();
-        assert!(refused.contains("/dev/full: is not a results file"), "{refused}");
+        let refused = opened(Path::new("/dev/zero"), &head, false).unwrap_err();
+        assert!(refused.contains("/dev/zero: is not a results file"), "{refused}");
     }
 
     #[test]

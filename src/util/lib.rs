@@ -13,4 +13,5 @@ pub mod private;
 pub mod supervision;
 pub mod terminal;
 pub mod text_file;
+pub mod udp;
 pub mod words;

@@ -231,8 +231,8 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
     workdir.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
     workdir
-        .run("campaign --seeds 1..3 -o /dev/full")
-        .assert_refused(2, &["/dev/full: is not a results file"]);
+        .run("campaign --seeds 1..3 -o /dev/zero")
+        .assert_refused(2, &["/dev/zero: is not a results file"]);
 }
 
 /// Otherwise a file's keys could colour the terminal or imitate the program's output.

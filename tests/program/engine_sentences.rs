@@ -334,6 +334,7 @@ fn the_other_ids_come_in_arbitrary_order_different_for_each_replica() {
     assert!(orders.contains(&false), "every replica has the others in order: {notes:?}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn stdout_and_stderr_are_pipes_or_dev_null_with_silence() {
     let lines = format!("note $(readlink /proc/$$/fd/1) $(readlink /proc/$$/fd/2); {STAY}");
@@ -365,6 +366,7 @@ fn closing_stdout_or_stderr_is_taken_for_the_replicas_death() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn the_simulator_closes_the_replicas_socket_first_and_then_waits_for_the_process_to_exit() {
     // Each line of /proc/net/udp names the port of one socket, in hex digits.

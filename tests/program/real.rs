@@ -11,6 +11,7 @@ use laconic::record::{Fact, Fate, SIMULATOR};
 use laconic::sim::course::Over;
 use laconic::sim::real::{RealError, RealOptions, RealRun, run};
 use laconic::sim::scenario::{Event, EventKind, Scenario};
+use rustix::process::{Pid, test_kill_process};
 use tempfile::TempDir;
 
 use crate::workdir::PATIENCE;
@@ -177,8 +178,10 @@ fn the_children_of_a_killed_replica_are_killed_with_it() {
 /// needs a moment to end a process.
 fn is_soon_gone(pid: &str) -> bool {
     let is_gone = || {
+        let exists = test_kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap()).is_ok();
+        // In a container on Linux, there may be no process that collects orphans.
         let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        state.is_empty() || state.contains(") Z ")
+        !exists || state.contains(") Z ")
     };
     let start = Instant::now();
     while !is_gone() && start.elapsed() < PATIENCE {

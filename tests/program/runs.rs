@@ -3,14 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
 
-use laconic::raft::Event;
-use laconic::record::{Fact, Record};
 use laconic::recorder::read_box;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde_json::Value;
 
 use crate::workdir::{Done, PROGRAM, Workdir, wait_until};
@@ -216,6 +212,7 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
 }
 
 /// The simulator is gone, so it can neither end the replicas nor say how the run ended.
+#[cfg(target_os = "linux")]
 #[test]
 fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     let workdir = Workdir::new();
@@ -228,7 +225,7 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     let campaigns_before = campaigns(&workdir);
     run.kill().unwrap();
     run.wait().unwrap();
-    let start = Instant::now();
+    let start = std::time::Instant::now();
     for replica in replicas {
         wait_until(&replica, || !is_running(&replica));
     }
@@ -256,7 +253,11 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
 }
 
 /// The number of campaigns that the run's replicas have begun, by their black boxes.
+#[cfg(target_os = "linux")]
 fn campaigns(workdir: &Workdir) -> usize {
+    use laconic::raft::Event;
+    use laconic::record::{Fact, Record};
+
     let boxes = fs::read_dir(workdir.path().join("run/boxes")).unwrap();
     let records = boxes.flat_map(|path| read_box(&path.unwrap().path()).unwrap().records);
     let begins =
@@ -265,6 +266,7 @@ fn campaigns(workdir: &Workdir) -> usize {
 }
 
 /// The processes that `parent` has started and that are still running.
+#[cfg(target_os = "linux")]
 fn children_of(parent: u32) -> Vec<String> {
     let processes = fs::read_dir("/proc").unwrap().flatten();
     let names = processes.map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -276,11 +278,13 @@ fn children_of(parent: u32) -> Vec<String> {
 }
 
 /// Whether process `pid` is running and not a zombie.
+#[cfg(target_os = "linux")]
 fn is_running(pid: &str) -> bool {
     let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     !state.is_empty() && !state.contains(") Z ")
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
     let workdir = Workdir::new();
@@ -298,6 +302,7 @@ fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
 }
 
 /// Whether process `pid` catches SIGINT, which is signal 2.
+#[cfg(target_os = "linux")]
 fn watches_interrupts(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:\t"));
@@ -320,7 +325,8 @@ fn ctrl_c_in_a_real_run_ends_it_and_all_its_replicas() {
     let done = Done::of(run.wait_with_output().unwrap());
     done.assert_refused(130, &["interrupted"]);
     for replica in replicas {
-        wait_until(&replica, || !Path::new("/proc").join(&replica).exists());
+        let pid = Pid::from_raw(replica.parse().unwrap()).unwrap();
+        wait_until(&replica, || test_kill_process(pid).is_err());
     }
 }
 

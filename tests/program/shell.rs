@@ -41,14 +41,13 @@ fn the_manual_has_a_page_a_command_with_its_flags() {
 }
 
 /// A program takes the place of the user's browser: it notes which page it is given.
-#[cfg(target_os = "linux")]
 #[test]
 fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
     let workdir = Workdir::new();
-    let opener = workdir.path().join("bin/xdg-open");
-    workdir
-        .write("bin/xdg-open", "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n");
-    fs::set_permissions(&opener, fs::Permissions::from_mode(0o755)).unwrap();
+    let name = if cfg!(target_os = "macos") { "open" } else { "xdg-open" };
+    let opener = format!("bin/{name}");
+    workdir.write(&opener, "#!/bin/sh\necho \"$1\" > opened.draft\nmv opened.draft opened\n");
+    fs::set_permissions(workdir.path().join(opener), fs::Permissions::from_mode(0o755)).unwrap();
     let run = |words: &str, path: &str| {
         let path = format!("{}/{path}:/usr/bin:/bin", workdir.path().display());
         let path = if words.contains("none") { "nowhere".to_owned() } else { path };
@@ -70,8 +69,9 @@ fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
 
     let done = run("sim simple-1 --seed 1 --report none.html --open", "");
     assert_eq!((done.status, done.err.lines().count()), (0, 1), "{done:?}");
-    let line = "laconic: --open: xdg-open: No such file or directory (os error 2); the page is \
-                none.html\n";
+    let line = format!(
+        "laconic: --open: {name}: No such file or directory (os error 2); the page is none.html\n"
+    );
     assert_eq!(done.err, line);
     assert!(workdir.path().join("none.html").exists());
 }
@@ -119,6 +119,8 @@ fn a_program_that_cannot_be_started_is_told_with_what_to_do() {
     };
     refused(None, 0, &["there is no such file", "--replica ./4730kvstore"]);
     refused(Some("#!/bin/sh\n"), 0o644, &["chmod +x ./replica"]);
+    // macOS may give such a file to the shell.
+    #[cfg(target_os = "linux")]
     refused(Some("import json\n"), 0o755, &["no #! line", "#!/usr/bin/env python3"]);
     refused(Some("#!/bin/sh\r\n"), 0o755, &["Windows line endings"]);
     refused(Some("#!/no/python\n"), 0o755, &["its first line names /no/python"]);

@@ -363,7 +363,9 @@ fn an_obstacle_is_one_line_and_the_replica_serves() {
     symlink("/dev/full", full.path().join("spans/0001.json")).unwrap();
     let blocked = tempfile::tempdir().unwrap();
     fs::write(blocked.path().join("spans"), "a file").unwrap();
-    for out in [full.path(), blocked.path()] {
+    // Only Linux has /dev/full.
+    let obstacles = [cfg!(target_os = "linux").then_some(full.path()), Some(blocked.path())];
+    for out in obstacles.into_iter().flatten() {
         let (output, _) = serve(&[("LACONIC_OUT", out), sampling("1")], |_| {});
         let printed = String::from_utf8(output.stderr).unwrap();
         assert_eq!((output.status.code(), printed.lines().count()), (Some(0), 1), "{printed}");

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use laconic::top::{Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
@@ -261,13 +262,18 @@ struct OnTerminal {
 
 impl OnTerminal {
     fn start(words: &[&str]) -> OnTerminal {
-        let user = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap();
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
+        // With this flag, not even a child that another test starts just now inherits the terminal.
+        #[cfg(target_os = "linux")]
+        let flags = flags | OpenptFlags::CLOEXEC;
+        let user = openpt(flags).unwrap();
+        fcntl_setfd(&user, FdFlags::CLOEXEC).unwrap();
         grantpt(&user).unwrap();
         unlockpt(&user).unwrap();
         let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
-        tcsetwinsize(&user, size).unwrap();
         let name = ptsname(&user, Vec::new()).unwrap().into_string().unwrap();
         let terminal = OpenOptions::new().read(true).write(true).open(name).unwrap();
+        tcsetwinsize(&terminal, size).unwrap();
         let end = || Stdio::from(OwnedFd::from(terminal.try_clone().unwrap()));
         let mut command = Command::new("env");
         // Under `nohup` the program would inherit an ignored SIGHUP, which it respects on Linux.
@@ -322,6 +328,7 @@ fn a_signal_gives_the_terminal_back_as_it_was() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn top_ends_when_its_terminal_closes_even_without_a_signal() {
     let mut top = OnTerminal::start(&["top", "127.0.0.1:1"]);

@@ -7,6 +7,7 @@ use laconic_raft::Micros;
 use laconic_records::{Address, Garbage, MonotonicClock};
 use laconic_replica::wire::{MeasuredDatagram, encode};
 use laconic_replica::{Arrival, Replica};
+use laconic_util::udp::allow_long_datagrams;
 use laconic_wal::StoreError;
 use rustix::net::sockopt::set_socket_recv_buffer_size;
 use rustix::process::getppid;
@@ -166,6 +167,7 @@ pub(super) fn connect(port: u16) -> Result<Link, ServiceError> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).map_err(failed)?;
     socket.connect((Ipv4Addr::LOCALHOST, port)).map_err(failed)?;
     socket.set_nonblocking(true).map_err(failed)?;
+    allow_long_datagrams(&socket).map_err(failed)?;
 
     // A smaller buffer only loses more datagrams under load.
     let _ = set_socket_recv_buffer_size(&socket, INBOX_BYTES);

@@ -126,6 +126,7 @@ fn damaged_captures_do_no_harm() {
 
 /// Five hundred connections, each with a message that claims 32 MB and never ends: a quarter of a
 /// gigabyte comes, and little of it stays.
+#[cfg(target_os = "linux")]
 #[test]
 fn messages_that_never_end_take_no_memory() {
     let most = || {

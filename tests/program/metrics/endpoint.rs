@@ -1,7 +1,7 @@
 //! One replica as a process: its endpoint is read-only and bounded, and the replica runs on without
 //! an instrument that it cannot open.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -190,7 +190,9 @@ fn it_tells_of_its_process() {
 }
 
 /// Clients that connect and send nothing, or only a part, keep no other client out: neither when
-/// they are many, nor when they come back as soon as they are dropped.
+/// they are many, nor when they come back as soon as they are dropped. macOS would give this test
+/// only 256 open files.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_scrape_beside_a_thousand_idle_connections_is_answered() {
     let out = TempDir::new().unwrap();
@@ -204,7 +206,7 @@ fn a_scrape_beside_a_thousand_idle_connections_is_answered() {
         }
         stream
     };
-    let mut idle: VecDeque<TcpStream> = (0..1_000).map(connect).collect();
+    let mut idle = std::collections::VecDeque::from_iter((0..1_000).map(connect));
     for round in 0..5 {
         assert!(get(&address, "/metrics").is_some(), "scrape {round}");
         for place in 0..200 {

@@ -79,6 +79,7 @@ fn a_replica_goes_on_when_the_port_of_its_simulator_opens_again() {
     cluster.serves();
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn commands_reach_a_replica_whose_folder_has_a_long_name() {
     let data = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! The replica as a process behind a socket: interface §1 and §2.
 
+#[cfg(target_os = "linux")]
 mod machines;
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use laconic::interface::Address;
 use laconic::raft::Disposition;
 use laconic::record::{AnswerKind, Fact, Record};
 use laconic::recorder::read_box;
+use laconic_util::udp::allow_long_datagrams;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -50,6 +51,7 @@ impl Running {
     fn launch(mut command: Command, environment: &[(&str, &Path)]) -> Running {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        allow_long_datagrams(&socket).unwrap();
         let port = socket.local_addr().unwrap().port();
         command.args([&port.to_string(), "0001", "0002", "0000"]).stderr(Stdio::piped());
         for variable in ["LACONIC_PROFILE", "LACONIC_LOG", "LACONIC_OUT", "LACONIC_BLACK_BOX"] {
@@ -338,7 +340,7 @@ fn r27_a_simulator_that_reads_nothing_for_a_while_loses_no_answer() {
     }
     // Long enough for a replica that takes one datagram each 2 ms to be read.
     std::thread::sleep(Duration::from_millis(1_500));
-    let mut answered = BTreeSet::new();
+    let mut answered = std::collections::BTreeSet::new();
     let start = Instant::now();
     while answered.len() < CLIENTS {
         assert!(start.elapsed() < PATIENCE, "only {} are answered", answered.len());

@@ -4,6 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 use laconic_raft::Member;
+use laconic_util::udp::allow_long_datagrams;
 
 use super::options::RealError;
 use super::process::{Launcher, Process};
@@ -84,6 +85,7 @@ impl Node {
 fn open() -> io::Result<(UdpSocket, u16)> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
     socket.set_nonblocking(true)?;
+    allow_long_datagrams(&socket)?;
     let port = socket.local_addr()?.port();
     Ok((socket, port))
 }
