@@ -2,13 +2,23 @@
 #
 # Members listen on the host's loopback address, which a container on a bridge network cannot reach.
 # So both containers use the host's network, and listen only on loopback themselves.
-# Docker Desktop needs version 4.34 or later, with "Enable host networking" turned on.
+# docs/guides/grafana.md says what Docker Desktop and rootless Docker need for that.
 name: laconic
+
+x-common: &common
+  network_mode: host
+  # With a strict umask, the images' own users could not read the clone. Root keeps only the
+  # capability that overrides file modes, and the clone is mounted read-only.
+  user: root
+  cap_drop: [ALL]
+  cap_add: [DAC_OVERRIDE]
+  # SELinux would deny the mounts. The alternative, `:z`, would relabel all files of the clone.
+  security_opt: [label=disable]
 
 services:
   prometheus:
-    image: prom/prometheus:v3.5.0
-    network_mode: host
+    <<: *common
+    image: docker.io/prom/prometheus:v3.5.0
     command:
       - --config.file=/laconic/dashboards/prometheus.yml
       - --web.listen-address=127.0.0.1:9090
@@ -19,8 +29,8 @@ services:
       - ..:/laconic:ro
 
   grafana:
-    image: grafana/grafana:13.2.3
-    network_mode: host
+    <<: *common
+    image: docker.io/grafana/grafana:13.2.3
     environment:
       GF_SERVER_HTTP_ADDR: 127.0.0.1
       GF_AUTH_ANONYMOUS_ENABLED: "true"

@@ -95,6 +95,14 @@ def test_a_learner_does_not_count_for_the_quorum_and_no_cluster_is_not_green(lab
     assert not [title for title in nothing.panels if "green" in nothing.tile(title)]
 
 
+def test_the_timelines_say_that_no_member_answered(lab: Lab) -> None:
+    prometheus = ShippedPrometheus(lab)
+    at = moment_when(prometheus, "up{cluster='local'} == 0")
+    cluster, replica = draw(prometheus, [path(it, at, "local") for it in ("cluster", "replica")])
+    for panel in cluster.panels["Who leads"], replica.panels["Role"]:
+        assert [row["text"] for row in panel["values"]] == ["No member answered"]
+
+
 @contextlib.contextmanager
 def running(lab: Lab, command: str, *words: str) -> Iterator[Process]:
     """Runs a command of the guide, and ends it as Ctrl-C does."""
@@ -199,11 +207,16 @@ def test_compose_mounts_the_files_that_it_names_and_listens_only_on_loopback() -
     flags = dict(flag.split("=") for flag in prometheus["command"])
     variables = grafana["environment"]
     assert prometheus["network_mode"] == grafana["network_mode"] == "host"
+    for service in prometheus, grafana:
+        assert service["image"].startswith("docker.io/"), "Podman resolves no short name"
+        assert (service["user"], service["security_opt"]) == ("root", ["label=disable"])
+        assert (service["cap_drop"], service["cap_add"]) == (["ALL"], ["DAC_OVERRIDE"])
     assert flags["--web.listen-address"] == "127.0.0.1:9090"
     assert variables["LACONIC_PROMETHEUS"] == "http://127.0.0.1:9090"
     assert variables["GF_SERVER_HTTP_ADDR"] == "127.0.0.1"
     of_grafana = [value for value in variables.values() if value.startswith("/")]
     for service, files in (prometheus, [flags["--config.file"]]), (grafana, of_grafana):
         (volume,) = service["volumes"]
+        assert volume["read_only"]
         for file in files:
             assert (volume["source"] / Path(file).relative_to(volume["target"])).exists()

@@ -10,3 +10,6 @@ datasources:
       # How often Prometheus scrapes, so that each window of a rate has several samples. Without the
       # variable Grafana assumes 15s, which suits every shorter interval; 1s fits runs of the simulator.
       timeInterval: $LACONIC_SCRAPE_INTERVAL
+      # Otherwise Grafana caches the list of clusters for up to a minute, and a short run ends before
+      # it is offered.
+      cacheLevel: None

@@ -83,13 +83,13 @@ function Bars(panel) {
   return <Repeated panel={panel} orientation={orientation} renderValue={render} />;
 }
 
-function NoData({ panel }) {
-  return <div style={{ display: 'grid', placeItems: 'center', height: '100%', fontSize: 18, opacity: 0.65 }}>{emptyText(panel)}</div>;
+function NoData({ panel, text = emptyText(panel) }) {
+  return <div style={{ display: 'grid', placeItems: 'center', height: '100%', fontSize: 18, opacity: 0.65 }}>{text}</div>;
 }
 
 /** Fills gaps with nulls, and turns NaN and infinities into nulls, as Grafana does before it draws. */
 function graphable({ data: { series }, timeRange }) {
-  return series.map((raw) => {
+  return series.filter((raw) => raw.length).map((raw) => {
     const frame = data.applyNullInsertThreshold({ frame: raw, refFieldPseudoMin: +timeRange.from, refFieldPseudoMax: +timeRange.to });
     return { ...frame, fields: frame.fields.map((field) => ({ ...field, values: field.values.map((v) => (Number.isFinite(v) ? v : null)) })) };
   });
@@ -131,7 +131,7 @@ function Grid(panel) {
   const { width, height, options, data: { series: [frame] } } = panel;
   const column = (field) => ({ name: data.getFieldDisplayName(field, frame), text: field.values.map((v) => format(field, v)).join(', ') });
   useShown(panel, frame?.fields.map(column) ?? []);
-  return frame ? <TableNG data={frame} width={width} height={height} noHeader={!options.showHeader} cellHeight={options.cellHeight} /> : <NoData panel={panel} />;
+  return frame?.length ? <TableNG data={frame} width={width} height={height} noHeader={!options.showHeader} cellHeight={options.cellHeight} /> : <NoData panel={panel} />;
 }
 
 /** Grafana's timeline is in no library. Only the texts and colours here are computed by Grafana. */
@@ -144,8 +144,10 @@ function Timeline(panel) {
     const states = starts.map((i, n) => ({ value: field.values[i], start: times.values[i], end: times.values[starts[n + 1]] ?? +to }));
     return { name: data.getFieldDisplayName(field, frame), states: states.filter((s) => s.value !== null).map((s) => ({ ...s, ...field.display(s.value) })) };
   });
-  useShown(panel, rows.map(({ name, states }) => ({ name, text: states.map((s) => s.text).join(' ') })));
-  if (!rows.length) return <NoData panel={panel} />;
+  // Unlike the other panels, Grafana's timeline shows an error for an empty result, and not the text for no value.
+  const error = 'Data does not have a time field';
+  useShown(panel, rows.length ? rows.map(({ name, states }) => ({ name, text: states.map((s) => s.text).join(' ') })) : [{ text: error }]);
+  if (!rows.length) return <NoData panel={panel} text={error} />;
   return rows.map(({ name, states }) => (
     <div key={name} style={{ display: 'flex', alignItems: 'center', height: panel.height / rows.length, fontSize: 12 }}>
       <div style={{ width: 90 }}>{name}</div>

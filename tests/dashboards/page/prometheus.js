@@ -53,14 +53,16 @@ async function frames(target, request, scrape) {
   const { result } = await (target.instant
     ? api('query', { query, time: request.range.to / 1000 })
     : api('query_range', { query, step, start: aligned(start), end: aligned(end) }));
-  if (target.format === 'table') return result.length ? [tableFrame(result, target)] : [];
+  // Like the real data source, this answers an empty result with one frame that has no fields.
+  if (!result.length) return [createDataFrame({ refId: target.refId, fields: [] })];
+  if (target.format === 'table') return [tableFrame(result, target)];
   return result.map((series) => seriesFrame(series, target, step));
 }
 
 /** One mark for each stretch of steps in which a series is above zero. */
 function events({ titleFormat }, series) {
   const found = [];
-  for (const [times, { values, labels }] of series.map((frame) => frame.fields)) {
+  for (const [times, { values, labels }] of series.filter((frame) => frame.length).map((frame) => frame.fields)) {
     let last;
     for (const time of times.values.filter((_, i) => values[i] > 0)) {
       if (!last || time - last.timeEnd > times.config.interval) {
