@@ -58,7 +58,7 @@ mod with_terminal {
 
     use crate::cli::failure::{ExitStatus, Failure};
     use crate::cli::top::TopArguments;
-    use laconic_instruments::top::{Target, View, Viewport, draw, scrape, targets_of};
+    use laconic_top::{Target, View, Viewport, draw, scrape, targets_of};
     use laconic_util::interrupt;
 
     /// The longest delay of a signal.

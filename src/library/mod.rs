@@ -197,7 +197,7 @@ pub mod trace {
 /// The terminal view.
 #[cfg(feature = "top")]
 pub mod top {
-    pub use laconic_instruments::top::{
+    pub use laconic_top::{
         Away, Latency, Reading, Scrape, Target, View, Viewport, draw, scrape, targets_of,
     };
 }

@@ -61,7 +61,7 @@ fn add_help(command: &[String], page: &mut String) {
 }
 
 #[test]
-#[cfg_attr(not(all(feature = "lab", feature = "serve", feature = "top")), ignore = "features")]
+#[cfg_attr(not(feature = "default"), ignore = "features")]
 fn the_flags_are_those_of_the_help() {
     let mut sections = String::new();
     add_help(&[], &mut sections);

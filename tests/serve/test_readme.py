@@ -10,11 +10,11 @@ from members import LACONIC, ROOT, Lab, run
 
 README = (ROOT / "README.md").read_text()
 BLOCKS = re.findall(r"^```(\w*)\n(.*?)^```", README, re.M | re.S)
-# `.ci/run` runs the two commands of cargo themselves, and no Docker engine runs there. So Debian's
+# `.ci/run` builds and tests in steps of its own, and no Docker engine runs there. So Debian's
 # Prometheus reads the containers' configuration, and is asked for the run before it stops.
 STAND_INS = """
 trap 'echo "$? $BASH_COMMAND" >>failed' ERR
-cargo() { [ "$1" = test ] || target/debug/laconic "${@:3}"; }
+cargo() { [ "$1" != run ] || target/debug/laconic "${@:4}"; }
 docker() {
     [ "$1 $2" = "compose -f" ] && [ -f "$3" ] || return 1
     if [ "$4" = up ]; then

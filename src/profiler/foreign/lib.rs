@@ -14,6 +14,7 @@
 //! - `import`: converts lines to records.
 
 pub mod course;
+#[cfg(feature = "etcd-import")]
 pub mod etcd;
 pub mod hindsight;
 pub mod import;
@@ -24,6 +25,7 @@ pub mod message;
 pub mod names;
 pub mod observe;
 mod pace;
+#[cfg(feature = "etcd-import")]
 pub mod raft_text;
 mod states;
 pub mod symptoms;

@@ -1,5 +1,6 @@
 //! Hand-written message logs, and invalid ones.
 
+#[cfg(feature = "etcd-import")]
 mod raft_text;
 
 use std::io::Write;

@@ -7,7 +7,6 @@ use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::{Address, AnswerKind, OperationKind, Outcome, Text};
 use laconic_replica::interface;
 use laconic_replica::interface::{Answer, Request};
-use md5::{Digest, Md5};
 use rustc_hash::FxHashMap;
 
 use super::counts::Counts;
@@ -365,7 +364,7 @@ fn text_of(ascii: &[u8]) -> Text {
 
 /// MD5 of `text`, as lower-case hex digits.
 pub(super) fn md5(text: &str) -> Text {
-    let digest = Md5::digest(text.as_bytes());
+    let digest = md5::compute(text).0;
     let half = |place: usize| digest[place / 2] >> (4 * (1 - place % 2)) & 15;
     let digits: [u8; 32] = std::array::from_fn(|place| HEX[usize::from(half(place))]);
     text_of(&digits)

@@ -7,8 +7,8 @@ use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Paragraph};
 
-use super::view::{Row, View};
-use super::viewport::Viewport;
+use crate::view::{Row, View};
+use crate::viewport::Viewport;
 
 /// Bars are drawn in eighths of a column.
 const EIGHTHS: [&str; 8] =

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use laconic_util::{http_client, text_file};
 use serde::Deserialize;
 
-use crate::metrics::exposition::{Series, by_series};
+use laconic_instruments::metrics::exposition::{Series, by_series};
 
 /// How long to wait for an answer. A dead replica must not stop the view.
 const PATIENCE: Duration = Duration::from_millis(500);

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::scrape::{Reading, Scrape};
-use crate::metrics::family::MEMBER_LABEL;
+use crate::scrape::{Reading, Scrape};
+use laconic_instruments::metrics::family::MEMBER_LABEL;
 
 /// How many events are kept.
 const MAX_EVENTS: usize = 200;
