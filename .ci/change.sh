@@ -77,6 +77,9 @@ main_job() {
     bash -c "$(grep -m 1 '^cargo run ' README.md)"
     test -s report.html
     test -s trace.json
+    # This program has no store and no importers for etcd, and says how to get them.
+    exits_with 2 target/debug/laconic serve 2>&1 | grep -e --no-default-features
+    exits_with 2 target/debug/laconic import etcd etcd.pcap -o run 2>&1 | grep etcd-import
 }
 
 step test_build "" "builds the tests"
@@ -94,12 +97,39 @@ program() {
 step tests "test_build" "the README's second command"
 tests() {
     # With more threads, the tests that compute would starve those that run real replicas.
-    RUST_TEST_THREADS=4 cargo test --locked
+    RUST_TEST_THREADS=4 cargo test --locked --config "target.'cfg(unix)'.runner='$PWD/.ci/timed'"
 }
 
-step seeds "test_build" "the tests of the core, with all their seeds"
+# The executables that have slow tests. To optimise all the others would take minutes. `laconic` is
+# among the packages so that the dependencies keep their features, and are not built again.
+slow_unit_tests=(--lib --package={laconic,laconic-doctor,laconic-store-sim,laconic-tune})
+slow_suites=(--test={budget,consensus,course,foreign,model,program,wrong_replicas})
+
+step slow_build "" "builds the slow tests, optimised"
+slow_build() {
+    optimised_tests --quiet --no-run "${slow_unit_tests[@]}"
+    optimised_tests --quiet --no-run "${slow_suites[@]}"
+}
+
+step slow "slow_build" "the tests that simulate for long"
+slow() {
+    export RUST_TEST_THREADS=4
+    # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
+    {
+        optimised_tests "${slow_unit_tests[@]}" -- --ignored slow_
+        optimised_tests "${slow_suites[@]}" -- --ignored slow_
+    } | tee "$runs/slow.log"
+
+    local marked passed
+    marked=$(git grep -hF '#[ignore = "slow"]' -- '*.rs' | wc -l)
+    # The harness of wrong_replicas marks its slow test by name, and has no such attribute.
+    passed=$(grep '^test .*slow_.* ok$' "$runs/slow.log" | grep -cv slow_early_ok)
+    [ "$passed" = "$marked" ] || fail "$passed of $marked slow tests ran: list their executables above"
+}
+
+step seeds "slow_build" "the tests of the core, with all their seeds"
 seeds() {
-    LACONIC_TEST_SEEDS=all chosen_tests --quiet --test consensus
+    LACONIC_TEST_SEEDS=all optimised_tests --quiet --test consensus
 }
 
 step scenarios "program" "the course's scenarios in virtual time, 20 seeds each"

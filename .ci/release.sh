@@ -24,7 +24,6 @@ all_seeds() {
     export LACONIC_TEST_SEEDS=all
     # Unoptimised, the store's simulated hours would take much longer than this build.
     cargo test --locked --no-fail-fast --config .ci/optimised.toml
-    # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
     cargo test --locked --no-fail-fast --config .ci/optimised.toml -- --ignored slow_
 }
 
@@ -41,7 +40,7 @@ extended() {
 
 step guides "packages" "all commands of the tutorial and of the guides to the simulator"
 guides() {
-    chosen_tests --test project guides:: -- --ignored
+    optimised_tests --test project guides:: -- --ignored
 }
 
 step robustness "tools program" "etcd's robustness checks, and errors planted in their history"
@@ -67,7 +66,7 @@ guests() {
     with_server "$laconic" tests/guests/run
 }
 
-step last_release "main_job" "builds the latest release"
+step last_release "test_build" "builds the latest release"
 last_release() {
     tests/tools "laconic-$(tail -n 1 tests/serve/releases.txt)"
 }
@@ -99,7 +98,7 @@ reverted() {
     chosen_tests --test planted
     cd target/planted
     # Unoptimised, a seed takes ten times as long.
-    chosen_tests --config "$optimised" --config profile.test.package.laconic-wal.opt-level=2 \
+    chosen_tests --config "$optimised" \
         -p laconic-store-sim -- --ignored --nocapture every_planted_bug
 }
 
@@ -110,15 +109,15 @@ planted() {
     (
         export CARGO_BUILD_BUILD_DIR="$PWD/target"
         cd target/planted
-        # The copy needs no server and no lab. Without `top`, its dependencies would be built again.
-        chosen_tests --no-default-features --features laconic/top --test planted --test model \
+        # The copy needs no server and no lab.
+        chosen_tests --no-default-features --test planted --test model \
             -- --ignored the_quickest short_ways
     )
 }
 
 step model "" "the model checker's medium bounds"
 model() {
-    chosen_tests --test model -- --ignored --nocapture medium_bounds
+    optimised_tests --test model -- --ignored --nocapture medium_bounds
 }
 
 step heartbeats "" "the controller's heartbeats beside their rivals"
@@ -149,13 +148,13 @@ browser() {
     export PERFETTO_UI PLAYWRIGHT="$PWD/target/tools/browser"
 
     heading "traces in Perfetto's own trace processor"
-    chosen_tests --test program trace:: -- --ignored --skip slow_
+    optimised_tests --test program trace:: -- --ignored --skip slow_
 
     heading "the HTML report in Chromium"
-    chosen_tests --test html_report -- --ignored
+    optimised_tests --test html_report -- --ignored
 
     heading "the lab, used as a person would"
-    chosen_tests --test lab -- --ignored --nocapture
+    optimised_tests --test lab -- --ignored --nocapture
 }
 
 step metrics "packages" "real runs beside a real Prometheus"
@@ -166,7 +165,7 @@ metrics() {
 
 step foreign "" "other programs as replicas, each with a different fault"
 foreign() {
-    chosen_tests --test program -- --ignored --nocapture many_programs
+    optimised_tests --test program -- --ignored --nocapture many_programs
 }
 
 step optimised "" "builds ./laconic with link-time optimisation"

@@ -161,6 +161,12 @@ fn evenly(requests: u64, linger_us: u64) -> Case {
 
 #[test]
 fn short_linger() {
+    assert_controls("short_linger", [evenly(5_000, 0)], vec![evenly(400, 0)]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_short_linger() {
     let flawed = [5_000, 10_000, 20_000].map(|requests| evenly(requests, 0));
     let sound = vec![evenly(400, 0), evenly(10_000, 10_000)];
     assert_controls("short_linger", flawed, sound);

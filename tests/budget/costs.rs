@@ -77,9 +77,8 @@ fn a_batch_takes_two_hops_thriftily_and_one_a_follower_along_a_chain() {
 
 /// No run costs less than its floor, on any profile and with any faults, and no batch costs less
 /// than the floor for its delay.
-#[test]
-fn no_run_undercuts_its_floor() {
-    for name in laconic_sim::scenario::COURSE {
+fn check_floors(scenarios: &[&str]) {
+    for name in scenarios {
         for (profile, _) in laconic_basis::tuning_file::EMBEDDED {
             let scenario = crate::scenario(name);
             let report = analysed(&scenario, &tuning(profile), false, 2).report;
@@ -99,6 +98,17 @@ fn no_run_undercuts_its_floor() {
             }
         }
     }
+}
+
+#[test]
+fn no_run_undercuts_its_floor() {
+    check_floors(&["crash-1"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_no_run_undercuts_its_floor() {
+    check_floors(&laconic_sim::scenario::COURSE);
 }
 
 /// The idle message rate follows from the knobs. It must be the same on every seed, even with only

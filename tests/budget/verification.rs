@@ -121,9 +121,8 @@ fn an_empty_finding_expects_no_saving() {
 }
 
 /// A suggested change must be valid, and a controller must not undo it.
-#[test]
-fn a_recommended_change_is_valid() {
-    for name in COURSE.into_iter().chain(["wan", "lossy"]) {
+fn check_recommended_changes(scenarios: &[&str]) {
+    for name in scenarios {
         for (profile, _) in EMBEDDED {
             let tuning = tuning(profile);
             let report = analysed(&scenario(name), &tuning, false, 1).report;
@@ -137,6 +136,17 @@ fn a_recommended_change_is_valid() {
             }
         }
     }
+}
+
+#[test]
+fn a_recommended_change_is_valid() {
+    check_recommended_changes(&["simple-2"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_recommended_change_is_valid() {
+    check_recommended_changes(&[&COURSE[..], &["wan", "lossy"]].concat());
 }
 
 /// These need further knobs or a smaller change, and then save the expected amount.

@@ -154,7 +154,8 @@ fn the_resend_timeout_follows_the_round_trip_of_those_that_answer() {
 }
 
 #[test]
-fn from_the_papers_raft_the_controller_comes_near_the_best_static_tuning() {
+#[ignore = "slow"]
+fn slow_from_the_papers_raft_the_controller_comes_near_the_best_static_tuning() {
     SCENARIOS.into_par_iter().for_each(|(name, count, course_of)| {
         let best = tuned(count, course_of);
         let paper = run(count, 1, textbook(), course_of);

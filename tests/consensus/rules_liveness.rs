@@ -226,9 +226,8 @@ fn outages(count: u8, fan_out: FanOut) -> (usize, usize, Micros) {
     (second_terms * 1_000 / all.len(), messages, all[all.len() * 9 / 10].lasted)
 }
 
-#[test]
-fn r25_holders_of_the_longer_log_do_not_split_the_vote() {
-    for count in [5, 7, 21] {
+fn check_split_votes(sizes: &[u8]) {
+    for &count in sizes {
         let (second_terms, messages, p90) = outages(count, FanOut::Thrifty);
         let (_, star_messages, star_p90) = outages(count, FanOut::Star);
         println!(
@@ -239,6 +238,17 @@ fn r25_holders_of_the_longer_log_do_not_split_the_vote() {
         assert!(messages <= 3 * (usize::from(count) - 1), "n = {count}: {messages} messages");
         assert!(p90 <= star_p90 + ms(25), "n = {count}: {p90} s against a star's {star_p90}");
     }
+}
+
+#[test]
+fn r25_holders_of_the_longer_log_do_not_split_the_vote() {
+    check_split_votes(&[5]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r25_holders_of_the_longer_log_do_not_split_the_vote() {
+    check_split_votes(&[5, 7, 21]);
 }
 
 /// The timers of two members run out together: the one of lower rank goes on, the other yields.

@@ -183,9 +183,8 @@ fn is_batch(why: laconic_raft::Why) -> bool {
     matches!(why, Why::Own(Cause::Replicate) | Why::Relay(Cause::Replicate))
 }
 
-#[test]
-fn r19_appends_are_cut_by_encoded_bytes() {
-    for fan_out in [FanOut::Broadcast, FanOut::Thrifty, FanOut::Chain] {
+fn check_long_appends(fan_outs: &[FanOut]) {
+    for &fan_out in fan_outs {
         let mut cluster = Cluster::new(5, 2, Tuning { fan_out, ..fast() });
         let leader = cluster.elect();
         let away = cluster.others(leader)[2];
@@ -206,6 +205,17 @@ fn r19_appends_are_cut_by_encoded_bytes() {
         let largest = sizes.max().unwrap_or(0);
         assert!((30_000..=65_507).contains(&largest), "{largest} bytes");
     }
+}
+
+#[test]
+fn r19_appends_are_cut_by_encoded_bytes() {
+    check_long_appends(&[FanOut::Thrifty]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r19_appends_are_cut_by_encoded_bytes() {
+    check_long_appends(&[FanOut::Broadcast, FanOut::Thrifty, FanOut::Chain]);
 }
 
 #[test]

@@ -110,9 +110,19 @@ fn show(matrix: &Matrix) {
     }
 }
 
+#[test]
+fn the_causes_of_a_run_with_crashes_are_inferred() {
+    let scenario = Scenario::load("crash-4").unwrap();
+    let lines = lines_of(&scenario, "course", SEED);
+    let all = lines.iter().filter(|line| matches!(line, Line::Message(_))).count() as u64;
+    let right = infer(&lines, scenario.replicas, &mut Matrix::new());
+    assert!(all > 500 && right * 100 >= all * 95, "{right} of {all}");
+}
+
 /// 99 % of the causes are right without faults, and 95 % with faults.
 #[test]
-fn causes_are_inferred_from_messages() {
+#[ignore = "slow"]
+fn slow_causes_are_inferred_from_messages() {
     let mut matrix = Matrix::new();
     for profile in ["course", "fast", "textbook", "eager", "quiet", "lossy", "wan", "adaptive"] {
         let (mut all_well, mut right_well) = (0, 0);

@@ -75,9 +75,8 @@ fn share_right(run: &str, explained: &[(Line, Option<Inferred>)]) -> f64 {
     f64::from(right) / f64::from(all)
 }
 
-#[test]
-fn causes_are_right_and_the_worst_finding_comes_first() {
-    for (run, disease) in RUNS {
+fn check_runs(runs: &[(&str, SymptomKind)]) {
+    for &(run, disease) in runs {
         let datagrams = datagrams_in(&format!("labelled/{run}.jsonl.gz"));
         let lexicon = suggest(&datagrams, REPLICAS).lexicon;
         let outcome: Value =
@@ -96,6 +95,17 @@ fn causes_are_right_and_the_worst_finding_comes_first() {
         let found: Vec<SymptomKind> = symptoms.iter().map(|symptom| symptom.disease).collect();
         assert_eq!(found.first(), Some(&disease), "{run}: {found:?}");
     }
+}
+
+#[test]
+fn causes_are_right_and_the_worst_finding_comes_first() {
+    check_runs(&RUNS[..4]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_causes_are_right_and_the_worst_finding_comes_first() {
+    check_runs(&RUNS);
 }
 
 #[test]

@@ -109,7 +109,8 @@ fn two_elections_from_the_very_beginning_without_pre_votes() {
 }
 
 #[test]
-fn a_second_leader_and_a_put_on_clocks_that_run_as_they_like() {
+#[ignore = "slow"]
+fn slow_a_second_leader_and_a_put_on_clocks_that_run_as_they_like() {
     for fan_out in FAN_OUTS {
         let bounds = from_a_leader(fan_out);
         let explored = check(&Bounds { proposals: 1 + u8::from(is_to_few(fan_out)), ..bounds });
@@ -120,7 +121,8 @@ fn a_second_leader_and_a_put_on_clocks_that_run_as_they_like() {
 /// A slow follower is left out of quorums (R26). Round trips as they are measured tell states
 /// apart, and one that is always slow does not.
 #[test]
-fn a_second_leader_where_a_follower_is_slow() {
+#[ignore = "slow"]
+fn slow_a_second_leader_where_a_follower_is_slow() {
     for fan_out in FAN_OUTS {
         for slow in [Trips::Slow(1), Trips::Slow(2)] {
             let explored = check(&Bounds { trips: slow, ..from_a_leader(fan_out) });
@@ -134,7 +136,8 @@ fn a_second_leader_where_a_follower_is_slow() {
 }
 
 #[test]
-fn a_read_that_asks_a_quorum_while_another_leader_is_elected() {
+#[ignore = "slow"]
+fn slow_a_read_that_asks_a_quorum_while_another_leader_is_elected() {
     for fan_out in FAN_OUTS {
         let bounds = Bounds { pre_vote: false, reads: 1, timeouts: 1, ..from_a_leader(fan_out) };
         let explored = check(&bounds);
@@ -195,7 +198,8 @@ fn a_chain_of_two_hops() {
 /// All replicas have disks, and one may crash and restart at any time: a follower, a candidate, or
 /// a leader that has sent entries before storing them.
 #[test]
-fn a_second_leader_where_a_replica_dies_and_comes_back() {
+#[ignore = "slow"]
+fn slow_a_second_leader_where_a_replica_dies_and_comes_back() {
     for fan_out in [Broadcast, Star] {
         let bounds = Bounds { restarts: 1, timeouts: 1, ..from_a_leader(fan_out) };
         let seen = [Seen::LeaderRestarted, Seen::ElectedInTerm2, Seen::PutCommitted];

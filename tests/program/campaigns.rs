@@ -11,7 +11,16 @@ fn results(done: &Done) -> Vec<&str> {
 }
 
 #[test]
-fn a_store_campaign_resumes_without_repeating_a_seed() {
+fn a_store_campaign_saves_its_results() {
+    let workdir = Workdir::new();
+    let whole = workdir.run("campaign --store --seeds 1..2 -o found.jsonl");
+    assert_eq!(results(&whole).last(), Some(&"1 runs good, 0 wrong"));
+    assert_eq!(results(&workdir.run("campaign merge found.jsonl")), results(&whole));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_store_campaign_resumes_without_repeating_a_seed() {
     let workdir = Workdir::new();
     let command = "campaign --store --seeds 1..7 -o found.jsonl";
     let whole = workdir.run(command);

@@ -288,7 +288,7 @@ fn is_running(pid: &str) -> bool {
 #[test]
 fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
     let workdir = Workdir::new();
-    let mut command = workdir.command("sim large --repeat 200 --seed 1");
+    let mut command = workdir.command("sim advanced-4 --repeat 2000 --seed 1");
     let run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // It catches the signal only from the first run on, so wait until it does.
     wait_until("the campaign", || watches_interrupts(run.id()));
@@ -296,9 +296,9 @@ fn a_campaign_that_is_interrupted_sums_up_what_was_done() {
     let done = Done::of(run.wait_with_output().unwrap());
     assert_eq!(done.status, 130, "{done:?}");
     let words = done.err.trim().strip_prefix("laconic: interrupted after ").unwrap();
-    let number = words.strip_suffix(" of 200 runs").unwrap().parse::<usize>().unwrap();
+    let number = words.strip_suffix(" of 2000 runs").unwrap().parse::<usize>().unwrap();
     let last = done.out.lines().last().unwrap();
-    assert!(number < 200 && last.ends_with(&format!("out of {number} runs")), "{done:?}");
+    assert!(number < 2_000 && last.ends_with(&format!("out of {number} runs")), "{done:?}");
 }
 
 /// Whether process `pid` catches SIGINT, which is signal 2.

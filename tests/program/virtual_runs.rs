@@ -65,7 +65,17 @@ fn assert_unanswered_explained(outcome: &RunOutcome) {
 }
 
 #[test]
-fn the_seventeen_pass_on_twenty_seeds_with_few_messages_but_not_too_few() {
+fn the_seventeen_pass_on_one_seed() {
+    for name in COURSE {
+        let outcome = run_judged(&scenario(name), &options(1));
+        assert_passed(&outcome, name);
+        assert_unanswered_explained(&outcome);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_seventeen_pass_on_twenty_seeds_with_few_messages_but_not_too_few() {
     for name in COURSE {
         let scenario = scenario(name);
         let outcomes: Vec<RunOutcome> =
@@ -157,7 +167,8 @@ fn burst() -> Scenario {
 /// unanswered request died with its replica. Messages between replicas are not paced: they are sent
 /// again.
 #[test]
-fn r27_no_answer_is_lost_to_a_full_socket() {
+#[ignore = "slow"]
+fn slow_r27_no_answer_is_lost_to_a_full_socket() {
     let sum = |seeds: std::ops::RangeInclusive<u64>, answer_window: u64| {
         let mut lost = (0, 0, 0);
         for seed in seeds {
@@ -354,7 +365,8 @@ fn every_profile_is_safe_everywhere() {
 }
 
 #[test]
-fn where_the_clients_dice_fail_a_run_an_instant_answer_fails_it_too() {
+#[ignore = "slow"]
+fn slow_where_the_clients_dice_fail_a_run_an_instant_answer_fails_it_too() {
     let scenario = scenario("advanced-3");
     let failing: Vec<u64> = (1..=400)
         .filter(|seed| run_judged(&scenario, &options(*seed)).failed_by_chance_alone)

@@ -31,7 +31,7 @@ macro_rules! tests {
 }
 
 /// Every test, with its name. A panic is a failure.
-const TESTS: [(&str, fn()); 9] = tests![
+const TESTS: [(&str, fn()); 10] = tests![
     stale_read_is_an_incorrect_get_and_no_linearizable_history,
     lost_write_is_an_incorrect_get_and_no_linearizable_history,
     answers_twice_is_a_duplicate_after_ok_and_incorrect_after_a_redirect,
@@ -39,7 +39,8 @@ const TESTS: [(&str, fn()); 9] = tests![
     garbage_is_counted_as_incorrect,
     dies_is_a_replica_that_ended_by_itself,
     never_says_hello_is_marked_dead_by_the_first_message_to_it,
-    early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss_on_ten_seeds_of_ten,
+    early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss,
+    slow_early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss_on_ten_seeds_of_ten,
     a_correct_replica_passes_the_same_scenarios,
 ];
 
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
             test();
             Ok(())
         })
+        .with_ignored_flag(name.starts_with("slow_"))
     };
     let mut arguments = Arguments::from_args();
     // They look at real clocks and mostly wait.
@@ -232,10 +234,17 @@ fn never_says_hello_is_marked_dead_by_the_first_message_to_it() {
     assert!(replica == "0000" && at_us < 3_000_000, "{replica} at {at_us}");
 }
 
-fn early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss_on_ten_seeds_of_ten() {
+fn early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss() {
+    check_early_ok(&[1]);
+}
+
+fn slow_early_ok_of_a_leader_that_is_cut_off_and_killed_shows_as_a_loss_on_ten_seeds_of_ten() {
+    check_early_ok(&Vec::from_iter(1..=10));
+}
+
+fn check_early_ok(seeds: &[u64]) {
     let bench = Bench::new(&early_ok_scenario());
     let wrong = wrong_replica();
-    let seeds: Vec<u64> = (1..=10).collect();
     for seeds in seeds.chunks(SIDE_BY_SIDE) {
         let start = |seed: &u64| (*seed, bench.start(&wrong, "early_ok", *seed));
         let runs: Vec<(u64, Child)> = seeds.iter().map(start).collect();

@@ -54,9 +54,8 @@ mod tests {
         (0..count).map(|_| job()).collect()
     }
 
-    #[test]
-    fn the_size_of_a_run_is_predicted_within_a_factor_of_three() {
-        for name in ["simple-1", "simple-2", "crash-4", "advanced-3", "large"] {
+    fn check_sizes(scenarios: &[&str]) {
+        for name in scenarios {
             let folder = tempfile::tempdir().unwrap();
             let scenario = Scenario::load(name).unwrap();
             let options = VirtualOptions {
@@ -76,6 +75,17 @@ mod tests {
             println!("{name}: {left} bytes, estimated {estimated}");
             assert!(estimated < 3 * left && left < 3 * estimated, "{name}: {left} {estimated}");
         }
+    }
+
+    #[test]
+    fn the_size_of_a_run_is_predicted_within_a_factor_of_three() {
+        check_sizes(&["simple-2", "crash-4"]);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn slow_the_size_of_a_run_is_predicted_within_a_factor_of_three() {
+        check_sizes(&["simple-1", "simple-2", "crash-4", "advanced-3", "large"]);
     }
 
     #[test]

@@ -354,9 +354,8 @@ mod tests {
     }
 
     /// The corners and many other places keep the rules, from each profile.
-    #[test]
-    fn most_places_keep_the_rules() {
-        for name in ["course", "quiet", "textbook", "eager"] {
+    fn check_places(profiles: &[&str]) {
+        for name in profiles {
             let corners = [[0.0; KNOBS.len()], [1.0; KNOBS.len()]];
             let mut random = laconic_campaign::random_stream::RandomStream::new(1, "places", 0);
             let drawn: Vec<Place> = (0..1_000)
@@ -367,6 +366,17 @@ mod tests {
             println!("{name}: {kept}");
             assert!(kept > 700, "{name}: {kept}");
         }
+    }
+
+    #[test]
+    fn most_places_keep_the_rules() {
+        check_places(&["course"]);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn slow_most_places_keep_the_rules() {
+        check_places(&["course", "quiet", "textbook", "eager"]);
     }
 
     #[test]

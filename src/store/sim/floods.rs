@@ -202,13 +202,24 @@ fn r87_abandoned_puts_leave_little_work_on_slow_disks() {
 }
 
 /// The members save snapshots just when a flood of large puts ends.
-#[test]
-fn r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
-    for seed in [24_857, 60_457, 77_957] {
+#[cfg(test)]
+fn check_floods_of_slow_disks(seeds: &[u64]) {
+    for &seed in seeds {
         let mut cluster = Cluster::new(0, Setup::calm(1, Settings::new(Goals::FAILOVER)));
         check(&mut cluster, seed);
         assert_eq!(cluster.counted("floods of slow disks"), 1);
     }
+}
+
+#[test]
+fn r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
+    check_floods_of_slow_disks(&[24_857]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r87_a_quiet_put_does_not_wait_behind_more_bytes_than_a_follower_can_take() {
+    check_floods_of_slow_disks(&[24_857, 60_457, 77_957]);
 }
 
 #[test]

@@ -153,11 +153,10 @@ fn print_head(price_us: u64) {
     println!("\n| a batch costs {price_us} µs | possible online | ours{names} |");
 }
 
-#[test]
-fn poisson_arrivals_cost_hardly_more_than_any_policy_online_must_pay() {
-    for price_us in PRICES_US {
+fn check_poisson_arrivals(prices_us: &[u64], loads_percent: &[u64]) {
+    for &price_us in prices_us {
         print_head(price_us);
-        for percent in LOADS_PERCENT {
+        for &percent in loads_percent {
             let row = Row::of(&poisson_load(percent, price_us), price_us);
             row.print();
             row.check_online(1.02);
@@ -172,7 +171,19 @@ fn poisson_arrivals_cost_hardly_more_than_any_policy_online_must_pay() {
 }
 
 #[test]
-fn bursts_cost_little_more_than_any_policy_must_pay_that_knows_how_they_are_drawn() {
+fn poisson_arrivals_cost_hardly_more_than_any_policy_online_must_pay() {
+    check_poisson_arrivals(&PRICES_US[..1], &LOADS_PERCENT[..1]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_poisson_arrivals_cost_hardly_more_than_any_policy_online_must_pay() {
+    check_poisson_arrivals(&PRICES_US, &LOADS_PERCENT);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_bursts_cost_little_more_than_any_policy_must_pay_that_knows_how_they_are_drawn() {
     for price_us in PRICES_US {
         print_head(price_us);
         for burst in BURSTS {
@@ -221,7 +232,8 @@ fn costs_after_changes(played: &Played, stretch: usize, fast: bool) -> [f64; 3] 
 }
 
 #[test]
-fn after_a_tenfold_change_of_the_rate_twenty_batches_are_enough() {
+#[ignore = "slow"]
+fn slow_after_a_tenfold_change_of_the_rate_twenty_batches_are_enough() {
     const STRETCH: usize = 2_000;
     let price_us = 1_600;
     for low_percent in [3, 10, 30, 100, 300] {
@@ -293,10 +305,9 @@ fn an_adversary_gains_no_more_after_friendly_times() {
     assert!((1.99..=2.03).contains(&over), "{over}");
 }
 
-#[test]
-fn a_steady_load_seldom_changes_the_rule() {
+fn check_changes(loads_percent: &[u64]) {
     let price_us = 1_600;
-    for percent in LOADS_PERCENT {
+    for &percent in loads_percent {
         let mut changes = 0;
         for seed in CHANGES_SEEDS {
             let mut policy = Controlled::new(price_us);
@@ -312,6 +323,17 @@ fn a_steady_load_seldom_changes_the_rule() {
         println!("{percent} %: {changes} changes in {PUTS} puts");
         assert!(changes <= MAX_CHANGES, "{percent} %: {changes}");
     }
+}
+
+#[test]
+fn a_steady_load_seldom_changes_the_rule() {
+    check_changes(&LOADS_PERCENT[..1]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_steady_load_seldom_changes_the_rule() {
+    check_changes(&LOADS_PERCENT);
 }
 
 fn course() -> Tuning {

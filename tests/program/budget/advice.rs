@@ -17,7 +17,8 @@ fn unwrapped(text: &str) -> String {
 }
 
 #[test]
-fn the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
+#[ignore = "slow"]
+fn slow_the_saved_advice_arrives_in_one_round_and_the_diff_shows_its_price() {
     let workdir = Workdir::new();
     workdir.run("sim simple-2 --seed 1 --profile textbook --out textbook");
     let saved = workdir.run("budget textbook --save-profile mine.toml --seeds 2");
@@ -68,16 +69,10 @@ fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() 
     assert!(workdir.run("budget run -o mine.toml").err.contains("use --save-profile"));
 }
 
-#[test]
-fn every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
+fn check_reports(runs: &[(&str, &str)]) {
     let workdir = Workdir::new();
     workdir.write("tight.toml", "base = \"eager\"\n[budget]\nmessages_per_commit = 1\n");
-    for (scenario, profile) in [
-        ("simple-2", "course"),
-        ("advanced-4", "textbook"),
-        ("advanced-1", "tight.toml"),
-        ("crash-4", "adaptive"),
-    ] {
+    for &(scenario, profile) in runs {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
         let short = workdir.run("budget run").out;
@@ -97,4 +92,20 @@ fn every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
             assert!(!words.contains(&former), "{former} in {all}");
         }
     }
+}
+
+#[test]
+fn a_report_fits_50_lines_and_uses_one_word_for_one_thing() {
+    check_reports(&[("simple-1", "course")]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_every_report_fits_50_lines_and_uses_one_word_for_one_thing() {
+    check_reports(&[
+        ("simple-2", "course"),
+        ("advanced-4", "textbook"),
+        ("advanced-1", "tight.toml"),
+        ("crash-4", "adaptive"),
+    ]);
 }

@@ -144,7 +144,8 @@ fn the_files_of_an_earlier_run_are_not_mixed_in() {
 
 /// Our own simulator is the control: without its files, the folder is that of an external run.
 #[test]
-fn the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
+#[ignore = "slow"]
+fn slow_the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
     let workdir = Workdir::new();
     let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
     fs::copy(scenario, workdir.path().join("short.json")).unwrap();

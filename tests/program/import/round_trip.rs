@@ -24,13 +24,10 @@ fn budget(run: &str) -> Value {
     .take()
 }
 
-#[test]
-fn a_run_comes_back_from_its_message_log_with_all_its_figures() {
+fn check_round_trips(runs: &[(&str, &str)]) {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-    for (scenario, profile) in
-        [("simple-2", "course"), ("crash-4", "adaptive"), ("advanced-4", "eager")]
-    {
+    for &(scenario, profile) in runs {
         let (run, log, back) = (path("run"), path("log"), path("back"));
         let arguments = ["--seed", "3", "--profile", profile, "--force", "--out", &run];
         laconic(&[&["sim", scenario][..], &arguments].concat(), None);
@@ -46,4 +43,15 @@ fn a_run_comes_back_from_its_message_log_with_all_its_figures() {
             assert_eq!(*value, after[name], "{name} of {scenario} with {profile}");
         }
     }
+}
+
+#[test]
+fn a_run_comes_back_from_its_message_log_with_all_its_figures() {
+    check_round_trips(&[("simple-1", "course")]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_run_comes_back_from_its_message_log_with_all_its_figures() {
+    check_round_trips(&[("simple-2", "course"), ("crash-4", "adaptive"), ("advanced-4", "eager")]);
 }

@@ -95,7 +95,8 @@ fn r72_a_member_with_a_frozen_disk_is_left_behind_until_it_has_caught_up() {
 }
 
 #[test]
-fn r72_a_slow_disk_or_a_heavy_entry_leaves_no_member_behind() {
+#[ignore = "slow"]
+fn slow_r72_a_slow_disk_or_a_heavy_entry_leaves_no_member_behind() {
     let (mut cluster, [leader, slow, _]) = started();
     cluster.hosts[slow].sync_delay = seconds(2);
     assert!(!cluster.is_left_behind_under_load(slow, leader, 6));

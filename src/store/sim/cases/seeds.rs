@@ -31,7 +31,8 @@ fn equal_seeds_give_equal_runs() {
 /// These seeds found their faults without users. The first two flip a bit in a write whose checksum
 /// ends a sector with a zero (rule R55).
 #[test]
-fn seeds_that_have_found_a_fault_pass() {
+#[ignore = "slow"]
+fn slow_seeds_that_have_found_a_fault_pass() {
     for seed in [45_883, 46_567, 3_827, 78_918] {
         assert_eq!(Case::draw(seed).without_users().run().err(), None, "{seed}");
     }
@@ -41,7 +42,8 @@ fn seeds_that_have_found_a_fault_pass() {
 /// In the next two, the last copy of a value is behind such a gap (rule R61). Then a leader goes
 /// back twice while it has no connection (rule R52), and a watcher needs a lost, compacted value.
 #[test]
-fn seeds_that_have_found_a_fault_in_a_repair_pass() {
+#[ignore = "slow"]
+fn slow_seeds_that_have_found_a_fault_in_a_repair_pass() {
     let declining = [5_050, 9_874, 17_712, 22_960, 27_184, 28_583, 49_676, 61_544, 67_607, 69_551];
     for seed in declining.into_iter().chain([4_313, 4_485, 34_548, 51_815]) {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
@@ -51,7 +53,8 @@ fn seeds_that_have_found_a_fault_in_a_repair_pass() {
 /// A member loses its term twice, and repeats an incarnation. A founder forgets in one repair that
 /// it has peers (both rule R67). One write stretches the log's last segment (rule R65).
 #[test]
-fn seeds_that_have_found_a_fault_after_rare_damage_or_a_large_write_pass() {
+#[ignore = "slow"]
+fn slow_seeds_that_have_found_a_fault_after_rare_damage_or_a_large_write_pass() {
     for seed in [65_379, 40_535, 61_100] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
@@ -59,7 +62,8 @@ fn seeds_that_have_found_a_fault_after_rare_damage_or_a_large_write_pass() {
 
 /// The machines of a lasting condition sync ten times as slowly as those before it.
 #[test]
-fn the_bound_on_a_request_follows_the_machines() {
+#[ignore = "slow"]
+fn slow_the_bound_on_a_request_follows_the_machines() {
     for seed in [17_000, 40_200, 55_700] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
@@ -101,7 +105,8 @@ fn the_bound_on_idle_messages_follows_the_heartbeats() {
 
 /// The gap swings under bursts that drift against the windows, and under serial clients (rule R85).
 #[test]
-fn seeds_that_have_found_a_swing_pass() {
+#[ignore = "slow"]
+fn slow_seeds_that_have_found_a_swing_pass() {
     for seed in [16_202, 19_502] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
@@ -135,7 +140,8 @@ fn r88_a_conversion_takes_no_foreign_state_file() {
 
 /// The last write prepares a large segment: after a snapshot, and just after a clean-up.
 #[test]
-fn r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
+#[ignore = "slow"]
+fn slow_r65_an_idle_member_frees_the_segment_that_it_has_prepared() {
     for seed in [4_900, 5_200, 12_800] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }
@@ -150,7 +156,8 @@ fn r44_a_half_made_segment_is_no_damage() {
 /// A former leader learns of its successor from a third member, while a read waits for an announced
 /// entry. A follower crashes before it has synced such an entry, and may then find no leader.
 #[test]
-fn r93_seeds_that_have_found_a_fault_in_an_announcement_pass() {
+#[ignore = "slow"]
+fn slow_r93_seeds_that_have_found_a_fault_in_an_announcement_pass() {
     for seed in [16, 581, 12_320] {
         assert_eq!(Case::draw(seed).run().err(), None, "{seed}");
     }

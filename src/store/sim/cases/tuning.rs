@@ -117,12 +117,14 @@ fn r58_the_goals_are_met_cheaply_on_a_local_network() {
 }
 
 #[test]
-fn r58_the_goals_are_met_cheaply_within_a_region() {
+#[ignore = "slow"]
+fn slow_r58_the_goals_are_met_cheaply_within_a_region() {
     check_cells(TRIPS[1]);
 }
 
 #[test]
-fn r58_the_goals_are_met_cheaply_across_regions() {
+#[ignore = "slow"]
+fn slow_r58_the_goals_are_met_cheaply_across_regions() {
     check_cells(TRIPS[2]);
 }
 
@@ -138,13 +140,12 @@ fn r58_an_impossible_goal_is_reported_and_the_cluster_still_works() {
     }
 }
 
-#[test]
-fn r58_timers_settle_within_ten_seconds_and_cause_no_election_in_a_day() {
+fn check_changing_delays(half_hours: usize) {
     let mut cluster = idle(TRIPS[0], SYNCS[0]).cluster(0, controlled());
     let timeout = |cluster: &Cluster| {
         cluster.node(cluster.leader().unwrap()).raft().tuning().election_timeout_min_us as f64
     };
-    for half_hour in 0..48 {
+    for half_hour in 0..half_hours {
         let cell = idle(TRIPS[half_hour * 2 % 3], SYNCS[half_hour / 3 % 3]);
         cluster.setup.set_delays(cell.round_trip, cell.sync);
         let load = writes(&cell, seconds(9), [0.001, 5.0][half_hour % 2], |_| true);
@@ -157,6 +158,17 @@ fn r58_timers_settle_within_ten_seconds_and_cause_no_election_in_a_day() {
         cluster.run_for(seconds(1_780));
     }
     assert_eq!(cluster.judge.leaders.len(), 1);
+}
+
+#[test]
+fn r58_timers_settle_within_ten_seconds_and_cause_no_election_in_an_hour() {
+    check_changing_delays(2);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r58_timers_settle_within_ten_seconds_and_cause_no_election_in_a_day() {
+    check_changing_delays(48);
 }
 
 #[test]

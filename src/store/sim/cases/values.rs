@@ -75,10 +75,9 @@ fn r60_a_file_stays_until_no_older_view_can_read_it() {
     assert!(cluster.folder_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
 }
 
-#[test]
-fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
+fn check_crashes_in_a_clean_up(step: usize) {
     let mut cleaned = 0;
-    for changes in 0..80 {
+    for changes in (0..80).step_by(step) {
         let mut cluster = with_garbage(changes);
         let before = all_of(&cluster.node(0).state().keys);
         let bytes = cluster.folder_bytes(0);
@@ -91,13 +90,23 @@ fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
         cleaned += usize::from(cluster.folder_bytes(0) < bytes * 3 / 4);
     }
-    assert!((10..75).contains(&cleaned), "{cleaned} clean-ups ended");
+    assert!((10 / step..75 / step).contains(&cleaned), "{cleaned} clean-ups ended");
 }
 
 #[test]
-fn the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
+fn r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
+    check_crashes_in_a_clean_up(9);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_r60_a_crash_or_an_error_in_a_clean_up_loses_nothing() {
+    check_crashes_in_a_clean_up(1);
+}
+
+fn check_crashes_in_a_migration(step: usize) {
     let mut migrated = 0;
-    for changes in 0..80 {
+    for changes in (0..80).step_by(step) {
         let mut cluster = with_garbage(changes);
         let snapshot = cluster.node(0).snapshot();
         let before = all_of(&snapshot.state.keys);
@@ -114,7 +123,18 @@ fn the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
         assert_eq!(all_of(&found.state.keys), before);
         assert!(files.size(&name).unwrap() < old.len() as u64 / 10);
     }
-    assert!((10..75).contains(&migrated), "{migrated} migrations ended");
+    assert!((10 / step..75 / step).contains(&migrated), "{migrated} migrations ended");
+}
+
+#[test]
+fn the_migration_of_a_state_file_with_values_survives_a_crash_at_some_points() {
+    check_crashes_in_a_migration(9);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_migration_of_a_state_file_with_values_survives_a_crash_at_any_point() {
+    check_crashes_in_a_migration(1);
 }
 
 #[test]

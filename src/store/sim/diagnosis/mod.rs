@@ -184,10 +184,24 @@ mod tests {
         assert_eq!(hurt.unwrap().grade, Grade::Right);
     }
 
+    fn check_diagnoses(seeds: u64, min_hurt: usize) {
+        let grades =
+            Vec::from_iter((1..=seeds).map(|seed| DiagnosisCase::draw(seed).run().unwrap()));
+        let hurt = Vec::from_iter(grades.iter().filter(|run| run.is_hurt).map(|run| run.grade));
+        assert!(
+            hurt.len() >= min_hurt && hurt.iter().all(|grade| *grade == Grade::Right),
+            "{grades:?}"
+        );
+    }
+
     #[test]
     fn the_diagnosis_names_the_injected_faults() {
-        let grades = Vec::from_iter((1..=40).map(|seed| DiagnosisCase::draw(seed).run().unwrap()));
-        let hurt = Vec::from_iter(grades.iter().filter(|run| run.is_hurt).map(|run| run.grade));
-        assert!(hurt.len() >= 15 && hurt.iter().all(|grade| *grade == Grade::Right), "{grades:?}");
+        check_diagnoses(4, 1);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn slow_the_diagnosis_names_the_injected_faults() {
+        check_diagnoses(40, 15);
     }
 }
