@@ -114,14 +114,15 @@ slow_build() {
 step slow "slow_build" "the tests that simulate for long"
 slow() {
     export RUST_TEST_THREADS=4
+    # The searches for advice take as long as all the others, so only `all_seeds` runs them.
     # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
     {
         optimised_tests "${slow_unit_tests[@]}" -- --ignored slow_
-        optimised_tests "${slow_suites[@]}" -- --ignored slow_
+        optimised_tests "${slow_suites[@]}" -- --ignored slow_ --skip budget::measured::
     } | tee "$runs/slow.log"
 
     local marked passed
-    marked=$(git grep -hF '#[ignore = "slow"]' -- '*.rs' | wc -l)
+    marked=$(git grep -hF '#[ignore = "slow"]' -- '*.rs' ':!*/budget/measured.rs' | wc -l)
     # The harness of wrong_replicas marks its slow test by name, and has no such attribute.
     passed=$(grep '^test .*slow_.* ok$' "$runs/slow.log" | grep -cv slow_early_ok)
     [ "$passed" = "$marked" ] || fail "$passed of $marked slow tests ran: list their executables above"
