@@ -12,7 +12,7 @@ use laconic::sim::course::Over;
 use laconic::sim::course::score::Conclusion;
 use laconic::sim::delays::{Delays, Quantiles};
 use laconic::sim::real::{self, RealOptions, RealRun};
-use laconic::sim::scenario::{Event, EventKind, Scenario};
+use laconic::sim::scenario::Scenario;
 use laconic::sim::virtual_time::{self, Keep, VirtualOptions, VirtualRun};
 use laconic::tuning_file;
 use tempfile::TempDir;
@@ -308,7 +308,10 @@ impl Script {
 const STAY: &str = "sleep 600 & wait";
 
 /// A scenario of two seconds in which a replica is killed after one.
+#[cfg(target_os = "linux")]
 fn with_a_kill() -> Scenario {
+    use laconic::sim::scenario::{Event, EventKind};
+
     let mut scenario = every_60_ms(2);
     scenario.events = vec![Event { kind: EventKind::KillNonLeader, at: Micros::from_seconds(1) }];
     scenario
