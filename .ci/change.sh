@@ -77,9 +77,8 @@ main_job() {
     bash -c "$(grep -m 1 '^cargo run ' README.md)"
     test -s report.html
     test -s trace.json
-    # This program has no store and no importers for etcd, and says how to get them.
+    # This program has no store, and says how to get it.
     exits_with 2 target/debug/laconic serve 2>&1 | grep -e --no-default-features
-    exits_with 2 target/debug/laconic import etcd etcd.pcap -o run 2>&1 | grep etcd-import
 }
 
 step test_build "" "builds the tests"

@@ -11,8 +11,7 @@
 //! any etcd client.
 //!
 //! Laconic is not on crates.io, so depend on a clone. Without its default features, the package
-//! leaves out the server, the lab, the terminal view and the importers for etcd (`etcd-import`),
-//! and builds sooner:
+//! leaves out the server, the lab and the terminal view, and builds sooner:
 //!
 //! ```toml
 //! [dependencies]

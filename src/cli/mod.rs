@@ -27,8 +27,6 @@ mod manual;
 mod members;
 mod moving;
 mod names;
-#[cfg(not(feature = "etcd-import"))]
-mod not_built;
 mod output;
 mod overrides;
 mod period;
@@ -42,7 +40,6 @@ mod sim;
 mod top;
 mod trace;
 mod tune;
-#[cfg(feature = "etcd-import")]
 mod watch;
 mod whatif;
 
@@ -103,10 +100,7 @@ enum Command {
     Records(records::RecordsArguments),
     Trace(trace::TraceArguments),
     Postmortem(postmortem::PostmortemArguments),
-    #[cfg(feature = "etcd-import")]
     Watch(watch::WatchArguments),
-    #[cfg(not(feature = "etcd-import"))]
-    Watch(not_built::AnyArguments),
     Top(top::TopArguments),
     Calibrate(calibrate::CalibrateArguments),
     Profiles(profiles::ProfilesArguments),
@@ -261,10 +255,7 @@ pub fn main(mut arguments: Vec<OsString>) -> ExitCode {
         Command::Records(arguments) => records::run(&arguments),
         Command::Trace(arguments) => trace::run(&arguments),
         Command::Postmortem(arguments) => postmortem::run(&arguments),
-        #[cfg(feature = "etcd-import")]
         Command::Watch(arguments) => watch::run(&arguments),
-        #[cfg(not(feature = "etcd-import"))]
-        Command::Watch(_) => Err(not_built::etcd_import()),
         Command::Top(arguments) => top::run(&arguments),
         Command::Calibrate(arguments) => calibrate::run(&arguments),
         Command::Profiles(arguments) => profiles::run(&arguments),

@@ -8,7 +8,6 @@ pub mod course {
 }
 
 /// Reads packet captures of etcd.
-#[cfg(feature = "etcd-import")]
 pub mod etcd {
     pub use laconic_foreign::etcd::{
         Members, MembersError, Requests, Survey, Translator, Way, beside,
@@ -118,7 +117,6 @@ pub mod observe {
 }
 
 /// Reads the log lines of etcd's Raft library.
-#[cfg(feature = "etcd-import")]
 pub mod raft_text {
     pub use laconic_foreign::raft_text::{
         Described, Description, Log, Logged, Logs, TimeReader, find,

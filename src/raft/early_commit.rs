@@ -32,8 +32,8 @@ impl Raft {
         self.core.voters().len() == VOTERS && confirms_reads && self.leads_healthy_cluster()
     }
 
-    /// Decides whether this leader sends each batch to all healthy followers. Any of them then syncs
-    /// the entries while the leader does, and an entry that one has served has a third copy.
+    /// Decides whether this leader sends each batch to all healthy followers. Each then syncs the
+    /// entries while the leader does, and an entry that one has served has a third copy.
     #[doc(hidden)]
     pub fn set_third_copy(&mut self, is_sent: bool) {
         if let Some(leader) = self.leadership_mut() {

@@ -6,17 +6,17 @@
 //! is also what a replica had in its folder, with the last value of each key, and messages between
 //! replicas. None of that is ever written anew.
 
-#[cfg(all(feature = "etcd-import", feature = "top"))]
+#[cfg(feature = "top")]
 #[path = "3281029/api.rs"]
 #[rustfmt::skip]
 mod api_3281029;
 // `e561a3a` and `55edc3c` export the same.
-#[cfg(feature = "default")]
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9fc8b99/api.rs"]
 #[rustfmt::skip]
 mod api_9fc8b99;
 // `d9ea5af` exports the same items as `9f5f770`.
-#[cfg(feature = "default")]
+#[cfg(all(feature = "lab", feature = "serve", feature = "top"))]
 #[path = "9f5f770/api.rs"]
 #[rustfmt::skip]
 mod api_9f5f770;
@@ -28,7 +28,6 @@ mod doctor;
 mod durable;
 mod examples;
 mod library;
-#[cfg(feature = "etcd-import")]
 mod library_c8273dd;
 #[cfg(feature = "serve")]
 #[path = "../program/cluster/member.rs"]

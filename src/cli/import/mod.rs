@@ -1,15 +1,12 @@
 //! `laconic import`: messages of other programs, as a run that all other commands read.
 
-#[cfg(feature = "etcd-import")]
 mod captures;
 pub(super) mod course;
-#[cfg(feature = "etcd-import")]
 mod etcd;
 mod folder;
 mod in_order;
 mod live;
 mod log;
-#[cfg(feature = "etcd-import")]
 mod raft_text;
 
 use std::path::{Path, PathBuf};
@@ -56,31 +53,19 @@ pub struct ImportArguments {
 }
 
 /// Input formats other than the message log.
-#[cfg(feature = "etcd-import")]
 #[derive(Subcommand)]
 enum ProgramArguments {
     Etcd(etcd::EtcdArguments),
     RaftText(raft_text::RaftTextArguments),
 }
 
-#[cfg(not(feature = "etcd-import"))]
-#[derive(Subcommand)]
-enum ProgramArguments {
-    Etcd(super::not_built::AnyArguments),
-    RaftText(super::not_built::AnyArguments),
-}
-
 /// Makes the run.
 pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
     let (out, (json, live)) = match (&arguments.program, &arguments.input, &arguments.out) {
-        #[cfg(not(feature = "etcd-import"))]
-        (Some(_), ..) => return Err(super::not_built::etcd_import()),
-        #[cfg(feature = "etcd-import")]
         (Some(ProgramArguments::Etcd(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
             (&arguments.out, etcd::import(arguments)?)
         }
-        #[cfg(feature = "etcd-import")]
         (Some(ProgramArguments::RaftText(arguments)), ..) => {
             claim(&arguments.out, arguments.force)?;
             (&arguments.out, raft_text::import(arguments)?)

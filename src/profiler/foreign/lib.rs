@@ -14,7 +14,6 @@
 //! - `import`: converts lines to records.
 
 pub mod course;
-#[cfg(feature = "etcd-import")]
 pub mod etcd;
 pub mod hindsight;
 pub mod import;
@@ -25,7 +24,6 @@ pub mod message;
 pub mod names;
 pub mod observe;
 mod pace;
-#[cfg(feature = "etcd-import")]
 pub mod raft_text;
 mod states;
 pub mod symptoms;

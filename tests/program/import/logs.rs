@@ -1,6 +1,5 @@
 //! Hand-written message logs, and invalid ones.
 
-#[cfg(feature = "etcd-import")]
 mod raft_text;
 
 use std::io::Write;

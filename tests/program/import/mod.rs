@@ -1,6 +1,5 @@
 //! `laconic import`: captures, logs and runs of other programs.
 
-#[cfg(feature = "etcd-import")]
 mod etcd;
 #[path = "../../foreign/flaws.rs"]
 mod flaws;
