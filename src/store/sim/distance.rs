@@ -97,7 +97,8 @@ impl Cluster {
 }
 
 /// A follower answers a write, and its disk forgets that write before the leader has heard of it.
-/// The leader is killed just after the follower's next start, and returns within an election timeout.
+/// The leader is killed just after the follower's next start, and returns within an election
+/// timeout.
 fn forgotten_write(cluster: &mut Cluster, [leader, follower, other]: Hosts) {
     cluster.judge.expects_damage = true;
     let before = cluster.copy_of_disk(follower);

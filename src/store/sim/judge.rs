@@ -26,7 +26,7 @@ pub enum Call {
     Write(Write),
     Read(Request),
     Query(Query),
-    /// A renewal of this lease where there are users. As in the server, a read of those comes first.
+    /// A renewal of this lease in a cluster with users. As in the server, it first reads the users.
     CheckedRenewal(i64),
 }
 

@@ -1,4 +1,4 @@
-//! Tells the log and the metrics what a leader does to serve its clients faster (rules R90 and R92).
+//! Tells the log and the metrics what a leader does to serve clients faster (rules R90 and R92).
 
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::Gain;
@@ -41,7 +41,7 @@ pub fn report(news: PlacementNews, node: &Node) {
         PlacementNews::Undoing { to, objector } => {
             let members = &node.state().members;
             tracing::warn!(
-                "giving the lead back to {}, because the clients of {} are worse off since its move",
+                "giving the lead back to {}, because the clients of {} are now worse off",
                 name_of(members, to),
                 name_of(members, objector)
             );
