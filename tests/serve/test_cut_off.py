@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 from typing import Any
 
 import grpc
@@ -70,6 +71,17 @@ def test_r72_follower_with_a_cut_link_sends_its_clients_elsewhere(lab: Lab, dire
     network.cut = set()
     until(lambda: health(cut.client) == SERVING and page(cut.metrics, "/readyz")[0] == 200)
     assert len(plain.through(until(lambda: cut.client.put(b"a", b"healed")))) == 13
+
+
+@pytest.mark.extended
+def test_r72_a_survivor_keeps_its_clients_while_the_majority_restarts(lab: Lab) -> None:
+    leader, other, survivor = lab.cluster()
+    stop(leader, other)
+    time.sleep(3.5)
+    put = survivor.client.method("Put").future({"key": b"a"}, timeout=20)
+    leader.start()
+    other.start()
+    assert put.exception() is None
 
 
 def test_r72_follower_behind_a_rejecting_firewall_sends_its_clients_elsewhere(lab: Lab) -> None:

@@ -73,3 +73,13 @@ def test_only_new_connections_and_begun_headers_have_a_deadline(lab: Lab) -> Non
     ask(pooled)
     member.client.put(b"k")
     assert b"events" in events.readline()
+
+
+def test_idle_connections_keep_little_of_their_large_requests(lab: Lab) -> None:
+    member = lab.single()
+    connections = [ask(connect(member)) for _ in range(200)]
+    before = member.process.memory()
+    for connection in connections:
+        connection.request("POST", "/v3/kv/range", KEY + " " * 500_000)
+        assert connection.getresponse().read()
+    until(lambda: member.process.memory() - before < 100_000 * len(connections))

@@ -25,7 +25,7 @@ pub use goals::Goals;
 pub(crate) use pacing::Pace;
 pub use placement::RequestKind;
 pub(crate) use placement::{
-    MAX_PADDING, Placement, Protocol, Search, Step, Survey, Verdict, commit_time,
+    MAX_PADDING, Placement, Protocol, Search, Shares, Step, Survey, Verdict, commit_time,
     is_worth_announcing,
 };
 pub(crate) use spares::Spares;

@@ -131,7 +131,7 @@ impl Steering {
     /// Whether each limit leaves room for `factor` times the present spending, without any wait.
     pub(crate) fn has_room_for(&self, factor: f64) -> bool {
         let fits = |balance: Balance| balance.spent * factor <= balance.allowed * SAFE_SHARE;
-        !self.recent.is_empty() && self.wait() == Micros(0) && self.balances().all(fits)
+        self.wait() == Micros(0) && self.balances().all(fits)
     }
 
     pub(crate) const fn speedup(&self) -> u64 {

@@ -75,6 +75,11 @@ impl Node {
         request_number(self.origin, id)
     }
 
+    /// How long a request may wait before it fails.
+    pub const fn request_timeout(&self) -> Micros {
+        self.settings.request_timeout
+    }
+
     /// How many requests wait at this member.
     pub fn waiting_requests(&self) -> usize {
         self.requests.count()

@@ -45,6 +45,7 @@ impl Node {
 
     /// The member `from` has asked this leader in `term`.
     pub(super) fn on_ask(&mut self, from: Member, term: Term, ask: Ask) {
+        self.leadership.shares.on_request(self.now, from, 0);
         let work = LeaderWork::Answer(Question { from, ask, announced: self.announced() });
         if self.raft.is_confirmed_by(from, term) {
             let commit = self.raft.commit();

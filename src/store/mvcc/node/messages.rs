@@ -178,6 +178,12 @@ impl Node {
         self.replace_if_ended(member);
     }
 
+    /// Whether so many voters refuse this member's calls that the others are no majority.
+    pub fn is_refused_by_majority(&self) -> bool {
+        let voters = self.raft.configuration().voters;
+        2 * voters.without(self.liveness.refusing()).len() <= voters.len()
+    }
+
     /// If `member` leads and its process seems to have ended, this starts an election as soon as no
     /// read lease forbids it (rule R91).
     fn replace_if_ended(&mut self, member: Member) {

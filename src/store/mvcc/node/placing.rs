@@ -166,7 +166,7 @@ impl Node {
     /// A request of this member's clients has ended. After a move, it counts for or against that.
     pub(super) fn judge_placement(&mut self, kind: RequestKind, took: Micros) {
         self.placement.clients.on_request(kind, took);
-        if self.raft.leader().and_then(|it| self.placement.move_on_trial(self.now, it)).is_none() {
+        if self.raft.leader().and_then(|it| self.placement.move_on_trial(it)).is_none() {
             return;
         }
 
@@ -186,9 +186,13 @@ impl Node {
 
     /// The clients of `objector` are worse off since this member has got the lead.
     fn undo_move(&mut self, objector: Member) {
-        let Some(last) = self.placement.move_on_trial(self.now, self.origin.member) else { return };
+        let Some(last) = self.placement.move_on_trial(self.origin.member) else { return };
         let is_free = self.leadership.handover.is_none() && !self.leadership.search.is_pinned;
         if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
+            return;
+        }
+        // The link of a member with few clients may have got worse, and the others would pay.
+        if !self.leadership.shares.is_major(objector) {
             return;
         }
 

@@ -19,9 +19,10 @@ impl Node {
     pub(super) fn enqueue(&mut self, from: Member, commands: Vec<Arc<[u8]>>) {
         assert!(self.raft.is_leader(), "a follower queues writes");
         let until = self.now + self.settings.request_timeout;
-        let Leadership { proposals, notices, steering, .. } = &mut self.leadership;
+        let Leadership { proposals, notices, shares, steering, .. } = &mut self.leadership;
 
         for command in commands {
+            shares.on_request(self.now, from, command.len());
             let proposal = Proposal::new(self.now, from, command, until);
             if !proposal.is_announcement {
                 // A follower can answer a write before this leader has committed it (rule R93).

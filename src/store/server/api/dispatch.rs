@@ -43,6 +43,8 @@ use crate::tasks;
 use crate::telemetry::metrics::Rejection;
 use crate::telemetry::sensors::holdings::Holding;
 
+/// An idle HTTP/1 connection keeps its read buffer, which must hold the headers of a request.
+const HTTP1_BUFFER_BYTES: usize = 32 << 10;
 /// How long a client that is sent away may take to receive its last response.
 const LONGEST_FAREWELL: Duration = Duration::from_secs(5);
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
@@ -226,6 +228,7 @@ impl Session {
         builder.header_read_timeout(None);
         // Otherwise hyper may copy a whole answer into a buffer that no room counts.
         builder.writev(true);
+        builder.max_buf_size(HTTP1_BUFFER_BYTES);
 
         let serve = async {
             let stream = TokioIo::new(keep_alive.observe(stream));

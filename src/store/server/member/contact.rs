@@ -61,6 +61,8 @@ pub struct Contact {
     /// The last time at which messages passed in both directions, as far as is known.
     good_at: Micros,
     checked_at: Micros,
+    /// The last time at which a majority refused its calls.
+    refused_at: Micros,
     /// The term of the last leader that it has had.
     led_in: Term,
     /// Whether the operator has said that the others are lost. A leader disproves that.
@@ -82,6 +84,7 @@ impl Contact {
             me,
             good_at: now,
             checked_at: now,
+            refused_at: Micros(0),
             led_in: 0,
             is_declared_survivor,
             is_overdue: false,
@@ -138,7 +141,13 @@ impl Contact {
             return Standing::LastSurvivor;
         }
 
-        self.is_overdue = !leads && now.since(self.good_at) >= limit(node);
+        // A majority that refuses is probably restarting, and no other member could serve either.
+        if !self.is_overdue && node.is_refused_by_majority() {
+            self.refused_at = now;
+        }
+        let was_refused = self.refused_at > self.good_at;
+        let patience = if was_refused { node.request_timeout() } else { Micros(0) };
+        self.is_overdue = !leads && now.since(self.good_at) >= limit(node).max(patience);
         if self.is_overdue || node.is_left_behind() {
             Standing::CannotServe
         } else {

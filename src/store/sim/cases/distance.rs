@@ -270,6 +270,17 @@ fn r93_third_copies_get_only_what_a_budget_leaves() {
 }
 
 #[test]
+fn r93_a_new_leader_with_a_budget_sends_third_copies_before_it_has_measured_its_spending() {
+    let (mut cluster, [first, second, follower]) =
+        apart_with(0, 60, |settings| settings.goals.budget.messages_per_second = Some(10_000));
+    let rank = cluster.hosts[second].rank;
+    cluster.input(first, |node, now| node.move_leader(now, rank));
+    cluster.run_for(Micros::from_millis(500));
+    cluster.puts(follower, 4);
+    assert!(cluster.node(second).costs().third_copy_messages > 0);
+}
+
+#[test]
 fn r93_an_early_answer_survives_the_leader_and_the_followers_disk() {
     let (mut cluster, [leader, follower, other]) = apart(0, 60);
     cluster.judge.expects_damage = true;

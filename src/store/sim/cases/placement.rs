@@ -107,12 +107,26 @@ fn r92_a_rehearsal_keeps_the_lead_from_a_narrow_uplink() {
 fn r92_a_move_is_undone_if_a_later_load_overfills_the_uplink() {
     let (mut cluster, [leader, follower, _]) = office(10_000);
     assert_ne!(leader_after(&mut cluster, follower, 45), leader);
+    // The pause after the move ends.
+    cluster.run_for(seconds(310));
 
     // The backlog takes longer than an election timeout to reach the former leader.
     cluster.longest_wait(leader, || put_of(3_000), 8, 15);
     assert_eq!(cluster.leader(), Some(leader));
     assert_eq!([UNDONE, "requests timed out"].map(|name| cluster.counted(name)), [1, 0]);
     assert!(cluster.longest_wait(leader, || put_of(3_000), 8, 3) < 200);
+}
+
+#[test]
+fn r92_a_member_with_few_clients_and_a_worse_link_undoes_no_move() {
+    let (mut cluster, [leader, follower, _]) = office(u64::MAX);
+    cluster.offer(leader, get, 1, seconds(70));
+    cluster.longest_wait(follower, put, 10, 45);
+    assert_eq!(cluster.counted(MOVES), 1);
+
+    cluster.hosts[leader].distance = Micros::from_millis(150);
+    cluster.longest_wait(follower, put, 10, 25);
+    assert_eq!(cluster.counted(UNDONE), 0);
 }
 
 #[test]

@@ -4,11 +4,12 @@
 //! voter times its links once, and reports them with the requests of its `clients`. From those
 //! reports, `latency` estimates what each client would wait under each leader, and the leader's
 //! `search` compares several surveys. Each member's [`Placement`] remembers what must outlast a
-//! leader.
+//! leader. After a move, the `shares` of the load decide whose objection counts.
 
 mod clients;
 mod latency;
 mod search;
+mod shares;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use laconic_raft::{Member, MemberSet, Micros, Term};
 pub use clients::{Clients, RequestKind, Verdict};
 pub use latency::{Protocol, commit_time, is_worth_announcing};
 pub use search::{MAX_PADDING, Search, Step};
+pub use shares::Shares;
 
 use crate::frame::Succession;
 
@@ -129,9 +131,9 @@ impl Placement {
         }
     }
 
-    /// The move that has made `leader` the leader, as long as the clients may have it undone.
-    pub fn move_on_trial(&self, now: Micros, leader: Member) -> Option<Move> {
-        self.last_move.filter(|it| it.to == leader && self.is_paused(now))
+    /// The move that has made `leader` the leader, if any. The clients may have it undone.
+    pub fn move_on_trial(&self, leader: Member) -> Option<Move> {
+        self.last_move.filter(|it| it.to == leader)
     }
 
     /// The last move is being undone.

@@ -8,7 +8,7 @@ use super::early_commits::Announcements;
 use super::lease_timers::LeaseTimers;
 use super::notices::Notices;
 use super::proposals::Proposals;
-use crate::control::{Search, Spares, Steering};
+use crate::control::{Search, Shares, Spares, Steering};
 use crate::frame::Succession;
 use crate::state::RANKS;
 
@@ -35,6 +35,7 @@ pub struct Leadership {
     pub announcements: Announcements,
     pub spares: Spares,
     pub search: Search,
+    pub shares: Shares,
     /// The usual time of each follower's syncs; `None` unless it is an upgraded and sound voter.
     pub syncs: [Option<Micros>; RANKS],
     pub handover: Option<Handover>,

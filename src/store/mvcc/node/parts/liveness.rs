@@ -29,6 +29,10 @@ impl Liveness {
         }
     }
 
+    pub const fn refusing(&self) -> MemberSet {
+        self.refusing
+    }
+
     pub fn has_ended(&self, member: Member) -> bool {
         self.refusing.contains(member) && !self.sending.contains(member)
     }

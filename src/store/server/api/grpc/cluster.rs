@@ -1,6 +1,7 @@
 //! The Cluster service.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use laconic_common::Url;
 use laconic_common::url::sorted;
@@ -14,6 +15,9 @@ use super::access;
 use crate::api::context::Api;
 use crate::member::identity::random;
 use crate::telemetry::metrics::SERIES;
+
+/// Probes list the members with a timeout of a second, also at a member that is cut off.
+const LIST_CATCH_UP: Duration = Duration::from_millis(300);
 
 /// Each handshake between members carries a member's URLs, so they are limited to this size.
 const MAX_URL_BYTES: usize = 4 << 10;
@@ -81,7 +85,7 @@ pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersRe
     } else {
         // Scripts list the members right after a change, and a follower outside the quorum gets
         // that entry late (rule R83).
-        api.node.catch_up_if_behind().await;
+        let _ = tokio::time::timeout(LIST_CATCH_UP, api.node.catch_up_if_behind()).await;
     }
     Ok(members(&api))
 }

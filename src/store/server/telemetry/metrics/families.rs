@@ -41,7 +41,7 @@ families! {
     LAST_BACKUP: Gauge "laconic_last_backup_timestamp_seconds" ["seconds"] {}
         InProcess &[], "When this member last sent a whole backup; 0 if it remembers none.";
     PLACEMENTS: Counter "laconic_leader_placements_total" [""] {}
-        InProcess &[], "Transfers that this leader has begun for faster commits.";
+        InProcess &[], "Transfers that this leader has begun for faster requests.";
     LIMIT_MAX_BYTES: Gauge "laconic_limit_max_bytes" ["bytes"] {"prefix"}
         InProcess &[], "What a limited prefix may hold, or 0.";
     LIMIT_MAX_WRITES: Gauge "laconic_limit_max_writes_per_second" [""] {"prefix"}

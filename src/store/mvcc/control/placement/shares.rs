@@ -1,0 +1,34 @@
+//! How much of a leader's recent load comes from the clients of each member.
+
+use laconic_raft::{Member, Micros};
+
+use crate::state::RANKS;
+
+const WINDOW: Micros = Micros::from_seconds(2);
+/// A request weighs as much as this many bytes of a write.
+const REQUEST_BYTES: u64 = 1_000;
+
+/// The weight of each member's requests in the last two windows that had any.
+#[derive(Debug, Default)]
+pub struct Shares {
+    present: [u64; RANKS],
+    previous: [u64; RANKS],
+    window_ends: Micros,
+}
+
+impl Shares {
+    /// A request has arrived from `member`, and writes this many `bytes`.
+    pub fn on_request(&mut self, now: Micros, member: Member, bytes: usize) {
+        if now >= self.window_ends {
+            self.previous = std::mem::take(&mut self.present);
+            self.window_ends = now + WINDOW;
+        }
+        self.present[member.rank()] += REQUEST_BYTES + bytes as u64;
+    }
+
+    /// Whether the clients of `member` cause at least a quarter of the load.
+    pub fn is_major(&self, member: Member) -> bool {
+        let all: u64 = self.present.iter().chain(&self.previous).sum();
+        4 * (self.present[member.rank()] + self.previous[member.rank()]) >= all
+    }
+}
