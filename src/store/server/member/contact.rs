@@ -61,7 +61,7 @@ pub struct Contact {
     /// The last time at which messages passed in both directions, as far as is known.
     good_at: Micros,
     checked_at: Micros,
-    /// The last time at which a majority refused its calls.
+    /// When a majority has last begun to refuse its calls.
     refused_at: Micros,
     /// The term of the last leader that it has had.
     led_in: Term,
@@ -141,18 +141,23 @@ impl Contact {
             return Standing::LastSurvivor;
         }
 
-        // A majority that refuses is probably restarting, and no other member could serve either.
-        if !self.is_overdue && node.is_refused_by_majority() {
-            self.refused_at = now;
-        }
-        let was_refused = self.refused_at > self.good_at;
-        let patience = if was_refused { node.request_timeout() } else { Micros(0) };
-        self.is_overdue = !leads && now.since(self.good_at) >= limit(node).max(patience);
+        let is_late = !leads && now.since(self.good_at) >= limit(node);
+        self.is_overdue = !self.awaits_restart(now, node) && is_late;
         if self.is_overdue || node.is_left_behind() {
             Standing::CannotServe
         } else {
             Standing::InContact
         }
+    }
+
+    /// Whether a majority has recently begun to refuse this member's calls. Those members are
+    /// probably restarting, and no other member could serve the clients either.
+    fn awaits_restart(&mut self, now: Micros, node: &Node) -> bool {
+        let is_new_outage = self.refused_at <= self.good_at && !self.is_overdue;
+        if is_new_outage && node.is_refused_by_majority() {
+            self.refused_at = now;
+        }
+        self.refused_at > self.good_at && now.since(self.refused_at) < node.request_timeout()
     }
 
     /// The leader of `node`, unless the last update has found that it does not answer.

@@ -198,6 +198,12 @@ impl Environment {
         self.paths.iter().map(round_trip).max().unwrap_or_default()
     }
 
+    /// How long the narrowest link needs for what the clients send in this `span`.
+    pub fn time_on_narrowest_link(&self, span: Micros) -> Micros {
+        let narrowest = self.paths.values().map(|path| path.bytes_per_second).min();
+        Micros(span.0 * traffic(self.clients.iter()) / narrowest.unwrap_or(u64::MAX))
+    }
+
     /// Whether the incident keeps the cluster from committing for as long as it lasts.
     pub fn stalls_all_followers(&self) -> bool {
         matches!(&self.incident, Incident::StalledDisks(hosts, _) if hosts.len() > 1)

@@ -13,6 +13,8 @@ const PROMPT_SLACK: Micros = Micros::from_millis(3);
 const BUDGET_WAIT: Micros = Micros::from_millis(50);
 /// A move of the lead stands if clients wait at most a quarter longer, and this much more.
 const TRIAL_SLACK: Micros = Micros::from_millis(5);
+/// A rehearsal has the writes of this time, and of four round trips.
+const REHEARSED_TIME: Micros = Micros::from_millis(100);
 
 /// Something that Laconic does, and plain Raft does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +118,10 @@ impl Optimisation {
             (Optimisation::Budget, P99(_) | Outage(_)) => second_attempt,
 
             (Optimisation::Placement, Median(..)) => value / 4 + TRIAL_SLACK.0,
-            (Optimisation::Placement, P99(_)) => 4 * slowest_answer,
+            (Optimisation::Placement, P99(_)) => {
+                let rehearsed = Micros(REHEARSED_TIME.0 + 4 * slowest_answer);
+                4 * slowest_answer + environment.time_on_narrowest_link(rehearsed).0
+            }
 
             (Optimisation::EarlyAnswer, Outage(Read) | FailedInIncident(Read))
                 if environment.stalls_all_followers() =>
