@@ -128,7 +128,7 @@ impl Optimisation {
             {
                 u64::MAX
             }
-            (Optimisation::EarlyAnswer, Median(_, Read)) => sync,
+            (Optimisation::EarlyAnswer, Median(..)) => sync,
             (Optimisation::EarlyAnswer, P99(Read) | Outage(Read)) => second_attempt,
             (Optimisation::EarlyAnswer, P99(Write) | Outage(Write)) => Node::LONGEST_NOTICE_DELAY.0,
             _ => 0,
