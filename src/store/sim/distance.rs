@@ -169,14 +169,21 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
     let mut random = RandomStream::new(seed, "distance", 0);
     // Tests keep seeds that have found a fault in the first two traps, so those seeds must keep
     // their traps.
-    let (trap, reads): (fn(&mut Cluster, Hosts), Reads) = match seed / EVERY % 6 {
-        0 | 3 => (forgotten_write, Reads::Confirm),
-        1 | 4 => (abandoned_entries, Reads::Confirm),
-        2 => (missed_entries, Reads::Confirm),
-        _ => (refusal_under_a_lease, Reads::Lease),
-    };
     let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);
-    settings.tuning.reads = reads;
+    settings.tuning.reads = Reads::Confirm;
+    let trap: fn(&mut Cluster, Hosts) = match seed / EVERY % 6 {
+        0 | 3 => forgotten_write,
+        1 | 4 => {
+            // With a third copy, the next leader would have the entries.
+            settings.goals.budget.messages_per_second = Some(1);
+            abandoned_entries
+        }
+        2 => missed_entries,
+        _ => {
+            settings.tuning.reads = Reads::Lease;
+            refusal_under_a_lease
+        }
+    };
     settings.request_timeout = OUTAGE;
 
     let old = std::mem::replace(cluster, Cluster::new(seed, Setup::calm(3, settings)));
