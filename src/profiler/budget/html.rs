@@ -12,7 +12,7 @@ use super::document::{
     cost, floor_means, is_simulated_here, judged, knobs, next_step, opening, partial, parts, spent,
     title, verdict,
 };
-use super::page::{elements, escaped};
+use super::page::{elements, escaped, text};
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
 
 pub use super::document::problems;
@@ -222,12 +222,6 @@ fn first_screen(more: &Additions) -> String {
     let titled = |it: &Chart| format!("<div>{}{}</div>\n", text("h3", &it.title), it.html());
     let charts = String::from_iter(more.charts.iter().map(titled));
     format!("{}<div class=\"two\">\n{charts}</div>\n", elements(&more.first))
-}
-
-/// An element, given with its attributes, around a text.
-fn text(element: &str, text: &str) -> String {
-    let name = element.split(' ').next().unwrap_or_default();
-    format!("<{element}>{}</{name}>", escaped(text))
 }
 
 fn with_tooltip(words: &str, tooltip: &str) -> String {

@@ -26,8 +26,8 @@
 //!   election; `excerpt`: which messages of a long run are drawn;
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
 //! - `document`, `advice`, `tables`, `terms`: a report as headings, sentences and tables;
-//!   [`brief`]: its short form; `markdown`, `html`, `charts`: that document in each format; `page`:
-//!   any other document with charts as a page.
+//!   [`brief`]: its short form; `markdown`, `html`, `charts`: that document in each format;
+//!   [`first_screen`]: the top of a page; `page`: any other document with charts as a page.
 //!
 //! Design §3 and §6 say what messages and floors are, and what they assume.
 //!
@@ -47,6 +47,7 @@ mod excerpt;
 pub mod external;
 mod figures;
 mod findings;
+pub mod first_screen;
 mod foreign;
 mod heartbeat_model;
 pub mod html;
@@ -71,7 +72,7 @@ pub mod terms;
 pub use analysis::Analysis;
 pub use charts::{
     Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
-    names as chart_names, scale, spreads,
+    names as chart_names, scale, spreads, waterfall,
 };
 pub use diff::{Difference, diff};
 pub use document::{document, summary};
@@ -79,6 +80,6 @@ pub use html::{html, html_of_difference};
 pub use knobs::written;
 pub use knobs::{apply, turn};
 pub use markdown::markdown;
-pub use page::{elements, escaped, page};
+pub use page::{elements, escaped, page, page_with_first_screen};
 pub use phases::Phases;
 pub use report::BudgetReport;

@@ -4,6 +4,7 @@
 use laconic_util::blocks::{Block, Table};
 
 use super::charts::{self, Chart};
+use super::first_screen::FirstScreen;
 
 const STYLE: &str = include_str!("assets/page.css");
 
@@ -23,6 +24,20 @@ const HEAD: &str = "<!doctype html>
 
 /// One HTML file with these charts first and these blocks below them.
 pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
+    page_below(title, "", charts, blocks)
+}
+
+/// Like [`page`], but the page begins with `first`.
+pub fn page_with_first_screen(
+    title: &str,
+    first: &FirstScreen,
+    charts: &[Chart],
+    blocks: &[Block],
+) -> String {
+    page_below(title, &first.html(), charts, blocks)
+}
+
+fn page_below(title: &str, top: &str, charts: &[Chart], blocks: &[Block]) -> String {
     let colours = charts::colours();
     let heading = escaped(title);
     let charts: String = charts.iter().map(section_of_chart).collect();
@@ -32,12 +47,31 @@ pub fn page(title: &str, charts: &[Chart], blocks: &[Block]) -> String {
     let style = [colours.as_str(), STYLE, charts::STYLE].concat();
     HEAD.replace("{{title}}", &heading).replace("{{style}}", &style)
         + &format!("<header><div><h1>{heading}</h1></div></header>\n")
-        + &format!("<main>\n{charts}{blocks}</main>\n</body>\n</html>\n")
+        + &format!("<main>\n{top}{charts}{blocks}</main>\n</body>\n</html>\n")
 }
 
 /// `text` with what HTML would read as marks written as entities.
 pub fn escaped(text: &str) -> String {
     svg::node::Text::new(text).to_string()
+}
+
+/// An element, given with its attributes, around a text.
+pub(crate) fn text(element: &str, text: &str) -> String {
+    let name = element.split(' ').next().unwrap_or_default();
+    format!("<{element}>{}</{name}>", escaped(text))
+}
+
+/// `html` with each pair of backticks as an element `code`.
+pub(crate) fn with_code(html: &str) -> String {
+    let mut shown = String::new();
+    let mut rest = html;
+    while let Some((before, from_code)) = rest.split_once('`')
+        && let Some((code, after)) = from_code.split_once('`')
+    {
+        shown += &format!("{before}<code>{code}</code>");
+        rest = after;
+    }
+    shown + rest
 }
 
 /// The blocks as elements, one after the other.

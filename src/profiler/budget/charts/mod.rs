@@ -13,6 +13,7 @@ pub mod scale;
 mod seconds;
 mod spreads;
 mod stages;
+pub mod waterfall;
 
 pub use bars::bar_chart;
 pub use drawing::{Chart, STYLE};

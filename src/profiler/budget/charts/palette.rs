@@ -5,7 +5,7 @@ use laconic_util::words::spaced;
 
 use super::super::report::BudgetReport;
 /// Name, light colour, dark colour.
-const PALETTE: [(&str, &str, &str); 31] = [
+const PALETTE: [(&str, &str, &str); 32] = [
     ("page", "#f6f7f9", "#101317"),
     ("surface", "#ffffff", "#181c22"),
     ("soft", "#eef1f5", "#222831"),
@@ -15,6 +15,7 @@ const PALETTE: [(&str, &str, &str); 31] = [
     ("accent", "#0b62a8", "#63b0f0"),
     ("on-accent", "#ffffff", "#0d1115"),
     ("good", "#1a7444", "#63c78d"),
+    ("fair", "#9a5b00", "#f0b429"),
     ("bad", "#b3261e", "#ff8b7f"),
     // Causes: each has one colour in every chart.
     ("replicate", "#0072b2", "#3f9fe0"),
@@ -41,6 +42,11 @@ const PALETTE: [(&str, &str, &str); 31] = [
     ("reference", "#8a919c", "#88919d"),
     ("cut", "#f6dcc7", "#4a3220"),
 ];
+
+/// Whether a colour has this name.
+pub fn has(name: &str) -> bool {
+    PALETTE.iter().any(|(known, ..)| *known == name)
+}
 
 /// The variables and rules of a page, whose theme may change.
 pub fn of_page() -> String {
