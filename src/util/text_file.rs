@@ -9,7 +9,7 @@ use std::string::FromUtf8Error;
 
 use serde_json::error::Category;
 
-pub use stream::{Stream, open, open_text, read_line};
+pub use stream::{Stream, is_tar, open, open_text, read_line};
 
 /// How much is read of a pipe or a device, in MB: some devices have no end. A regular file is read
 /// as a whole.

@@ -37,6 +37,12 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
+/// Whether the entry `name` of an archive has only what macOS notes about another file or a folder.
+pub fn is_added_by_macos(name: &[u8]) -> bool {
+    let file = name.rsplit(|byte| *byte == b'/').next().unwrap_or(name);
+    name.starts_with(b"__MACOSX/") || file.starts_with(b"._") || file == b".DS_Store"
+}
+
 fn other_format(start: &[u8]) -> Option<&'static str> {
     let has = |at: usize, magic| start.get(at..).is_some_and(|rest| rest.starts_with(magic));
     OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
@@ -112,8 +118,7 @@ impl Source<'_> {
         let mut files = Vec::new();
         for place in 0..archive.len() {
             let entry = archive.by_index_raw(place).map_err(|error| self.cannot_unpack(error))?;
-            // macOS adds a file with the attributes of each.
-            if entry.is_file() && !entry.name_raw().starts_with(b"__MACOSX/") {
+            if entry.is_file() && !is_added_by_macos(entry.name_raw()) {
                 files.push(place);
             }
         }

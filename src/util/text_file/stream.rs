@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::ops::Range;
 use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
@@ -10,11 +11,18 @@ use flate2::bufread::MultiGzDecoder;
 pub type Stream = Box<dyn BufRead + Send>;
 
 const ROOM: usize = 1 << 18;
+/// Where a tar has its mark.
+const TAR_MARK: Range<usize> = 257..262;
 
-/// Returns up to three leading bytes of `input`, and the whole stream.
-fn peek(mut input: Stream) -> io::Result<(Vec<u8>, Stream)> {
-    let mut first = Vec::with_capacity(3);
-    input.by_ref().take(3).read_to_end(&mut first)?;
+/// Whether a file with this `start` is a tar.
+pub fn is_tar(start: &[u8]) -> bool {
+    start.get(TAR_MARK) == Some(b"ustar")
+}
+
+/// Returns up to `count` leading bytes of `input`, and the whole stream.
+fn peek(mut input: Stream, count: usize) -> io::Result<(Vec<u8>, Stream)> {
+    let mut first = Vec::with_capacity(count);
+    input.by_ref().take(count as u64).read_to_end(&mut first)?;
     let all = BufReader::with_capacity(ROOM, Cursor::new(first.clone()).chain(input));
     Ok((first, Box::new(all)))
 }
@@ -29,7 +37,7 @@ pub fn open(path: &Path) -> io::Result<Stream> {
     } else {
         Box::new(BufReader::new(File::open(path)?))
     };
-    let (first, all) = peek(input)?;
+    let (first, all) = peek(input, 3)?;
     let is_packed = first.starts_with(&[0x1f, 0x8b]);
     let unpack = |all| Box::new(BufReader::with_capacity(ROOM, MultiGzDecoder::new(all)));
     Ok(if is_packed { unpack(all) } else { all })
@@ -40,7 +48,7 @@ pub fn open(path: &Path) -> io::Result<Stream> {
 /// # Errors
 /// If it cannot be read.
 pub fn open_text(path: &Path) -> io::Result<Stream> {
-    let (first, mut all) = peek(open(path)?)?;
+    let (first, mut all) = peek(open(path)?, 3)?;
     let unit = match first[..] {
         [0xef, 0xbb, 0xbf] => {
             all.read_exact(&mut [0; 3])?;
@@ -50,6 +58,12 @@ pub fn open_text(path: &Path) -> io::Result<Stream> {
         [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
         _ => return Ok(all),
     };
+
+    // A tar whose first name has one character begins like UTF-16.
+    let (start, all) = peek(all, TAR_MARK.end)?;
+    if is_tar(&start) {
+        return Ok(all);
+    }
     let text = Utf16 { input: all, unit, high: None, text: Cursor::default(), has_begun: false };
     Ok(Box::new(BufReader::with_capacity(ROOM, text)))
 }
@@ -146,7 +160,8 @@ mod tests {
             open_text(&path).unwrap().read_to_string(&mut read).unwrap();
             assert!(read == text, "{:?}", &bytes[..4]);
         }
-        for bytes in [&b""[..], b"a", b"ab"] {
+        let tar = [&b"."[..], &[0; 256], b"ustar"].concat();
+        for bytes in [&b""[..], b"a", b"ab", &tar] {
             std::fs::write(&path, bytes).unwrap();
             let mut read = Vec::new();
             open_text(&path).unwrap().read_to_end(&mut read).unwrap();

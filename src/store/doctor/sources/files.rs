@@ -6,8 +6,9 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
+use laconic_common::unpacking::is_added_by_macos;
 use laconic_mvcc::etcd_file::is_database;
-use laconic_util::text_file::{Stream, open_text, printable};
+use laconic_util::text_file::{Stream, is_tar, open_text, printable};
 use tempfile::NamedTempFile;
 use zip::ZipArchive;
 
@@ -55,7 +56,8 @@ pub fn is_zip_of_logs(path: &Path) -> bool {
     let file = path.is_file().then(|| File::open(path).ok()).flatten();
     let Some(mut archive) = file.and_then(|file| ZipArchive::new(file).ok()) else { return false };
     (0..archive.len()).any(|index| {
-        let start = archive.by_index(index).ok().and_then(|mut entry| start_of(&mut entry).ok());
+        let entry = archive.by_index(index).ok().filter(|it| !is_added_by_macos(it.name_raw()));
+        let start = entry.and_then(|mut entry| start_of(&mut entry).ok());
         start.is_some_and(|start| !start.is_empty() && !is_database(&start))
     })
 }
@@ -157,7 +159,11 @@ impl Search<'_> {
             [0xfd, b'7', b'z', ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [b'B', b'Z', b'h', ..] => {
                 Err(io::Error::other("only gzip, tar and zip are read, so unpack it first"))
             }
-            _ if start.get(257..262) == Some(b"ustar") => self.tar(path, &mut all, layers),
+            _ if is_tar(&start) => self.tar(path, &mut all, layers),
+            _ if is_database(&start) => {
+                let unpack = if layers > 0 { "unpack it and " } else { "" };
+                Err(io::Error::other(format!("it is a snapshot, so {unpack}give its own path")))
+            }
             _ if is_binary && !is_given => Ok(()),
             _ => (self.visit)(Text { path, is_given, content: &mut BufReader::new(all) }),
         }
