@@ -63,14 +63,21 @@ def replace(member: Member, others: list[Member], trouble: str) -> None:
     member.start()
     member.process.wait()
     operator = operator_at(*leader_first(others))
-    *_, check, keep, remove, add, start, otherwise = steps_for(trouble, member.process.path)
-    assert otherwise.startswith("Only without a healthy majority")
+    steps = steps_for(trouble, member.process.path)
+    # A removed member has no step that removes it, and none for a lost majority.
+    if trouble == "member_removed":
+        *_, check, keep, add, start = steps
+        remove = ""
+    else:
+        *_, check, keep, remove, add, start, otherwise = steps
+        assert otherwise.startswith("Only without a healthy majority")
 
     operator.follow(check)
     if member.files.exists():
         operator.shell(quoted(keep, "mv")[0])
-    listing, removal = quoted(remove, "etcdctl")
-    if member.peer_url in operator.shell(listing):
+    if remove:
+        listing, removal = quoted(remove, "etcdctl")
+        assert member.peer_url in operator.shell(listing)
         change_members(operator, removal)
     printed = change_members(operator, quoted(add, "etcdctl")[0])
     (cluster,) = re.findall(r'ETCD_INITIAL_CLUSTER="(.*)"', printed)
@@ -110,7 +117,7 @@ def test_a_lost_majority(lab: Lab, version: Store) -> None:
     silent = run(LACONIC, "doctor", f"--endpoints={survivor.url}", status=4)
     assert "waiting for a majority" in silent
 
-    *_, copy, force, _ = steps_for("lost_majority", survivor.process.path)
+    *_, copy, force, _ = until(lambda: steps_for("lost_majority", survivor.process.path))
     stop(survivor)
     operator_at(survivor).shell(quoted(copy, "cp")[0])
     survivor.start(*quoted(force, "--"))

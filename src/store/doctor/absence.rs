@@ -5,7 +5,7 @@ use laconic_raft::Micros;
 use laconic_util::words::counted;
 
 use crate::advice::Advice;
-use crate::context::{Context, GAP, SECOND};
+use crate::context::{Context, GAP, MINUTE, SECOND};
 use crate::kind::Kind;
 use crate::phrases::{rejection, time};
 use crate::restarts::{self, advice_after, failed_start, last_words, stalemate};
@@ -270,6 +270,9 @@ fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
+    if context.is_learner(rank) {
+        suspect.add("It is a learner, so the majority does not need it.");
+    }
     if last_words(context, rank).is_some_and(|(at, _)| at < silence.period.until) {
         add_why(context, &mut suspect, None);
     } else if context.evidence.member(rank).is_some() {
@@ -285,7 +288,7 @@ fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
         )
         .into();
         // In the log of another member, an orderly restart of etcd looks like this.
-        let is_back = silence.period.length() < GAP && !silence.period.overlaps(context.end());
+        let is_back = silence.period.length() < MINUTE && !silence.period.overlaps(context.end());
         suspect.is_normal = context.etcd().is_some() && is_back && silence.link.timeouts == 0;
         if context.etcd().is_some() && !silence.link.error.is_empty() {
             suspect.add(&format!("Calls to it ended with: {}.", silence.link.error));

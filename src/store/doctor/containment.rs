@@ -1,10 +1,10 @@
 //! Finds the `laconic limit` that would contain a writer, and spare all others. It also
-//! knows what the present limits let through.
+//! knows what the present limits stop.
 
-use laconic_history::counts::{Tally, bytes_of, part};
+use laconic_history::counts::{bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
 use laconic_history::{Operation, PrefixLimit, Slice, Stock, Use};
-use laconic_util::words::size;
+use laconic_util::words::{percent, size};
 
 use crate::advice::quoted;
 use crate::context::Context;
@@ -14,11 +14,8 @@ use crate::trend::Growth;
 
 /// A prefix may take this part of the room that the others leave. There may be several culprits.
 const SHARE_OF_ROOM: Percent = Percent(25);
-/// A key with this part of its prefix's writes is limited instead of that prefix.
-const MAIN_KEY: Percent = Percent(90);
-/// A full prefix accepts four updates of each key, and each update may enlarge the key by a
-/// quarter. So the grace can add about this multiple of the live data.
-const GRACE_FACTOR: u64 = 7;
+/// This part of some writes stands for all of them.
+const NEARLY_ALL: Percent = Percent(90);
 
 /// What a writer writes to.
 pub enum Target<'a> {
@@ -34,7 +31,7 @@ impl<'a> Target<'a> {
         let Target::Prefix(prefix) = self else { return self };
         let under = |rows: &'a [Use]| rows.iter().filter(move |row| row.what.starts_with(prefix));
         let written = under(&sum.sources).map(|row| row.tally.bytes_written).sum();
-        let is_main = |key: &&Use| MAIN_KEY.is_reached(key.tally.bytes_written, written);
+        let is_main = |key: &&Use| NEARLY_ALL.is_reached(key.tally.bytes_written, written);
         under(&sum.keys).find(is_main).map_or(self, |key| Target::Key(&key.what))
     }
 }
@@ -74,16 +71,14 @@ fn room(context: &Context, prefix: &str) -> Option<u64> {
     Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
 }
 
-/// Estimates the most that the grace of `prefix` can add. All live keys count, because a writer
-/// that has only created keys so far may be in its first round of rewriting them.
-fn largest_grace(context: &Context, prefix: &str, sum: &Slice) -> u64 {
-    let (live, _) = stored(context, prefix);
-
-    // A single key can be much smaller than the prefix that contains the key.
-    let key = sum.keys.iter().find(|row| row.what == prefix);
-    let mean_put = key.and_then(|row| row.tally.bytes_written.checked_div(row.tally.commits));
-    let limited = mean_put.map_or(live, |put| put.min(live));
-    limited.saturating_mul(GRACE_FACTOR)
+/// The part of the written bytes in `sum` whose keys begin with `prefix`.
+fn share_under(sum: &Slice, prefix: &str) -> f64 {
+    let written = |rows: &[Use]| -> u64 {
+        let own = rows.iter().filter(|row| row.what.starts_with(prefix));
+        own.map(|row| row.tally.bytes_written).sum()
+    };
+    // The sources have only prefixes, and the keys only the busiest.
+    part(written(&sum.sources).max(written(&sum.keys)), sum.total.bytes_written).min(1.0)
 }
 
 fn round_size(bytes: u64) -> String {
@@ -111,10 +106,8 @@ pub fn command(
         return None;
     }
 
-    let room = room(context, prefix)?;
-    let allowance = SHARE_OF_ROOM.of(room);
-    let grace = largest_grace(context, prefix, sum);
-    let excessive_grace = (grace > room - allowance).then_some(grace);
+    let allowance = SHARE_OF_ROOM.of(room(context, prefix)?);
+    let share = share_under(sum, prefix);
 
     let mut flags = vec![format!("--bytes={}", round_size(allowance))];
     flags.extend(rate);
@@ -127,22 +120,17 @@ pub fn command(
     } else {
         words.extend([prefix].into_iter().chain(flags));
     }
-    Some(Containment { words, excessive_grace })
+    Some(Containment { words, share })
 }
 
 /// The step of the advice that sets this limit.
-pub fn step(Containment { words, excessive_grace }: &Containment) -> String {
+pub fn step(Containment { words, share }: &Containment) -> String {
     let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
-    let step = format!(
-        "Until that writer is corrected, contain it with `{command}`. Puts beyond that limit and \
-         its grace fail. Other keys stay unlimited."
-    );
-
-    let Some(grace) = excessive_grace.map(size) else { return step };
     format!(
-        "{step} The grace allows a few more updates of each key, which could add {grace} and fill \
-         the quota. So if that writer updates existing keys, stop the writer or raise the quota by \
-         that much."
+        "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
+         bytes that were written. It does not stop puts to other keys, or the four further updates \
+         that its grace allows for each key.",
+        percent(*share),
     )
 }
 
@@ -150,53 +138,52 @@ fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
     context.evidence.authority().map_or(&[], |member| &member.prefix_limits)
 }
 
+/// The limits that have bytes left, but fewer than the store has `room`. One without any left lets
+/// only its grace through, and nothing says how much that will be.
+fn holding<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
+    let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
+    limits(context).iter().filter(holds)
+}
+
 /// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
 pub fn drop_contained(context: &Context, sum: &mut Slice, room: u64) {
-    let holds = |it: &&PrefixLimit| (1..it.bytes.saturating_add(room)).contains(&it.max_bytes);
-    for limit in limits(context).iter().filter(holds) {
+    for limit in holding(context, room) {
         sum.sources.retain(|row| !row.what.starts_with(&limit.prefix));
         sum.keys.retain(|row| !row.what.starts_with(&limit.prefix));
     }
 }
 
-/// In how many seconds the store's `growth` reaches the `quota`, if the limits let it get there.
-pub fn seconds_until_full(context: &Context, growth: &Growth, quota: u64) -> Option<f64> {
-    let all = limits(context);
-    let is_nested = |inner: &PrefixLimit| {
-        let contains = |it: &PrefixLimit| it != inner && inner.prefix.starts_with(&it.prefix);
-        all.iter().any(|outer| outer.max_bytes > 0 && contains(outer))
-    };
-    let mut outermost = all.iter().filter(|limit| !is_nested(limit)).peekable();
-    if outermost.peek().is_none() {
-        return growth.seconds_until(quota);
-    }
-    let sum = context.sum(growth.period);
-    // The first figure includes the limited prefixes, and the second is for when they are full.
-    let (mut first, mut later) = (*growth, *growth);
-    for limit in outermost {
-        let rows = || sum.sources.iter().filter(|row| row.what.starts_with(&limit.prefix));
-        let keys = sum.keys.iter().filter(|row| row.what.starts_with(&limit.prefix));
-        let mut tally = Tally::default();
-        if rows().next().is_some() {
-            rows().for_each(|row| tally.add(&row.tally));
-        } else {
-            keys.for_each(|row| tally.add(&row.tally));
-        }
-        let rate = growth.per_second * part(tally.bytes_written, sum.total.bytes_written).min(1.0);
-        let allowed = limit.max_writes_per_second as f64 * growth.period.seconds();
-        let passing = if allowed > 0.0 { (allowed / tally.commits as f64).min(1.0) } else { 1.0 };
-        first.per_second -= rate * (1.0 - passing);
-        if limit.max_bytes > 0 {
-            later.per_second -= rate;
-            later.value = later.value.saturating_add(limit.max_bytes.saturating_sub(limit.bytes));
-        } else {
-            later.per_second -= rate * (1.0 - passing);
-        }
-    }
-    let forecast = |it: Growth| Some(it).filter(|it| it.per_second > 0.0)?.seconds_until(quota);
-    if later.value >= quota {
-        forecast(first)
+/// A sentence on why a limit has not stopped the writes to `prefix`, if they have one.
+pub fn why_unstopped(context: &Context, prefix: &str) -> String {
+    let overlaps =
+        |it: &&PrefixLimit| prefix.starts_with(&it.prefix) || it.prefix.starts_with(prefix);
+    let Some(limit) = limits(context).iter().find(overlaps) else { return String::new() };
+
+    let PrefixLimit { prefix, bytes, max_bytes, .. } = limit;
+    let why = if *max_bytes == 0 {
+        "it has no --bytes".to_owned()
+    } else if bytes > max_bytes {
+        format!(
+            "that prefix holds {} instead of {}, as its grace can allow",
+            size(*bytes),
+            size(*max_bytes)
+        )
     } else {
-        Some(forecast(first)?.max(forecast(later)?))
+        format!("it allows {} there, and covers no other keys", size(*max_bytes))
+    };
+    format!("The limit on {prefix} has not kept the quota free: {why}.")
+}
+
+/// In how many seconds the store's `growth` reaches the `quota`. That cannot be told if a limit
+/// will stop nearly all of the writes before then.
+pub fn seconds_until_full(context: &Context, growth: &Growth, quota: u64) -> Option<f64> {
+    let mut limits = holding(context, quota.saturating_sub(growth.value)).peekable();
+    if limits.peek().is_some() {
+        let sum = context.sum(growth.period);
+        let contained: f64 = limits.map(|limit| share_under(&sum, &limit.prefix)).sum();
+        if contained >= NEARLY_ALL.0 as f64 / 100.0 {
+            return None;
+        }
     }
+    growth.seconds_until(quota)
 }

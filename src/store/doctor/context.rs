@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::Peer;
 use laconic_history::names::is_local_url;
-use laconic_history::{Ending, Etcd, Event, Evidence, Link, MemberHistory, Period, Slice};
+use laconic_history::{Ending, Etcd, Event, Evidence, Link, MemberHistory, Period, Slice, Stock};
 use laconic_raft::Micros;
 
 use crate::advice::quoted;
@@ -71,6 +71,11 @@ impl<'a> Context<'a> {
         self.evidence.etcd.as_ref()
     }
 
+    /// Whether the cluster is etcd, and no running member was asked.
+    pub fn has_only_files(&self) -> bool {
+        self.etcd().is_some_and(|etcd| etcd.sampled.is_none())
+    }
+
     /// The words for this cluster's product. Advice for etcd must name nothing that it lacks.
     pub fn by_product<T>(&self, laconic: T, etcd: T) -> T {
         if self.etcd().is_some() { etcd } else { laconic }
@@ -109,6 +114,11 @@ impl<'a> Context<'a> {
     pub fn peers(&self) -> impl Iterator<Item = (u8, &'a Peer)> + use<'a> {
         let peers = self.evidence.authority().into_iter().flat_map(|it| &it.state.members);
         peers.map(|(rank, peer)| (*rank, peer))
+    }
+
+    /// Whether the member with this `rank` has no vote.
+    pub fn is_learner(&self, rank: u8) -> bool {
+        self.peers().any(|(it, peer)| it == rank && peer.is_learner)
     }
 
     pub fn name(&self, rank: u8) -> String {
@@ -221,6 +231,13 @@ impl<'a> Context<'a> {
     /// Whether a new member joined at about `time`. It replays the cluster's former members then.
     pub fn is_near_a_join(&self, time: Micros) -> bool {
         self.joined_at.values().any(|joined| time + TIME_TO_JOIN > *joined && time < *joined + GAP)
+    }
+
+    /// The largest quota that a member had at the end of the period; 0 if none is known.
+    pub fn largest_quota(&self) -> u64 {
+        let slices = self.members().filter_map(|member| self.so_far(member).last());
+        let levels = slices.filter_map(|slice| slice.levels.get(&Stock::Quota));
+        levels.map(|level| level.limit).max().unwrap_or(0)
     }
 
     /// How many members the cluster can do without.

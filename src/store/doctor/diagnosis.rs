@@ -17,8 +17,8 @@ use crate::trouble::Trouble;
 use crate::verdict::Verdict;
 use crate::{
     absence, blame, bursts, client_links, disks, effects, etcd, groups, links, load, locks, losses,
-    outages, piles, processor, refusals, settings, silence, space, splits, stalls, triggers,
-    watches,
+    outages, own_settings, piles, processor, refusals, settings, silence, space, splits, stalls,
+    triggers, watches,
 };
 
 /// What is wrong with a cluster in a period.
@@ -76,6 +76,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     space::add_suspects(context, &mut suspects);
     // The finders look a little beyond the period, and that must explain nothing within it.
     suspects.retain(|suspect| suspect.was_seen_in(context.period));
+    own_settings::excuse_learners(context, &mut suspects);
     // A split replaces the members that seem missing, before they absorb any effect.
     splits::add_suspects(context, &mut suspects);
     effects::fold(context, &mut suspects);
@@ -105,6 +106,9 @@ fn troubles(context: &Context, expected: &[Expected]) -> Vec<Trouble> {
         groups.extend(groups::groups(context, rest, Vec::new(), expected));
         groups = groups::merge_recurrences(context, groups);
     }
+
+    let notes = own_settings::blame(context, &mut groups);
+    groups.extend(groups::groups(context, notes, Vec::new(), expected));
 
     let mut troubles = Vec::from_iter(groups.iter().map(|group| Trouble::of(context, group)));
     for trouble in &mut troubles {

@@ -177,6 +177,10 @@ pub enum Kind {
     CertificateExpired,
     /// The failover goal cannot be met
     ImpossibleGoal,
+    /// The members' settings differ
+    UnequalSettings,
+    /// The batch wait delays writes
+    LongBatchWait,
     /// A clock is off
     ClockSkew,
     /// Requests are too large

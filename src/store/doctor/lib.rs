@@ -12,9 +12,9 @@
 //! 4. `effects` folds the suspects that follow from others into those. `blame` follows each symptom
 //!    along the request's path, to a suspect that was there at the time and is large enough.
 //!    `refusals` takes the errors that name their own cause. What is left is unexplained.
-//! 5. `groups` puts the suspects of one cause together, and each group becomes a `trouble` of some
-//!    `kind`, with its `advice`. `triggers` adds who has set it off. The worst trouble decides
-//!    the `verdict`.
+//! 5. `groups` puts the suspects of one cause together, and `own_settings` takes the blame off a
+//!    client if a setting explains them. Each group becomes a `trouble` of some `kind`, with its
+//!    `advice`. `triggers` adds who has set it off. The worst trouble decides the `verdict`.
 //!
 //! `diagnosis` runs these steps. All of them read the evidence through a `context`, compare it with
 //! the `thresholds`, and ask the `past` what is normal. None reads a sentence. Beside them,
@@ -38,7 +38,6 @@ mod document;
 mod effects;
 mod etcd;
 mod expected;
-mod filling;
 mod folders;
 mod groups;
 mod kind;
@@ -47,6 +46,7 @@ mod load;
 mod locks;
 mod losses;
 mod outages;
+mod own_settings;
 mod past;
 mod phrases;
 mod piles;

@@ -80,7 +80,8 @@ fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
                           empty folder. Otherwise take it out of the clients' endpoints."
                 .into();
     }
-    if voters < MIN_VOTERS {
+    // A log may lack members, or end in the middle of a replacement.
+    if voters < MIN_VOTERS && !context.has_only_files() {
         let left = counted(voters as u64, "voting member is", "voting members are");
         suspect.add(&format!("{left} left, so the cluster survives no failure."));
     } else {

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::Period;
+use laconic_history::{Etcd, Period, Slice};
 use laconic_util::words::counted;
 
-use crate::absence::rejection_of;
+use crate::absence::{rejection_of, was_running};
 use crate::advice::Advice;
-use crate::context::{Context, SECOND};
+use crate::context::{Context, GAP, SECOND};
 use crate::etcd::procedures::Procedure;
 use crate::kind::Kind;
 use crate::phrases::{list, time};
@@ -93,6 +93,32 @@ fn current(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
     Some(suspect)
 }
 
+/// Whether nothing was committed while the members with the ranks `down` seemed to be away. Logs
+/// can lack members, their removals and their returns, so there a count of absences is no proof.
+fn is_proven(context: &Context, suspects: &[Suspect], period: Period, down: &BTreeSet<u8>) -> bool {
+    let is_logged = |etcd: &&Etcd| etcd.sampled.is_none_or(|sampled| !sampled.overlaps(period));
+    let Some(etcd) = context.etcd().filter(is_logged) else { return true };
+
+    let others = context.peers().map(|(rank, _)| rank).filter(|rank| !down.contains(rank));
+    let witnesses = Vec::from_iter(others.filter(|rank| !context.during(*rank, period).is_empty()));
+    let has_failed = |rank: &u8| {
+        let own = |it: &Suspect| it.resource == Resource::Process(*rank) && it.was_seen_in(period);
+        suspects.iter().any(|it| it.kind == Kind::Crash && own(it))
+    };
+    // A witness that stops too, or whose log ends soon, may have seen a planned shutdown.
+    let is_cut_short = period.overlaps(context.end()) && period.length() < GAP;
+    let had_no_leader = |rank: &u8| {
+        let sum = Slice::sum(context.during(*rank, period));
+        sum.standing.leaderless_us > 0 && was_running(context, *rank, period) && !is_cut_short
+    };
+
+    let is_shown = match witnesses[..] {
+        [] => down.iter().all(has_failed),
+        _ => witnesses.iter().all(had_no_leader),
+    };
+    etcd.are_members_known && is_shown
+}
+
 /// The times in which so many members were down at once that the others had no majority.
 fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     let is_voter = |rank: u8| context.peers().any(|(it, peer)| it == rank && !peer.is_learner);
@@ -116,7 +142,9 @@ fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         // Logs can end in the middle of an outage, and then no running member shows it.
         let is_logged = context.etcd().is_some() && !context.is_now();
         let counts = (is_over || is_logged) && period.overlaps(context.period);
-        (ranks.len() > context.spare_voters().max(1) && counts).then_some((period, ranks))
+        let is_majority = ranks.len() > context.spare_voters().max(1);
+        let is_lost = is_majority && counts && is_proven(context, suspects, period, &ranks);
+        is_lost.then_some((period, ranks))
     });
     let (period, _) = outages.max_by_key(|(period, ranks)| (period.length(), ranks.len()))?;
     let down = absences.iter().filter(|(_, absence)| absence.overlaps(period));

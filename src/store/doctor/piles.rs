@@ -19,6 +19,10 @@ use crate::trend::{Growth, growth, time_above};
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
 /// A pile is of a usual height if it has had this part of it before.
 const USUAL_HEIGHT: Percent = Percent(67);
+/// gRPC's clients wait at most this long before they try again.
+const RETRY: Micros = Micros::from_seconds(120);
+/// A member needs fewer files than this for itself, besides a sixteenth of its limit.
+const OWN_FILES: u64 = 512;
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
 /// A pile grows if it gains this part of its height, or keeps gaining for a minute.
 const CLEAR_GROWTH: Percent = Percent(5);
@@ -258,6 +262,21 @@ impl Pile {
         words
     }
 
+    /// The most things that the clients of `member` can have wanted at once. A client that is
+    /// refused tries again within its longest backoff, so each has a refusal in a time of that
+    /// length.
+    fn demand(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> u64 {
+        let refusals = |slice: &Slice| -> u64 {
+            let errors = slice.errors.iter().filter(|it| self.errors.contains(&it.kind));
+            errors.map(|failures| failures.count).sum()
+        };
+        let ends = member.during(context.period).iter().filter(|slice| refusals(slice) > 0);
+        let windows =
+            ends.map(|last| Period::new(last.period.until.since(RETRY), last.period.until));
+        let refused = windows.map(|window| member.during(window).iter().map(refusals).sum()).max();
+        peak.level.limit.max(peak.level.peak) + refused.unwrap_or(0)
+    }
+
     fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
         let peak = self.peak(context, member)?;
         let (kind, advice) = if peak.is_spread { self.spread } else { (self.kind, self.advice) };
@@ -280,15 +299,21 @@ impl Pile {
         let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {
             return Some(suspect);
         };
+        suspect.limited_member = Some(member.state.rank);
+        let enough = 2 * self.demand(context, member, &peak);
         if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
             suspect
                 .add(&format!("That is because the process may open only {} files.", count(files)));
-            let doubled = 2 * files;
-            suspect.advice.then(format!(
-                "Raise the limit with LimitNOFILE={doubled} or `ulimit -n {doubled}`."
-            ));
-        } else {
-            suspect.advice.then(format!("`{flag}={}` doubles the limit.", 2 * peak.level.limit));
+            let files = (enough + OWN_FILES).max(2 * files).next_power_of_two();
+            suspect
+                .advice
+                .then(format!("Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."));
+        }
+        let is_flag_too_low = member.flags.get(flag).is_some_and(|limit| *limit < enough);
+        if is_flag_too_low || member.open_files.is_none() || self.stock != Stock::Connections {
+            suspect
+                .advice
+                .then(format!("`{flag}={enough}` allows twice the demand that was seen."));
         }
         Some(suspect)
     }
@@ -328,6 +353,7 @@ fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect>
     let who = &holders.first()?.who;
     let period = span(full.iter().map(|(period, _)| *period));
     let mut suspect = Suspect::warning(Kind::StreamsUsedUp, who.clone(), period);
+    suspect.limited_member = Some(member.state.rank);
     suspect.words = format!(
         "The watches and other open calls of {who} take all {} streams of its connection to {}. \
          Its further requests wait in the client, where no member sees them.",

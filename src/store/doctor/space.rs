@@ -36,7 +36,7 @@ fn times(context: &Context, shows: impl Fn(&Slice) -> bool) -> Option<Period> {
     // An alarm outlasts the log that has shown it last.
     let mut last_slices = context.members().filter_map(|member| member.slices.last());
     let ends_a_log = last_slices.any(|last| shows(last) && last.period.until == period.until);
-    let goes_on = ends_a_log && context.etcd().is_some_and(|etcd| etcd.sampled.is_none());
+    let goes_on = ends_a_log && context.has_only_files();
     Some(if goes_on { period.joined(context.end()) } else { period })
 }
 
@@ -120,8 +120,8 @@ fn no_space(context: &Context) -> Option<Suspect> {
         suspect.advice = format!("Run {DISARM}.").into();
         if member.compacts_within.is_some() && ROOMY_QUOTA.is_reached(quota.peak, quota.limit) {
             suspect.advice.then(
-                "The quota filled up despite the automatic compaction. Shorten the retention on \
-                 all members, or limit the busiest writers.",
+                "The quota filled up despite the automatic compaction. If old versions filled it, \
+                 shorten the retention on all members.",
             );
         }
     } else {
@@ -130,11 +130,6 @@ fn no_space(context: &Context) -> Option<Suspect> {
             0 => format!("The quota {state}."),
             limit => format!("The quota of {} {state}.", size(limit)),
         };
-        if let Some((_, other)) = quotas.iter().find(|(_, level)| level.limit > quota.limit) {
-            let name = member.state.name();
-            suspect
-                .add(&format!("That is the quota of {name}; others have {}.", size(other.limit)));
-        }
         add_holders(context, member, &mut suspect);
     }
     Some(suspect)
@@ -176,7 +171,10 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
         format!("The store has {} of its quota of {}.", percent(share), size(level.limit));
     if let Some((growth, seconds)) = forecast {
         let rate = byte_rate(growth.per_second as u64, 1.0);
-        suspect.add(&format!("It grows by {rate}, and is full in about {}.", about(seconds)));
+        suspect.add(&format!(
+            "It grows by {rate}, and at that rate is full in about {}.",
+            about(seconds)
+        ));
     }
     add_holders(context, member, &mut suspect);
     // A compaction may be on its way, and nothing shows yet how much that frees.
@@ -189,7 +187,10 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
         growth.period.seconds() < 2.0 * next_compaction && seconds > can_wait
     });
     let is_due = is_nearly_full || !is_premature;
-    let is_the_writer = |it: &&mut Suspect| is_writer(it, &suspect) && it.severity.is_some();
+    // If other members have a larger quota, that setting is at fault before any writer.
+    let is_common = level.limit >= context.largest_quota();
+    let is_the_writer =
+        |it: &&mut Suspect| is_common && is_writer(it, &suspect) && it.severity.is_some();
     if let Some((writer, (_, seconds))) = suspects.iter_mut().find(is_the_writer).zip(forecast) {
         writer.add(&format!("It fills the quota in about {}.", about(seconds)));
         if is_due {

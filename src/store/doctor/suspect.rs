@@ -77,8 +77,8 @@ impl Occurrence {
 pub struct Containment {
     /// The words of the command.
     pub words: Vec<String>,
-    /// The bytes that the limit's grace could add, if the quota has no room for them.
-    pub excessive_grace: Option<u64>,
+    /// The part of the written bytes that the limit covers.
+    pub share: f64,
 }
 
 /// Something that may have hurt clients.
@@ -91,6 +91,8 @@ pub struct Suspect {
     pub subject: String,
     /// The ranks of the members that it is about.
     pub members: Vec<u8>,
+    /// The rank of the member whose limit its culprit has reached, if there is one.
+    pub limited_member: Option<u8>,
     pub resource: Resource,
     /// In order, and never empty.
     pub occurrences: Vec<Occurrence>,
@@ -136,6 +138,7 @@ impl Suspect {
             culprit: culprit.into(),
             subject: String::new(),
             members: Vec::new(),
+            limited_member: None,
             resource: Resource::None,
             occurrences,
             words: String::new(),

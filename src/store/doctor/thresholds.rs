@@ -4,6 +4,7 @@ use std::fmt;
 
 use laconic_history::MemberHistory;
 use laconic_history::counts::part;
+use laconic_raft::Micros;
 
 /// A delay in hundredths of the latency goal. It is shown as it is under the default goal.
 #[derive(Clone, Copy)]
@@ -96,6 +97,11 @@ pub const STUCK_CONNECTIONS: u64 = 2;
 pub const CLIENT_LINK_LOSS: Percent = Percent(2);
 pub const CLIENT_LINK_SECONDS: f64 = 3.5;
 pub const IDLE_CUTS: usize = 3;
+
+// Settings
+
+/// From this wait on, a member raises its latency goal to allow for it.
+pub const LONG_BATCH_WAIT: Micros = Micros(MemberHistory::DEFAULT_LATENCY_GOAL.0 / 3);
 
 // Levels
 

@@ -133,8 +133,10 @@ impl Trouble {
             seen.partition(|period| period.overlaps(context.period));
         let seen = if within.is_empty() { outside } else { within };
         let lasts = if group.is_maintenance() { is_present } else { goes_on };
-        let is_ongoing = lasts(context, &seen);
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
+        // etcd logs only the worst moments of a cause, so that lasts as long as its effects do.
+        let is_ongoing =
+            lasts(context, &seen) || (context.has_only_files() && is_present(context, &suffered));
         let is_bypassed = is_ongoing && is_bypassed(context, group);
         let recurs = !is_bypassed && (suffered.is_empty() || lasts(context, &suffered));
         let is_suffered = is_present(context, &suffered) || (is_ongoing && recurs);

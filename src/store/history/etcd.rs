@@ -47,10 +47,14 @@ pub struct Etcd {
     pub setups: BTreeMap<u8, Setup>,
     /// What the metrics of each rank had counted when they were first read.
     pub totals: BTreeMap<u8, Totals>,
+    /// Whether the logs list all members.
+    pub are_members_known: bool,
     /// Whether the logs show that the cluster has only one member.
     pub is_single: bool,
     /// Whether the files show too little to call the cluster healthy.
     pub is_inconclusive: bool,
+    /// Whether some log has lines of no importance, so that nobody has picked its warnings out.
+    pub has_plain_lines: bool,
     /// Whether some input lacks its time or its year, so that the present stands in for it.
     pub has_assumed_times: bool,
     /// Whether the database is in a data folder, whose WAL was not read.
@@ -90,6 +94,11 @@ pub struct Side {
 impl Etcd {
     /// The rank under which the writes in a snapshot are kept. No member has it.
     pub const SNAPSHOT_RANK: u8 = u8::MAX;
+
+    /// Whether the input is a few lines that someone has picked, so that each stands for many.
+    pub const fn is_excerpt(&self) -> bool {
+        self.is_inconclusive && !self.has_plain_lines && self.sampled.is_none()
+    }
 }
 
 /// A member that has applied at least the entries of another, and still has a lower revision.

@@ -1,5 +1,6 @@
 //! The histories of all members, on one clock. `doctor --out` saves them as gzipped JSON.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 use flate2::Compression;
@@ -37,6 +38,9 @@ pub struct MemberHistory {
     pub is_only_local: bool,
     /// The limit on open files, if that allows fewer connections than `--max-connections`.
     pub open_files: Option<u64>,
+    /// The values of the flags that limit clients, by the flag's name. 0.5.0 does not report them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub flags: BTreeMap<String, u64>,
     /// The time on the clock of the slices when the member handed them out.
     pub now: Micros,
     /// How far the member's time of day is ahead of the reader's, in microseconds.

@@ -78,7 +78,9 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
     let rank = worst.member;
     let period = span(run.iter().map(|symptom| symptom.period));
     let occurrences = run.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
-    let mut suspect = Suspect::new(Kind::SlowRequests, context.name(rank), occurrences);
+    let has_slow = run.iter().any(|symptom| symptom.slow > 0);
+    let kind = if has_slow { Kind::SlowRequests } else { Kind::FailingRequests };
+    let mut suspect = Suspect::new(kind, context.name(rank), occurrences);
     suspect.members = vec![rank];
     suspect.advice = Procedure::Measure.advice(context, rank);
 
@@ -120,8 +122,7 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
         suspect.symptoms = run;
     } else {
         // An excerpt has no calm time that would show these requests to be rare.
-        suspect.severity =
-            Some(if etcd.is_inconclusive { Severity::Warning } else { Severity::Note });
+        suspect.severity = Some(if etcd.is_excerpt() { Severity::Warning } else { Severity::Note });
         suspect.harm = symptoms::words(context, &run);
     }
     suspect

@@ -1,8 +1,9 @@
-//! Finds the times in which the logs show a member without a leader.
+//! Finds the times in which the logs show a member without a leader. That is a lost majority only
+//! if the cluster has had one, if it lasts, and if no other member has a leader meanwhile.
 
 use std::collections::BTreeSet;
 
-use laconic_history::{Etcd, Period, Remark};
+use laconic_history::{Etcd, Event, Period, Remark};
 
 use super::messages::{Effect, Row};
 use super::procedures::Procedure;
@@ -13,104 +14,194 @@ use crate::kind::Kind;
 use crate::phrases::list;
 use crate::suspect::{Occurrence, Resource, Severity, Suspect, runs, span};
 
-/// Whether `remark` shows more than an ordinary election.
+const CHECK_NETWORK: &str = "Check the peer URLs, and that no firewall blocks the peer ports.";
+
+/// What the lines of one outage prove.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Finding {
+    /// They cover less time than an election or a restart of all members may take.
+    Brief,
+    /// The cluster waits for members that have never started.
+    Forming,
+    /// The other members have a leader.
+    CutOff,
+    LostMajority,
+}
+
+/// A time in which some members had no leader.
+struct Outage<'a> {
+    period: Period,
+    /// The remark that ends last.
+    last: &'a Remark,
+    /// The ranks of those members.
+    stuck: BTreeSet<u8>,
+    finding: Finding,
+}
+
+/// Whether `remark` shows more than an ordinary election. A removed member never finds a leader.
 fn is_outage(context: &Context, remark: &Remark) -> bool {
     let fits = |row: &Row| row.effect == Effect::Leaderless && remark.count >= row.min_lines;
     let has_lasted = remark.period.length() >= GAP && remark.count > 2;
-    Row::of(remark).is_some_and(fits) && (has_lasted || goes_on(context, remark))
+    let is_removed = context.evidence.removals().any(|(_, rank, _)| rank == remark.rank);
+    Row::of(remark).is_some_and(fits) && (has_lasted || goes_on(context, remark)) && !is_removed
 }
 
-/// The members that none of the `stuck` ones is known to reach in `period`.
-fn missing(context: &Context, stuck: &BTreeSet<u8>, period: Period) -> Vec<u8> {
-    let links = context.sum(period).links;
-    let others = context.peers().map(|(rank, _)| rank).filter(|rank| !stuck.contains(rank));
-    let (down, rest): (Vec<_>, _) =
-        others.partition(|rank| links.get(rank).is_some_and(|link| link.down_us > 0));
-    if down.is_empty() { rest } else { down }
-}
+impl<'a> Outage<'a> {
+    fn of(context: &Context, run: &[&'a Remark]) -> Outage<'a> {
+        let last = run.iter().max_by_key(|it| (it.is_open, it.period.until)).expect("it has one");
+        let is_forming = |remark: &Remark| remark.row.as_deref() == Some(Row::FORMING);
+        let proves_loss = |remark: &&Remark| {
+            remark.period.length() >= GAP && !is_forming(remark) && !context.is_learner(remark.rank)
+        };
 
-/// The suspect for the members that had no leader in one `run` of remarks.
-fn outage(context: &Context, run: &[&Remark], causes: &[&Suspect]) -> Suspect {
-    let last = run.iter().max_by_key(|it| (it.is_open, it.period.until)).expect("a run has one");
-    let period = span(run.iter().map(|remark| period_of(context, remark)));
-    let stuck = BTreeSet::from_iter(run.iter().map(|remark| remark.rank));
-    let stuck_names = Vec::from_iter(stuck.iter().map(|rank| context.name(*rank)));
-    let missing = missing(context, &stuck, period);
-    let missing_names = Vec::from_iter(missing.iter().map(|rank| context.name(*rank)));
-
-    let occurrences = vec![Occurrence::of_outage(period)];
-    let mut suspect = Suspect::new(Kind::LostMajority, missing_names.clone(), occurrences);
-    suspect.severity = Some(Severity::Hurt);
-    suspect.resource = Resource::Links(stuck.iter().map(|rank| (*rank, *rank)).collect());
-    suspect.harm = format!("{} could serve no write.", list(stuck_names.clone()));
-    suspect.words =
-        format!("{} reached no majority, and had no leader.", list(stuck_names.clone()));
-    suspect.add(&quotation(context, last));
-    let links = context.sum(period).links;
-    for (rank, link) in links.iter().filter(|(_, link)| !link.error.is_empty()).take(2) {
-        suspect.add(&format!("Calls to {} ended with: {}.", context.name(*rank), link.error));
+        let longest = run.iter().max_by_key(|it| it.period.length()).expect("it has one");
+        let finding = if longest.period.length() < GAP {
+            Finding::Brief
+        } else if run.iter().all(|it| it.is_open) && have_others_a_leader(context, last) {
+            Finding::CutOff
+        } else if run.iter().any(proves_loss) {
+            Finding::LostMajority
+        } else {
+            Finding::Forming
+        };
+        Outage {
+            period: span(run.iter().map(|remark| period_of(context, remark))),
+            last,
+            stuck: run.iter().map(|remark| remark.rank).collect(),
+            finding,
+        }
     }
 
-    let is_cut_off = last.is_open && have_others_a_leader(context, last);
-    if is_cut_off {
-        suspect.kind = Kind::Partition;
-        suspect.culprit = stuck_names.into();
-        suspect.add("The other members still had a leader.");
+    fn names(&self, context: &Context) -> Vec<String> {
+        self.stuck.iter().map(|rank| context.name(*rank)).collect()
     }
-    suspect.members = if is_cut_off { Vec::from_iter(stuck) } else { missing };
 
-    // Nothing may be forced while the other members are known to exist.
-    let network = "Check the peer URLs, and that no firewall blocks the peer ports.";
-    let are_all_running = missing_names.is_empty() && context.peers().count() > 1;
-    if let Some(cause) = causes.first() {
-        suspect.advice =
-            format!("Follow the steps for {}, which is the likely cause.", cause.kind).into();
-    } else if !goes_on(context, last) {
-        suspect.advice = "Look in the logs of the other members for why they were away.".into();
-    } else if is_cut_off || are_all_running {
-        suspect.advice = network.into();
-    } else {
-        let others =
-            if missing_names.is_empty() { "the other members".into() } else { list(missing_names) };
-        suspect.advice = Advice::from([
+    /// The voters that none of the stuck members is known to reach.
+    fn missing(&self, context: &Context) -> Vec<u8> {
+        let links = context.sum(self.period).links;
+        let voters = context.peers().filter(|(_, peer)| !peer.is_learner);
+        let others = voters.map(|(rank, _)| rank).filter(|rank| !self.stuck.contains(rank));
+        let (down, rest): (Vec<_>, _) =
+            others.partition(|rank| links.get(rank).is_some_and(|link| link.down_us > 0));
+        if down.is_empty() { rest } else { down }
+    }
+
+    /// Whether `suspect` keeps members from reaching each other, or from working.
+    fn is_caused_by(&self, suspect: &Suspect) -> bool {
+        let is_barrier = match suspect.kind {
+            Kind::PeerUnreachable => !suspect.subject.is_empty(),
+            Kind::SplitCluster
+            | Kind::CertificateExpired
+            | Kind::ClockSkew
+            | Kind::DiskFull
+            | Kind::FailedStart => suspect.severity > Some(Severity::Note),
+            kind => kind.family() == Kind::SlowLeaderDisk,
+        };
+        let end = Period::new(self.period.until.since(GAP), self.period.until);
+        is_barrier && suspect.was_seen_in(end)
+    }
+
+    /// Whether it may be no more than the first seconds of a start or of a join.
+    fn is_early(&self, context: &Context) -> bool {
+        let slices = context.during(self.last.rank, self.last.period.widened(GAP, GAP));
+        let mut events = slices.iter().flat_map(|slice| &slice.events);
+        let has_started = events.any(|(_, event)| matches!(event, Event::Started { .. }));
+        let is_forming = self.last.row.as_deref() == Some(Row::FORMING);
+        self.finding == Finding::Brief && (has_started || is_forming)
+    }
+
+    /// The steps if no cause is known. Nothing may be forced while other members may exist.
+    fn advice(&self, context: &Context, missing: Vec<String>) -> Advice {
+        let are_all_running = missing.is_empty() && context.peers().count() > 1;
+        let others = if missing.is_empty() { "the other members".into() } else { list(missing) };
+        if !goes_on(context, self.last) {
+            return "Look in the logs of the other members for why they were away.".into();
+        }
+        if self.finding == Finding::CutOff || are_all_running {
+            return CHECK_NETWORK.into();
+        }
+
+        let mut advice = Advice::from([
             format!("Start {others}. Each member must keep its own data folder."),
-            format!("If they already run, they may have a majority of their own. {network}"),
+            format!("If they already run, they may have a majority of their own. {CHECK_NETWORK}"),
         ]);
-        suspect.advice.extend(&Procedure::Recover.advice(context, last.rank));
+        if self.finding == Finding::LostMajority {
+            advice.extend(&Procedure::Recover.advice(context, self.last.rank));
+        } else {
+            advice.then("If that does not help, give the doctor a later log of each member.");
+        }
+        advice
     }
 
-    if goes_on(context, last) && context.etcd().is_some_and(|etcd| etcd.hides_recovery) {
-        suspect.advice.first(
-            "Check with `etcdctl endpoint health` that the outage goes on. Only lines of the level \
-             info would show its end.",
-        );
+    fn harm(&self, context: &Context) -> String {
+        format!("{} could serve no write.", list(self.names(context)))
     }
-    suspect
+
+    fn suspect(&self, context: &Context, cause: Option<Kind>) -> Suspect {
+        let missing = self.missing(context);
+        let missing_names = Vec::from_iter(missing.iter().map(|rank| context.name(*rank)));
+        let stuck = Vec::from_iter(self.stuck.iter().copied());
+        let (kind, members, remark) = match self.finding {
+            Finding::Brief => {
+                (Kind::NoLeader, stuck, "The input is too short to show whether that lasted.")
+            }
+            Finding::Forming => (Kind::NoLeader, stuck, "A majority has not joined yet."),
+            Finding::CutOff => (Kind::Partition, stuck, "The other members still had a leader."),
+            Finding::LostMajority => (Kind::LostMajority, missing, ""),
+        };
+
+        let culprits = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
+        let mut suspect = Suspect::new(kind, culprits, vec![Occurrence::of_outage(self.period)]);
+        suspect.members = members;
+        suspect.severity = Some(Severity::Hurt);
+        suspect.resource = Resource::Links(self.stuck.iter().map(|rank| (*rank, *rank)).collect());
+        suspect.harm = self.harm(context);
+        suspect.words =
+            format!("{} reached no majority, and had no leader.", list(self.names(context)));
+        suspect.add(&quotation(context, self.last));
+        let links = context.sum(self.period).links;
+        for (rank, link) in links.iter().filter(|(_, link)| !link.error.is_empty()).take(2) {
+            suspect.add(&format!("Calls to {} ended with: {}.", context.name(*rank), link.error));
+        }
+        suspect.add(remark);
+
+        suspect.advice = match cause {
+            Some(kind) => format!("Follow the steps for {kind}, which is the likely cause.").into(),
+            None => self.advice(context, missing_names),
+        };
+        let may_be_over = self.finding == Finding::Brief
+            || context.etcd().is_some_and(|etcd| etcd.hides_recovery);
+        if goes_on(context, self.last) && may_be_over {
+            suspect.advice.first(
+                "Check with `etcdctl endpoint health` that the outage goes on, because this input \
+                 may lack its end.",
+            );
+        }
+        suspect
+    }
+
+    /// Makes the outage an effect of its `cause`.
+    fn add_to(&self, context: &Context, cause: &mut Suspect) {
+        cause.severity = Some(Severity::Hurt);
+        cause.harm = self.harm(context);
+        cause.add(&format!("{} had no leader.", list(self.names(context))));
+    }
 }
 
 /// Adds these outages. They replace the suspects that show only a part of them.
 pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
     let remarks = during(context, etcd).filter(|remark| is_outage(context, remark));
     for run in runs(remarks, |remark| period_of(context, remark)) {
-        let period = span(run.iter().map(|remark| period_of(context, remark)));
-        let is_cause = |it: &&Suspect| {
-            let is_barrier = match it.kind {
-                Kind::PeerUnreachable => !it.subject.is_empty(),
-                Kind::SplitCluster
-                | Kind::CertificateExpired
-                | Kind::DiskFull
-                | Kind::FailedStart => true,
-                kind => kind.family() == Kind::SlowLeaderDisk,
-            };
-            is_barrier && it.was_seen_in(Period::new(period.until.since(GAP), period.until))
-        };
-        let outage = outage(context, &run, &Vec::from_iter(suspects.iter().filter(is_cause)));
+        let outage = Outage::of(context, &run);
+        let has_cause = suspects.iter().any(|suspect| outage.is_caused_by(suspect));
 
         // The samples know more about an outage that goes on.
         let is_sampled = |it: &Suspect| context.is_now() && it.was_seen_in(context.end());
-        if suspects.iter().any(|it| it.kind == Kind::LostMajority && is_sampled(it)) {
+        let is_known = suspects.iter().any(|it| it.kind == Kind::LostMajority && is_sampled(it));
+        if is_known || (outage.is_early(context) && !has_cause) {
             continue;
         }
+
         let parts = [
             Kind::MissingMember,
             Kind::LostMajority,
@@ -118,8 +209,15 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
             Kind::Restart,
             Kind::Unknown,
         ];
-        suspects
-            .retain(|it| !parts.contains(&it.kind) || !it.was_seen_in(period) || is_sampled(it));
-        suspects.push(outage);
+        let is_part = |it: &Suspect| parts.contains(&it.kind) && it.was_seen_in(outage.period);
+        suspects.retain(|it| !is_part(it) || is_sampled(it));
+
+        match suspects.iter_mut().find(|suspect| outage.is_caused_by(suspect)) {
+            Some(cause) if outage.finding != Finding::LostMajority => outage.add_to(context, cause),
+            cause => {
+                let cause = cause.map(|cause| cause.kind);
+                suspects.push(outage.suspect(context, cause));
+            }
+        }
     }
 }

@@ -9,6 +9,9 @@ use serde::Deserialize;
 use super::procedures::Procedure;
 use crate::kind::Kind;
 
+/// A shorter part of a pattern can end any line.
+const MIN_PART_BYTES: usize = 6;
+
 /// What a message says about its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display)]
 #[serde(rename_all = "snake_case")]
@@ -46,6 +49,12 @@ pub struct Row {
     /// Fewer lines in a row are part of normal work.
     #[serde(default)]
     pub(crate) min_lines: u64,
+    /// Whether each line is a request that has failed.
+    #[serde(default)]
+    pub is_failed_request: bool,
+    /// Whether they refuse a change of the members, and so mean nothing once a change succeeds.
+    #[serde(default)]
+    pub refuses_change: bool,
     /// The trouble that they are reported as.
     pub trouble: Option<Kind>,
     /// The cause. `procedures::fill` lists the names that may stand in braces.
@@ -90,6 +99,8 @@ static FINDER: LazyLock<Finder> = LazyLock::new(|| {
 impl Row {
     /// The name of the row for a member without a leader.
     pub const NO_LEADER: &str = "no_leader";
+    /// The name of the row for a member without a leader, if its cluster waits for new members.
+    pub const FORMING: &str = "forming";
     /// The name of the row for a start that does not end. No line says that.
     pub const NEVER_READY: &str = "never_ready";
 
@@ -99,8 +110,29 @@ impl Row {
 
     /// The row of `remark`, if it has one.
     pub fn of(remark: &Remark) -> Option<&'static Row> {
-        let name = remark.row.as_ref()?;
-        Row::all().iter().find(|row| row.name == *name)
+        Row::named(remark.row.as_ref()?)
+    }
+
+    /// The row with this `name`.
+    pub fn named(name: &str) -> Option<&'static Row> {
+        Row::all().iter().find(|row| row.name == name)
+    }
+
+    /// Whether a line that is cut off after `text` can have been harmless, or has lost the end of
+    /// a message that names no cause.
+    pub fn may_begin_harmless(text: &str) -> bool {
+        let text = text.trim_end_matches(['>', '…', '.']).to_ascii_lowercase();
+        let fits = |row: &Row, pattern: &str| {
+            let start = pattern.split('*').next().unwrap_or(pattern).to_ascii_lowercase();
+            let mut lengths = MIN_PART_BYTES.min(text.len())..start.len();
+            let is_begun = lengths.any(|length| text.ends_with(&start[..length]));
+            match row.effect {
+                Effect::Harmless => is_begun || text.contains(&start),
+                Effect::Hint => is_begun && start.starts_with(&text),
+                _ => false,
+            }
+        };
+        Row::all().iter().any(|row| row.patterns.iter().any(|pattern| fits(row, pattern)))
     }
 
     /// The first row that fits a line with this `text` and `level`.

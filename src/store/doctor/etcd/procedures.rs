@@ -14,6 +14,8 @@ use crate::context::Context;
 pub enum Procedure {
     /// Gives a member new data from the others.
     Replace,
+    /// Adds a removed member again.
+    Rejoin,
     /// Gives the only member new data from a backup.
     Restore,
     /// Goes on with one survivor of a lost majority.
@@ -31,16 +33,27 @@ pub const TEST_CPU: &str = "Test the CPU: look with `top` for other load, stolen
 pub const TEST_NETWORK: &str =
     "Test the network: `ping HOST` between the members should take a few ms, and lose nothing.";
 
+const MOVE_DATA: &str = "Stop {member}. If it has data, keep them as a copy with \
+    `mv {folder}/member {folder}/member.old`, and do the same with a separate --wal-dir.";
+const ADD: &str = "Run `etcdctl member add {name} --peer-urls={url}`.";
+const START: &str = "Start {member} with `--initial-cluster-state=existing`, and with the \
+    --initial-cluster that the last command has printed.";
+
+const REJOIN: &[&str] = &[
+    "Point ETCDCTL_ENDPOINTS at the other members, and check with `etcdctl endpoint health` that \
+     they are healthy.",
+    MOVE_DATA,
+    ADD,
+    START,
+];
 const REPLACE: &[&str] = &[
     "Point ETCDCTL_ENDPOINTS at the other members, and check with `etcdctl endpoint health` that \
      they are a healthy majority. If that fails, first check etcdctl's certificates, and start \
      the members that are only stopped. If no majority can come back, go to the last step.",
-    "Stop {member}. If it has data, keep them as a copy with \
-     `mv {folder}/member {folder}/member.old`, and do the same with a separate --wal-dir.",
+    MOVE_DATA,
     "If `etcdctl member list` still shows it, run `etcdctl member remove {id}`.",
-    "Run `etcdctl member add {name} --peer-urls={url}`.",
-    "Start {member} with `--initial-cluster-state=existing`, and with the --initial-cluster that \
-     the last command has printed.",
+    ADD,
+    START,
     "Only without a healthy majority, and if none can come back: stop all members, and copy their \
      data folders. Start the most current intact member once with --force-new-cluster, and then \
      remove that flag. If none is intact, run \
@@ -78,6 +91,7 @@ impl Procedure {
     pub(crate) const fn steps(self) -> &'static [&'static str] {
         match self {
             Procedure::Replace => REPLACE,
+            Procedure::Rejoin => REJOIN,
             Procedure::Restore => RESTORE,
             Procedure::Recover => RECOVER,
             Procedure::Reunite => REUNITE,

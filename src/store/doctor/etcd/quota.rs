@@ -198,7 +198,7 @@ pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspe
         }
     }
 
-    let quota = level(Stock::Quota).map_or(0, |level| level.limit);
+    let quota = context.largest_quota();
     let is_live_data = match (&etcd.contents, value(Stock::History).zip(value(Stock::Keys))) {
         (Some(contents), _) => contents.total.live_bytes > contents.total.old_bytes,
         (None, Some((revisions, keys))) => !LONG_HISTORY.is_reached(revisions, keys),

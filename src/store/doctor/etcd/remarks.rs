@@ -4,13 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_history::{ErrorKind, Etcd, LogLevel, Period, Remark};
+use laconic_raft::Micros;
 use laconic_util::words::counted;
 use serde::Serialize;
 
 use super::messages::{Effect, Row};
 use super::procedures::fill_for;
 use crate::advice::Advice;
-use crate::context::{Context, GAP, SECOND};
+use crate::context::{Context, GAP, MINUTE, SECOND};
 use crate::kind::Kind;
 use crate::suspect::{Occurrence, Resource, Severity, Suspect};
 use crate::thresholds::UNKNOWN_WARNINGS;
@@ -81,7 +82,7 @@ fn known(context: &Context, remark: &Remark, row: &Row) -> Option<Suspect> {
     }
 
     // An excerpt has no room for many lines.
-    let is_excerpt = context.etcd().is_some_and(|it| it.is_inconclusive && it.sampled.is_none());
+    let is_excerpt = context.etcd().is_some_and(Etcd::is_excerpt);
     (remark.count >= row.min_lines || is_excerpt).then_some(suspect)
 }
 
@@ -196,13 +197,24 @@ pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec
         let near = period_of(context, remark).widened(SECOND + SECOND, SECOND + SECOND);
         let mut causes = reported.iter().filter(|suspect| suspect.was_seen_in(near));
         let is_serious = |it: &&Suspect| it.concern() != Some(Severity::Note);
+        let log_end = context.evidence.member(remark.rank).map_or(Micros(0), |member| member.now);
+        let has_ended = !remark.is_open || remark.period.until + GAP < log_end;
+        let is_brief = has_ended && remark.period.length() < MINUTE;
         match Row::of(remark) {
+            // Each restart of the peer has these lines.
+            Some(row) if row.trouble == Some(Kind::PeerUnreachable) && is_brief => None,
+            // These lines are symptoms, and have got their cause already.
+            Some(row) if row.is_failed_request => None,
             // An orderly restart explains only what ends with it.
             Some(row) if row.effect == Effect::Hint => {
                 let is_restart =
                     |it: &Suspect| matches!(it.kind, Kind::Restart | Kind::MissingMember);
-                let is_explained =
-                    causes.any(|it| is_serious(it) || (is_restart(it) && !remark.is_open));
+                // The times of the slow requests say more than a count of warnings does.
+                let is_measured =
+                    |it: &Suspect| it.kind == Kind::SlowRequests && row.trouble == Some(it.kind);
+                let is_explained = causes.any(|it| {
+                    is_serious(it) || is_measured(it) || (is_restart(it) && !remark.is_open)
+                });
                 known(context, remark, row).filter(|_| !is_explained)
             }
             Some(_) => None,

@@ -102,8 +102,13 @@ impl Reader {
 
         // Any program of Go can panic, so a bare panic is etcd's only if its place says so.
         let is_excerpt = is_given && !open.values().any(|stream| stream.is_of_etcd);
-        let counts =
-            |it: &Stream| it.is_of_etcd || (it.has_fault && (is_excerpt || it.origin.names_etcd()));
+        // Settings and other programs have etcd's name too, so the name alone is weak evidence.
+        let has_log = open.values().any(|stream| stream.has_own_line);
+        let counts = |it: &Stream| {
+            let is_named_log = it.is_of_etcd && (it.has_fault || (!has_log && it.end().is_some()));
+            let is_bare_fault = it.has_fault && (is_excerpt || it.origin.names_etcd());
+            it.has_own_line || is_named_log || is_bare_fault
+        };
         self.streams.extend(open.into_values().filter(counts));
         self.pages.extend(pages.into_pages().map(|page| (origin(&Vec::new()), page)));
         if has_too_many {
@@ -149,6 +154,10 @@ pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), 
     let mut reader = Reader { members, streams: Vec::new(), pages: Vec::new(), lines: 0 };
     let problems = Vec::from_iter(sources.into_iter().flat_map(|source| reader.search(source)));
 
+    // Beside dated lines, the present would be the wrong guess for lines without a time.
+    if let Some(end) = reader.streams.iter().filter_map(Stream::end).max() {
+        reader.streams.iter_mut().for_each(|stream| stream.assume_time(end));
+    }
     if !reader.streams.is_empty() {
         add_histories(evidence, reader.streams, reader.members)?;
     }

@@ -28,6 +28,11 @@ impl Roster {
         }
         known.unwrap_or(self.0.len() - 1) as u8
     }
+
+    /// The ID of the member that has got this `rank`.
+    pub fn id_of(&self, rank: u8) -> u64 {
+        self.0[usize::from(rank)]
+    }
 }
 
 /// A member's ID, as etcd's metrics and logs write it.

@@ -27,7 +27,7 @@ fn running_incidents_show_their_cause_and_are_not_over() {
         ("firewall", &[Partition], "firewall"),
         ("locked_out", &[SilentClients], "18 of their leases"),
         ("login_each_request", &[LoginStorm], "127.0.1.70"),
-        ("no_compaction", &[QuotaFull], "retention=30s"),
+        ("no_compaction", &[QuotaFull], "--auto-compaction-retention"),
         ("ok_regions", &[DistantMember], "--profile=regions"),
         ("one_slow_ssd", &[SlowLeaderDisk], "slow: m2"),
         ("runaway_objects", &[QuotaFull], "limit /registry/cert-manager.io/certificatereq"),

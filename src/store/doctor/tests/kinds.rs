@@ -5,6 +5,7 @@ use strum::IntoEnumIterator;
 
 use super::etcd::*;
 use super::members::*;
+use super::own_settings::*;
 use super::requests::*;
 use super::world::{CLIENT, World, diagnose, time, verdicts};
 use crate::Kind::{self, *};
@@ -110,6 +111,8 @@ fn example(kind: Kind) -> Example {
         LateWatchEvents => of(late_watch_events, [400_000, 399_000], Hurt),
         SlowReader => of(slow_reader, [499_000, 500_000], Hurt),
         Unexplained => of(unexplained, [2, 3], Hurt),
+        UnequalSettings => of(unequal_settings, [128, 127], Note),
+        LongBatchWait => of(long_batch_wait, [2, 3], Hurt),
         FailedStart => of(failed_start, [9, 10], Warning),
         SlowDisk => of(slow_disk, [29_000, 30_000], Warning),
         SlowRequests => of(slow_requests, [999_000, 1_000_000], Hurt),
@@ -170,6 +173,7 @@ fn the_advice_for_etcd_names_nothing_that_only_laconic_has() {
         LostFolder,
         PrefixLimited,
         ImpossibleGoal,
+        LongBatchWait,
         UnservedApi,
         ManyWithoutUser,
         DiskFull,

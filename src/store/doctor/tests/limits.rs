@@ -73,23 +73,24 @@ fn the_forecast_blames_the_prefix_that_no_limit_holds() {
 }
 
 #[test]
-fn the_advice_warns_if_the_quota_has_no_room_for_the_grace() {
-    let advice = |mut world: World, live_mb: u64, old_mb: u64| {
-        let (live, old) = (live_mb * 1_000_000, old_mb * 1_000_000);
-        let prefixes = vec![("/jobs/".to_owned(), live, old)];
-        let storage = Storage { live, old, prefixes, ..Storage::default() };
-        world.evidence.members[0].state.storage = Some(storage);
-        world.trouble().advice
-    };
-    assert!(advice(filling(), 30, 20).contains("could add 210 MB"));
-    // This writer may be in its first round over many keys.
-    assert!(advice(filling(), 50, 0).contains("could add 350 MB"));
+fn the_advice_says_what_a_limit_would_not_stop() {
+    let mut world = filling();
+    let tally = Tally { commits: 10, bytes_written: 300_000, ..requests(10) };
+    world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/mail/", tally));
+    let advice = world.trouble().advice;
+    assert!(
+        advice.contains("covers 62 % of the bytes") && advice.contains("its grace"),
+        "{advice}"
+    );
+}
 
-    let small_prefix = advice(filling(), 5, 0);
-    let small_key = advice(rewriting("/jobs/1", false), 30, 20);
-    for advice in [small_prefix, small_key] {
-        assert!(advice.ends_with("Other keys stay unlimited."), "{advice}");
-    }
+#[test]
+fn a_limit_that_has_not_held_is_named() {
+    let mut world = filling();
+    let (prefix, bytes, max_bytes) = ("/jobs/".to_owned(), 49_000_000, 10_000_000);
+    let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
+    world.evidence.members[0].prefix_limits.push(limit);
+    assert!(world.trouble().words.contains("holds 49 MB instead of 10 MB"));
 }
 
 #[test]
@@ -100,11 +101,11 @@ fn a_name_that_needs_quotes_gets_them() {
 }
 
 #[test]
-fn the_forecast_knows_the_limits() {
-    let seconds_left = |max_bytes, max_writes_per_second| {
+fn there_is_no_forecast_for_writes_that_a_limit_will_stop() {
+    let seconds_left = |max_bytes| {
         let mut world = filling();
         let (prefix, bytes) = ("/jobs/".to_owned(), 49_500_000);
-        let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second, writes: 0 };
+        let limit = PrefixLimit { prefix, bytes, max_bytes, max_writes_per_second: 0, writes: 0 };
         world.evidence.members[0].prefix_limits.push(limit);
         let diagnosis = world.diagnose();
         let left = diagnosis.levels[0].full_in_seconds.map(f64::round);
@@ -114,7 +115,8 @@ fn the_forecast_knows_the_limits() {
         );
         left
     };
-    assert_eq!(seconds_left(2 * QUOTA, 0), Some(101.0));
-    assert_eq!(seconds_left(0, 1), Some(1_010.0));
-    assert_eq!(seconds_left(60_000_000, 0), None);
+    assert_eq!(seconds_left(2 * QUOTA), Some(101.0));
+    assert_eq!(seconds_left(60_000_000), None);
+    // Only the grace can make this prefix grow.
+    assert_eq!(seconds_left(10_000_000), Some(101.0));
 }

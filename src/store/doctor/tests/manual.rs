@@ -100,6 +100,8 @@ fn threshold(kind: Kind) -> String {
         CertificateExpiring => {
             format!("the last {RENEWAL_SHARE} of its life, at most {RENEWAL_DAYS} days")
         }
+        UnequalSettings => "a note, unless a limit causes another trouble".to_owned(),
+        LongBatchWait => format!("{} ms, only if clients are hurt", LONG_BATCH_WAIT.0 / 1_000),
         ClockSkew => format!("{CLOCK_SKEW_SECONDS} s"),
         CompactedRevision | ShortDeadline | WrongPassword | PeerRejected => {
             format!("{FEW_ERRORS} in a row")

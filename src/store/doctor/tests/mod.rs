@@ -9,6 +9,7 @@ mod limits;
 mod manual;
 mod members;
 mod normal;
+mod own_settings;
 mod quota;
 mod requests;
 mod unfit;

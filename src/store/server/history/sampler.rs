@@ -332,9 +332,18 @@ impl Sampler {
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
         state.limits = self.flags.profile().limits();
         let is_short_of_files = self.max_connections < self.flags.max_connections.into();
+        let limits = [
+            ("--max-request-bytes", self.flags.max_request_bytes.into()),
+            ("--max-txn-ops", self.flags.max_txn_ops as u64),
+            ("--max-concurrent-streams", self.flags.max_concurrent_streams.into()),
+            ("--max-connections", self.flags.max_connections.into()),
+            ("--max-watchers", self.flags.max_watchers.into()),
+            ("--auth-token-ttl", self.flags.auth_token_ttl),
+        ];
 
         MemberHistory {
             state,
+            flags: limits.into_iter().map(|(flag, value)| (flag.to_owned(), value)).collect(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             latency_goal: self.flags.latency_goal(),
             compacts_within: self.compacts_within,

@@ -1,4 +1,5 @@
 //! The named values in a line. A pager or a paste often cuts a line off, so what is there counts.
+//! But a part of an ID, a number or a path would be another one, so those count only as a whole.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,7 +13,13 @@ use crate::roster::parse_id;
 
 /// Each name, and its value as it is written.
 #[derive(Default)]
-pub struct Fields<'a>(pub Vec<(&'a str, &'a str)>);
+pub struct Fields<'a> {
+    all: Vec<(&'a str, &'a str)>,
+    /// Whether the line ends before its object does.
+    pub is_cut: bool,
+    /// The name of the value in which it ends.
+    cut_field: Option<&'a str>,
+}
 
 impl<'a> Visitor<'a> for &mut Fields<'a> {
     type Value = ();
@@ -23,7 +30,7 @@ impl<'a> Visitor<'a> for &mut Fields<'a> {
 
     fn visit_map<A: MapAccess<'a>>(self, mut object: A) -> Result<(), A::Error> {
         while let Some((name, value)) = object.next_entry::<&str, &RawValue>()? {
-            self.0.push((name, value.get()));
+            self.push(name, value.get());
         }
         Ok(())
     }
@@ -39,22 +46,46 @@ pub fn unquote(text: &str) -> Cow<'_, str> {
     whole.and_then(Result::ok).unwrap_or_else(|| inner.replace("\\\"", "\"")).into()
 }
 
+/// `text` without the mark that a pager or systemctl puts at the end of a line that it has cut.
+pub fn without_cut_mark(text: &str) -> &str {
+    text.trim_end_matches(['>', '…', '.'])
+}
+
 impl<'a> Fields<'a> {
     /// The fields of the object at the start of `json`.
     pub fn parse(json: &'a str) -> Fields<'a> {
-        let mut fields = Fields(Vec::with_capacity(16));
-        let is_cut = serde_json::Deserializer::from_str(json).deserialize_map(&mut fields).is_err();
+        let mut fields = Fields { all: Vec::with_capacity(16), ..Fields::default() };
+        if serde_json::Deserializer::from_str(json).deserialize_map(&mut fields).is_ok() {
+            return fields;
+        }
+        fields.is_cut = true;
 
-        if is_cut && let Some((before, _)) = json.rsplit_once("\":\"") {
-            let name = before.rsplit('"').next().unwrap_or_default();
-            fields.0.push((name, &json[before.len() + 2..]));
+        if let Some((before, _)) = json.rsplit_once("\":\"")
+            && let Some(name) = before.rsplit('"').next().filter(|it| fields.raw(it).is_none())
+        {
+            fields.push(name, &json[before.len() + 2..]);
+            fields.cut_field = Some(name);
+        } else if let Some(&(name, value)) = fields.all.last()
+            && value.ends_with(|letter: char| letter.is_ascii_digit())
+            && without_cut_mark(json).ends_with(value)
+        {
+            fields.cut_field = Some(name);
         }
         fields
     }
 
-    /// The value of `name` as it is written.
+    pub fn push(&mut self, name: &'a str, value: &'a str) {
+        self.all.push((name, value));
+    }
+
+    /// The value of `name` as it is written, perhaps without its end.
     pub fn raw(&self, name: &str) -> Option<&'a str> {
-        self.0.iter().find(|field| field.0 == name).map(|field| field.1)
+        self.all.iter().find(|field| field.0 == name).map(|field| field.1)
+    }
+
+    /// The text of the field `name`, unless it is cut off.
+    pub fn whole(&self, name: &str) -> Option<Cow<'a, str>> {
+        self.raw(name).filter(|_| self.cut_field != Some(name)).map(unquote)
     }
 
     /// The text of the field `name`; empty if there is none.
@@ -68,19 +99,19 @@ impl<'a> Fields<'a> {
     }
 
     pub fn number(&self, name: &str) -> Option<u64> {
-        self.raw(name)?.parse::<u64>().ok().map(|number| number.min(1 << 40))
+        self.whole(name)?.parse::<u64>().ok().map(|number| number.min(1 << 40))
     }
 
     pub fn id(&self, name: &str) -> Option<u64> {
-        parse_id(&unquote(self.raw(name)?))
+        parse_id(&self.whole(name)?)
     }
 
     /// The duration in the field `name`, in microseconds. Programs that embed etcd log seconds.
     pub fn micros(&self, name: &str) -> Option<u64> {
-        let value = self.raw(name)?;
+        let value = self.whole(name)?;
         if value.parse::<f64>().is_ok() {
             return parse_duration(&format!("{value}s"));
         }
-        parse_duration(&unquote(value))
+        parse_duration(&value)
     }
 }

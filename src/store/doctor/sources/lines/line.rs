@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use laconic_history::LogLevel;
 use laconic_raft::Micros;
 
-use super::fields::Fields;
+use super::fields::{Fields, without_cut_mark};
 
 /// One line of etcd's log.
 pub struct Line<'a> {
@@ -22,6 +22,18 @@ impl Line<'_> {
     /// A line without fields.
     pub fn plain(at: Option<Micros>, level: LogLevel, message: &str) -> Line<'_> {
         Line { at, level, message: message.into(), fields: Fields::default(), sentence: None }
+    }
+
+    /// Whether it is cut off before the end of its error, which decides what many messages mean.
+    pub fn may_lack_error(&self) -> bool {
+        let text = self.sentence.unwrap_or(&self.message);
+        (self.fields.is_cut && self.fields.whole("error").is_none()) || text.ends_with(['>', '…'])
+    }
+
+    /// Its message up to a cut. systemctl can also leave out the middle of a line.
+    pub fn start_of_message(&self) -> &str {
+        let gap = self.message.find("...").or_else(|| self.message.find('…'));
+        without_cut_mark(&self.message[..gap.unwrap_or(self.message.len())])
     }
 
     /// Whether it is a function, a file or a heading in the stack that Go prints after a panic.

@@ -80,6 +80,12 @@ impl<'a> Prefix<'a> {
             (is_word || is_address(name)).then_some(name)
         };
 
+        // A terminal puts its prompt before the next line of a program in the background.
+        let is_prompt = self.0.trim_end().ends_with(['$', '#', '%']);
+        if is_prompt {
+            return Vec::new();
+        }
+
         // The journal writes the month in the machine's language.
         let mut date = self.words().skip(1);
         let has_day = date.next().is_some_and(|day| day.parse::<u8>().is_ok());

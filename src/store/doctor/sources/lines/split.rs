@@ -49,6 +49,18 @@ fn each_unfolded(mut text: &mut dyn BufRead, visit: &mut impl FnMut(&str)) -> io
     }
 }
 
+/// `line` without the keys that a terminal has echoed before it, such as `^C` or `^[[A`.
+fn without_echo(mut line: &str) -> &str {
+    loop {
+        let length = match line.as_bytes() {
+            [b'^', b'[', b'[', b'A'..=b'Z', ..] => 4,
+            [b'^', b'@'..=b'_', ..] => 2,
+            _ => return line,
+        };
+        line = &line[length..];
+    }
+}
+
 /// Calls `visit` for each line of `text` that is not empty.
 pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io::Result<()> {
     let mut marks = text.fill_buf()?.iter().filter(|byte| !byte.is_ascii_whitespace());
@@ -60,6 +72,7 @@ pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io:
     each_unfolded(text, &mut |line| {
         // A paste can have the marks of Markdown.
         let line = line.trim_start_matches(['\0', '\u{feff}', '*', '>', '`']).trim();
+        let line = without_echo(line);
 
         // jq puts each field on a line of its own.
         if object.is_empty() && line.starts_with("\"level\": ") {

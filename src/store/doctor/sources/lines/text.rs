@@ -13,8 +13,9 @@ const SENTENCES: &[(&str, &str)] = &[
     ("starting member {local-member-id} in cluster {cluster-id}", "starting local member"),
     ("restarting member {local-member-id} in cluster {cluster-id} ", "restarting local member"),
     ("added member {added-peer-id} [{added-peer-peer-urls}]", "added member"),
+    ("promote member {} in cluster", "promote member"),
     ("removed member {removed-remote-peer-id} from cluster", "removed member"),
-    ("published {} to cluster {cluster-id}", "ready to serve client requests"),
+    ("published {}Name:", "ready to serve client requests"),
     ("ready to serve client requests", "ready to serve client requests"),
     ("received {} signal, shutting down", "received signal; shutting down"),
     ("/health OK", "/health OK"),
@@ -88,7 +89,7 @@ fn fields_of<'a>(text: &'a str, sentence: &'static str) -> Option<Fields<'a>> {
         if name.ends_with("-id") {
             parse_id(value)?;
         }
-        fields.0.push((name, value));
+        fields.push(name, value);
         rest = after;
     }
     Some(fields)

@@ -8,6 +8,17 @@ use super::request::{Request, main_step, operation_of};
 use crate::lines::Line;
 use crate::roster::{member_of_alarm, parse_id};
 
+/// The messages that show a member's progress, after the shortest start that no other message has.
+/// A failure is known by any part of its line, so a success must count when it is cut off too.
+const MILESTONES: [(&str, &str); 6] = [
+    ("publishe", "published local member to cluster through raft"),
+    ("ready t", "ready to serve client requests"),
+    ("starting an", "starting an etcd server"),
+    ("starting l", "starting local member"),
+    ("received s", "received signal; shutting down"),
+    ("finished s", "finished scheduled compaction"),
+];
+
 /// A line that matters for a diagnosis.
 #[derive(Clone)]
 pub enum Entry {
@@ -23,8 +34,14 @@ pub enum Entry {
     Healthy,
     /// The member was asked to stop.
     Stop,
-    /// The leader's ID and its term; `None` if the member has lost its leader.
-    Leader(Option<(u64, u64)>),
+    /// The member knows another leader than before, or none.
+    Leader {
+        former: Option<u64>,
+        /// The new leader's ID and its term.
+        elected: Option<(u64, u64)>,
+    },
+    /// A line about the leader that is cut off, and may say that one was elected.
+    MayHaveLeader,
     /// A leader has asked a follower to take over.
     Transfer,
     PeerUp(u64),
@@ -38,6 +55,7 @@ pub enum Entry {
         error: String,
     },
     Added(u64),
+    Promoted,
     Removed(u64),
     SnapshotSent(u64),
     Acted(Act),
@@ -64,12 +82,22 @@ pub enum Entry {
     Slow(Box<Request>),
     /// The longest step of a slow request, and its time.
     Traced(Step, u64),
-    Failed(Box<Failures>),
+    /// A request that has failed, and its time if the line has it.
+    Failed(Box<Failures>, u64),
     Said(Message),
     /// A line about a request, which adds nothing to its other lines.
     Repeat,
     /// Any other line. It shows that the process was running, and no more.
     Other,
+}
+
+/// The message of `line`, with its end if that was cut off a milestone.
+fn whole_message<'a>(line: &'a Line) -> &'a str {
+    if !MILESTONES.iter().any(|(start, _)| line.message.starts_with(start)) {
+        return &line.message;
+    }
+    let mut wholes = MILESTONES.into_iter().map(|(_, whole)| whole);
+    wholes.find(|whole| whole.starts_with(line.start_of_message())).unwrap_or(&line.message)
 }
 
 /// The text of an error, without the times that Go adds to that of a certificate.
@@ -102,7 +130,8 @@ fn failure(line: &Line) -> Option<Entry> {
     let error =
         Some(response.strip_prefix("error:").unwrap_or(&error)).filter(|it| !it.is_empty())?;
     let (kind, text, operation) = (kind_of(error)?, error_text(error), operation_of(line));
-    Some(Entry::Failed(Failures { kind, text, operation, ..Failures::default() }.into()))
+    let failures = Failures { kind, text, operation, ..Failures::default() };
+    Some(Entry::Failed(failures.into(), line.fields.micros("took").unwrap_or(0)))
 }
 
 /// A client's connection that has failed in its handshake. One that just closes is a probe.
@@ -111,30 +140,38 @@ fn rejection(line: &Line) -> Option<Entry> {
     Sign::of(&text).filter(|it| it.is_about_certificates() || *it == Sign::WrongScheme)?;
     let who = printable(host(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
-    Some(Entry::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into()))
+    Some(Entry::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
 }
 
 /// A line of the Raft library, whose facts are in its message.
 fn of_raft(message: &str) -> Option<Entry> {
-    if message.contains("MsgTimeoutNow") {
+    let transfers = ["MsgTimeoutNow", "to transfer leadership to", "leadership transfer finished"];
+    if transfers.iter().any(|words| message.contains(words)) {
         return Some(Entry::Transfer);
     }
-    let words = Vec::from_iter(message.strip_prefix("raft.node: ")?.split(' '));
-    match words[..] {
-        [_, "lost", "leader", ..] => Some(Entry::Leader(None)),
-        [_, "elected" | "changed", .., id, "at", "term", term] => {
-            Some(Entry::Leader(Some((parse_id(id)?, term.parse().ok()?))))
-        }
+
+    let words = Vec::from_iter(message.strip_prefix("raft.n")?.split(' '));
+    let former = words.windows(3).find_map(|three| match *three {
+        ["from", id, "to"] | ["leader", id, "at"] if words[2] != "elected" => parse_id(id),
         _ => None,
-    }
+    });
+    let elected = match words[..] {
+        [.., id, "at", "term", term] => parse_id(id).zip(term.parse().ok()),
+        _ => None,
+    };
+    Some(match words.get(2) {
+        Some(&"lost") => Entry::Leader { former, elected: None },
+        _ if elected.is_some() => Entry::Leader { former, elected },
+        _ => Entry::MayHaveLeader,
+    })
 }
 
 fn setup(Line { fields, .. }: &Line) -> Box<Setup> {
     let shown = |text: &str| (!text.is_empty()).then(|| printable_in_full(text.as_bytes()));
     Box::new(Setup {
         id: None,
-        name: shown(&fields.text("name")),
-        folder: shown(fields.text("data-dir").trim_end_matches('/')),
+        name: shown(&fields.whole("name").unwrap_or_default()),
+        folder: shown(fields.whole("data-dir").unwrap_or_default().trim_end_matches('/')),
         peer_url: fields.first_of("initial-advertise-peer-urls").and_then(shown),
     })
 }
@@ -159,7 +196,7 @@ fn of_work(line: &Line) -> Option<Entry> {
         fields.number("current-db-size-bytes").zip(fields.number("current-db-size-in-use-bytes"))
     };
     let slow = |request: Request| Entry::Slow(request.into());
-    Some(match &*line.message {
+    Some(match whole_message(line) {
         "apply request took too long" => {
             failure(line).or_else(|| Request::applied(line).map(slow))?
         }
@@ -205,7 +242,7 @@ fn of_work(line: &Line) -> Option<Entry> {
 fn of_cluster(line: &Line) -> Option<Entry> {
     let fields = &line.fields;
     let error = || error_text(&fields.text("error"));
-    Some(match &*line.message {
+    Some(match whole_message(line) {
         "starting an etcd server" => Entry::Start {
             quota: fields.number("quota-backend-bytes").or(fields.number("quota-size-bytes")),
             setup: setup(line),
@@ -216,6 +253,7 @@ fn of_cluster(line: &Line) -> Option<Entry> {
         "ready to serve client requests" | "published local member to cluster through raft" => {
             Entry::Ready
         }
+        message if message.starts_with("serving client traffic") => Entry::Ready,
         "/health OK" => Entry::Healthy,
         "received signal; shutting down" => Entry::Stop,
         "peer became active" => Entry::PeerUp(fields.id("peer-id")?),
@@ -230,6 +268,7 @@ fn of_cluster(line: &Line) -> Option<Entry> {
             drift_us: fields.micros("clock-drift")?,
         },
         "added member" => Entry::Added(fields.id("added-peer-id")?),
+        "promote member" | "promoted member" => Entry::Promoted,
         "removed member" => Entry::Removed(fields.id("removed-remote-peer-id")?),
         "sending merged snapshot" => Entry::SnapshotSent(fields.id("to")?),
         "leadership transfer starting" => Entry::Acted(Act::LeaderMove),
@@ -245,7 +284,7 @@ impl Entry {
     /// Whether the table of messages may know more about its line.
     pub fn needs_message(&self) -> bool {
         match self {
-            Entry::Failed(failures) => failures.kind == ErrorKind::Tls,
+            Entry::Failed(failures, _) => failures.kind == ErrorKind::Tls,
             Entry::Other
             | Entry::PeerDown { .. }
             | Entry::PeerUnhealthy { .. }
@@ -277,7 +316,7 @@ impl Entry {
             | Entry::Removed(id)
             | Entry::SnapshotSent(id)
             | Entry::ClockDrift { id, .. }
-            | Entry::Leader(Some((id, _)))
+            | Entry::Leader { elected: Some((id, _)), .. }
             | Entry::Corrupt(Some(id)) => Some(id),
             _ => None,
         }

@@ -11,7 +11,7 @@ use super::entry::Entry;
 use super::journal::{Journal, Record};
 use super::members::Members;
 use super::naming::names;
-use super::overview::Proof;
+use super::overview::{Proof, undo_clock_step};
 use super::replay::Replay;
 use super::stream::Stream;
 use crate::roster::parse_id;
@@ -33,7 +33,9 @@ fn update(setup: &mut Setup, other: &Setup) {
 }
 
 impl Log {
-    fn new(label: String, Journal { id, records }: Journal, members: &Members) -> Log {
+    fn new(label: String, Journal { id, mut records }: Journal, members: &Members) -> Log {
+        undo_clock_step(&mut records);
+
         let mut setup = Setup::default();
         for record in &records {
             if let Entry::Start { setup: stated, .. } | Entry::Setting(stated) = &record.entry {
@@ -133,6 +135,7 @@ pub fn add_histories(
     members.find_readers(logs.values().flat_map(|log| &log.records).map(|record| &record.entry));
     let peers = members.rank_all();
     let current = sampled.map_or_else(|| members.peers.clone(), |state| state.members);
+    etcd.are_members_known = members.are_all_known();
     etcd.is_single = current.len() == 1 && members.are_all_known();
 
     // A member that was added again has a new ID, and none of the old one's faults.
@@ -144,7 +147,7 @@ pub fn add_histories(
         records.retain(|record| record.at < end);
         records.sort_by_key(|record| record.at);
         let rank = members.rank_of(id);
-        let (slices, proof) = Replay::run(rank, records, &mut members, &mut etcd);
+        let (slices, proof) = Replay::run(id, records, &mut members, &mut etcd);
         let Some(now) = slices.last().map(|last| last.period.until) else { continue };
 
         // A removed member still needs its name.

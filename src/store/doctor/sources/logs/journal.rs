@@ -44,6 +44,7 @@ impl Record {
             }
             (Entry::SlowSyncs(own), Entry::SlowSyncs(other)) => own.merge(&other),
             (Entry::LateHeartbeat(own), Entry::LateHeartbeat(other)) => *own = other.max(*own),
+            (Entry::Failed(_, own), Entry::Failed(_, other)) => *own = other.max(*own),
             (Entry::Traced(_, own), Entry::Traced(_, other)) => *own += other,
             _ => {}
         }
@@ -65,7 +66,7 @@ fn key_of(entry: &mut Entry, is_crowded: bool) -> Key {
             let text = [request.operation.name(), &request.prefix, client.unwrap_or("")].join(" ");
             (client.is_some().into(), text)
         }
-        Entry::Failed(failures) => {
+        Entry::Failed(failures, _) => {
             if is_crowded {
                 failures.who.clear();
             }

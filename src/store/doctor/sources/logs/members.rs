@@ -28,8 +28,13 @@ pub struct Members {
     /// The peer URL of each ID, and the name of each peer URL.
     urls: BTreeMap<u64, String>,
     names_of_urls: BTreeMap<String, String>,
-    /// Whether some start has got far enough to list all members.
-    has_whole_start: bool,
+    /// Those that were a learner, and those that were a voter. Each start replays old changes, but
+    /// no voter becomes a learner again, so the order of the lines does not matter.
+    learners: BTreeSet<u64>,
+    voters: BTreeSet<u64>,
+    /// Whether some log has the list of a start, and whether some start has finished its list.
+    has_list: bool,
+    has_ready: bool,
     pub clusters: BTreeSet<u64>,
     /// When a leader was asked to transfer its role.
     pub transfers: Vec<Micros>,
@@ -69,7 +74,12 @@ impl Members {
     }
 
     pub fn are_all_known(&self) -> bool {
-        self.has_whole_start && !self.urls.is_empty()
+        self.has_list && self.has_ready && !(self.urls.is_empty() && self.voters.is_empty())
+    }
+
+    /// Whether the member with this `id` was added without a vote.
+    pub fn was_learner(&self, id: u64) -> bool {
+        self.learners.contains(&id)
     }
 
     /// Whether the connection in a `line` of the member `writer` comes from another member's host.
@@ -82,7 +92,12 @@ impl Members {
 
     /// Gives ranks in the order of the names. Returns all members, also the removed ones.
     pub fn rank_all(&mut self) -> BTreeMap<u8, Peer> {
-        let peer = |id: &u64| Peer { id: *id, name: self.name_of(*id), ..Peer::default() };
+        let peer = |&id: &u64| Peer {
+            id,
+            name: self.name_of(id),
+            is_learner: self.was_learner(id) && !self.voters.contains(&id),
+            ..Peer::default()
+        };
         let mut peers = Vec::from_iter(self.ids.iter().map(peer));
         peers.sort_by(|one, other| one.name.cmp(&other.name));
         let all = BTreeMap::from_iter(peers.into_iter().map(|peer| (self.rank_of(peer.id), peer)));
@@ -98,8 +113,10 @@ impl Members {
         match *entry {
             Entry::Removed(id) => drop(self.removed.insert(id)),
             Entry::Transfer => self.transfers.push(at),
-            Entry::Ready => self.has_whole_start = true,
+            Entry::Ready => self.has_ready = true,
+            Entry::Leader { former, .. } => self.ids.extend(former),
             Entry::Start { .. } | Entry::Setting(_) => {
+                self.has_list |= matches!(entry, Entry::Start { .. }) && !line.fields.is_cut;
                 self.learn_names(&line.fields.text("initial-cluster"))
             }
             Entry::Added(_) | Entry::Founded | Entry::Other if line.level <= LogLevel::Unstated => {
@@ -115,15 +132,40 @@ impl Members {
         }
     }
 
+    /// Reads Raft's `lists`, such as `voters=(1 2) learners=(3)`. Their IDs are decimal.
+    fn learn_roles(&mut self, lists: &str) {
+        let ids = |name: &str| {
+            let list = lists.split_once(name).and_then(|(_, rest)| rest.split_once(')'));
+            let words = list.map_or("", |(list, _)| list).split(' ');
+            Vec::from_iter(words.filter_map(|id| id.parse::<u64>().ok()))
+        };
+        let (voters, learners) = (ids("voters=("), ids("learners=("));
+
+        self.has_list |= !voters.is_empty();
+        self.ids.extend(voters.iter().chain(&learners));
+        self.voters.extend(voters);
+        self.learners.extend(learners);
+    }
+
     fn learn_peer(&mut self, Line { message, fields, .. }: &Line) {
-        for (id, urls) in [
-            ("added-peer-id", "added-peer-peer-urls"),
-            ("recovered-remote-peer-id", "recovered-remote-peer-urls"),
+        for (id, urls, is_learner) in [
+            ("added-peer-id", "added-peer-peer-urls", "added-peer-is-learner"),
+            (
+                "recovered-remote-peer-id",
+                "recovered-remote-peer-urls",
+                "recovered-remote-peer-is-learner",
+            ),
         ] {
             if let Some(id) = fields.id(id) {
                 self.ids.insert(id);
                 self.urls.extend(fields.first_of(urls).map(|url| (id, url.to_owned())));
+                if fields.raw(is_learner) == Some("true") {
+                    self.learners.insert(id);
+                }
             }
+        }
+        if let Some((_, lists)) = message.split_once(" switched to configuration ") {
+            self.learn_roles(lists);
         }
 
         // After a restart, only the arguments have the names.
@@ -131,7 +173,7 @@ impl Members {
             self.learn_names(rest.split('"').next().unwrap_or_default());
         }
         if let Some((_, voter)) = message.split_once("Vote request to ") {
-            self.ids.extend(voter.split(' ').next().and_then(parse_id));
+            self.ids.extend(voter.split_once(' ').and_then(|(id, _)| parse_id(id)));
         }
         self.clusters.extend(fields.id("cluster-id"));
     }

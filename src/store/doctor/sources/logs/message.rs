@@ -1,5 +1,6 @@
 //! A warning or an error in a log, with its row in the doctor's table.
 
+use laconic_doctor::Kind;
 use laconic_doctor::messages::{Effect, Row};
 use laconic_history::LogLevel;
 use laconic_util::text_file::printable;
@@ -68,14 +69,24 @@ impl Message {
             for detail in details.iter().filter(|detail| !detail.is_empty()) {
                 text.extend([": ", detail]);
             }
+            if line.fields.raw("remote-peer-active") == Some("false") {
+                text += ": the peer is inactive";
+            }
         }
 
         let row = Row::find(&text, line.level);
+        // The rest of a line can show that it is harmless, so its start alone accuses nobody.
+        let is_vague = row.is_none_or(|row| row.effect == Effect::Hint) && line.may_lack_error();
+        if is_vague && line.level < LogLevel::Fatal && Row::may_begin_harmless(&text) {
+            return None;
+        }
+
         let level = match row {
             Some(row) if row.effect == Effect::Harmless => return None,
             Some(row) if row.ends_process() => LogLevel::Fatal,
             None if line.level == LogLevel::Unstated && sounds_bad(&text) => LogLevel::Warning,
             None if line.level <= LogLevel::Unstated => return None,
+            None if is_vague && line.level == LogLevel::Error => LogLevel::Warning,
             _ => line.level,
         };
         let peer = PEER_FIELDS.iter().find_map(|name| line.fields.id(name));
@@ -85,6 +96,11 @@ impl Message {
             quote: quote(line.sentence.unwrap_or(&text)),
             peer: peer.filter(|_| level < LogLevel::Fatal),
         })
+    }
+
+    /// Whether its row has this `kind` of trouble.
+    pub fn is_about(&self, kind: Kind) -> bool {
+        self.row.is_some_and(|row| row.trouble == Some(kind))
     }
 
     /// What its repetitions have in common. Their IDs, times and addresses differ.

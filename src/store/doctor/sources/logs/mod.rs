@@ -2,8 +2,9 @@
 //!
 //! `entry` says what a line means, and `request` and `message` do that for slow requests and for
 //! warnings. A `stream` has the lines of one origin, and keeps a `journal` for each member in it.
-//! `naming` and `members` find who those are. After an `overview`, `replay` makes a member's
-//! slices, and follows its `store` and its `remarks`. `histories` puts it all into the evidence.
+//! `naming` and `members` find who those are. After an `overview` and a look at the operator's
+//! `plans`, `replay` makes a member's slices, and follows its `store` and its `remarks`.
+//! `histories` puts it all into the evidence.
 //!
 //! etcd logs only what is slow or fails. So these slices have no ordinary requests and no
 //! ordinary syncs.
@@ -15,6 +16,7 @@ mod members;
 mod message;
 mod naming;
 mod overview;
+mod plans;
 mod remarks;
 mod replay;
 mod request;

@@ -1,18 +1,15 @@
 //! What only a look at a member's whole log shows, because later lines explain earlier ones.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use laconic_history::{LogLevel, Period};
+use laconic_doctor::Kind;
+use laconic_history::LogLevel;
 use laconic_raft::Micros;
 
 use super::entry::Entry;
 use super::journal::{Record, SECOND};
 
 const PREAMBLE: Micros = Micros::from_seconds(2);
-/// A new member may take this long to start.
-const TIME_TO_JOIN: Micros = Micros::from_seconds(180);
-/// A leader is elected within this time after that.
-const ELECTION: Micros = Micros::from_seconds(10);
+/// A clock that is merely corrected goes back by less than this.
+const MIN_CLOCK_STEP: Micros = Micros::from_seconds(10);
 /// A member without a leader or a peer complains within this time.
 const MIN_CALM: Micros = Micros::from_seconds(10);
 /// Fewer lines may have been picked out of a log.
@@ -40,53 +37,42 @@ impl Proof {
     }
 }
 
-/// The times in which new members were on their way.
-#[derive(Default)]
-pub struct Joins {
-    /// From the addition of each peer to its first answer.
-    peers: BTreeMap<u64, Period>,
-    /// The starts of this member with an empty folder.
-    first_starts: BTreeSet<Micros>,
+/// The leader at the start of a log that begins in the middle of a member's life. `own` is that
+/// member's ID.
+pub fn first_leader(records: &[Record], own: u64) -> Option<u64> {
+    let mut signs = records.iter().filter_map(|record| match record.entry {
+        Entry::Leader { former, .. } => Some(former),
+        Entry::LateHeartbeat(_) => Some(Some(own)),
+        Entry::Start { .. } | Entry::MayHaveLeader => Some(None),
+        _ => None,
+    });
+    signs.next().flatten()
 }
 
-impl Joins {
-    pub fn of(records: &[Record]) -> Joins {
-        let mut joins = Joins::default();
-        let (mut added, mut answered) = (BTreeMap::new(), BTreeSet::new());
-        let mut last_start = None;
-        let mut is_restarting = false;
-        for Record { at, entry, .. } in records {
-            match *entry {
-                Entry::Start { .. } => (last_start, is_restarting) = (Some(*at), true),
-                Entry::Founded => {
-                    joins.first_starts.extend(last_start);
-                    is_restarting = false;
-                }
-                Entry::Ready => is_restarting = false,
-                // A member that restarts lists its old peers again.
-                Entry::Added(id) if !is_restarting => drop(added.insert(id, *at)),
-                Entry::PeerUp(id) => {
-                    let is_first = answered.insert(id);
-                    let since = added.get(&id).filter(|it| is_first && **it + TIME_TO_JOIN > *at);
-                    joins.peers.extend(since.map(|since| (id, Period::new(*since, *at))));
-                }
-                _ => {}
-            }
-        }
-        joins
+/// Keeps `records` in the order of their file, if their member's clock was set back. Sorted by
+/// their times, the faults of that clock would come first, and seem to be over.
+pub fn undo_clock_step(records: &mut Vec<Record>) {
+    let is_step = |place: &usize| records[*place].at + MIN_CLOCK_STEP < records[place - 1].at;
+    let [step] = Vec::from_iter((1..records.len()).filter(is_step))[..] else { return };
+    let stepped_at = records[step - 1].at;
+    let size = stepped_at.since(records[step].first);
+    let length = records[step..].iter().take_while(|record| record.at < stepped_at).count();
+    let is_corrected = step + length < records.len();
+    let behind = &mut records[step..step + length];
+
+    // Rotated files that were joined in the wrong order have such a step too, but no such fault.
+    let is_fault =
+        |it: &Record| matches!(&it.entry, Entry::Said(it) if it.is_about(Kind::ClockSkew));
+    let Some(fault) = behind.iter().rposition(is_fault) else { return };
+    for record in behind.iter_mut() {
+        record.first += size;
+        record.at += size;
     }
 
-    pub fn is_first_start(&self, at: Micros) -> bool {
-        self.first_starts.contains(&at)
-    }
-
-    pub fn is_joining(&self, id: u64, at: Micros) -> bool {
-        self.peers.get(&id).is_some_and(|period| at <= period.until)
-    }
-
-    /// Whether the cluster waits for a new member `at` that time, or has just done so.
-    pub fn is_forming(&self, at: Micros) -> bool {
-        self.peers.values().any(|period| (period.from..period.until + ELECTION).contains(&at))
+    // The clock stays wrong, even if nobody tries that certificate again.
+    if !is_corrected {
+        let (fault, end) = (behind[fault].clone(), behind[length - 1].at);
+        records.push(Record { first: fault.at, at: end, count: 0, ..fault });
     }
 }
 

@@ -9,13 +9,12 @@ use laconic_raft::Micros;
 
 use super::journal::Record;
 use super::message::Message;
+use super::plans::TIME_TO_STOP;
 
 /// While a fault lasts, etcd repeats its message within this time.
 const REPETITION: Micros = Micros::from_seconds(35);
 /// Names and peers may take this long to appear when members start.
 const SETTLING: Micros = Micros::from_seconds(60);
-/// The last member of a cluster that is shut down has no leader for a shorter time.
-const SHUTDOWN: Micros = Micros::from_seconds(15);
 /// A member without a leader asks for votes again within this time.
 const LONGEST_ELECTION: Micros = Micros::from_seconds(10);
 /// Beyond this many runs of one message, its shortest run is added to the count of the first.
@@ -96,9 +95,20 @@ impl Remarks {
         }
     }
 
-    /// The member has a leader. A cluster that `is_forming` has lost nothing by waiting for it.
-    pub fn on_leader(&mut self, is_forming: bool) {
-        self.close(if is_forming { Micros::NEVER } else { SHUTDOWN }, |row, _| is_leaderless(row));
+    /// The member has a leader.
+    pub fn on_leader(&mut self) {
+        self.close(TIME_TO_STOP, |row, _| is_leaderless(row));
+    }
+
+    /// The members have changed, so the refusals of a change only made its client try again.
+    pub fn on_member_change(&mut self) {
+        self.0.retain(|_, runs| !runs.row.is_some_and(|row| row.refuses_change));
+    }
+
+    /// Whether the last lines have shown the member without a leader.
+    pub fn lacks_leader(&self) -> bool {
+        let is_open = |runs: &Runs| runs.all.last().is_some_and(|last| last.is_open);
+        self.0.values().any(|runs| is_leaderless(runs.row) && is_open(runs))
     }
 
     /// The member serves clients.
@@ -121,14 +131,17 @@ impl Remarks {
         });
     }
 
-    /// All remarks of a log that ends at `end`, perhaps because the member `has_stopped`.
-    pub fn finish(mut self, end: Micros, has_stopped: bool) -> Vec<Remark> {
+    /// The log ends at `end`, perhaps because the member `has_stopped`.
+    pub fn on_end(&mut self, end: Micros, has_stopped: bool) {
         self.close(Micros(0), |row, remark| {
-            let is_brief = is_leaderless(row) && remark.period.length() < SHUTDOWN;
+            let is_brief = is_leaderless(row) && remark.period.length() < TIME_TO_STOP;
             let silence = end.since(remark.period.until);
             (is_brief && (has_stopped || silence > LONGEST_ELECTION))
                 || (silence > REPETITION && !is_downtime(row, remark))
         });
+    }
+
+    pub fn into_all(self) -> Vec<Remark> {
         self.0.into_values().flat_map(|runs| runs.all).collect()
     }
 }

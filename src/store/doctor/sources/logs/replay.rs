@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use laconic_doctor::Kind;
 use laconic_doctor::messages::{Effect, Row};
 use laconic_history::counts::Tally;
 use laconic_history::{
-    Act, Ending, Etcd, Event, Failures, Link, LogLevel, Operation, Period, Remark, Sign, Slice,
-    StepTime, Use,
+    Act, Ending, ErrorKind, Etcd, Event, Failures, Link, LogLevel, Operation, Period, Remark, Sign,
+    Slice, SlowRequests, StepTime, Use, Wait,
 };
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
 
 use super::entry::Entry;
-use super::journal::{Record, SECOND};
+use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
-use super::overview::{Joins, Proof, without_noise};
+use super::overview::{Proof, first_leader, without_noise};
+use super::plans::{Plans, TIME_TO_START};
 use super::remarks::Remarks;
 use super::request::{Request, add_requests};
 use super::store::Store;
@@ -25,10 +27,16 @@ const MAX_SLICES: usize = 2_000;
 const MERGED_SLICES: usize = 12;
 /// A failed probe shows that a peer is away for this long.
 const PROBE_LIFE: Micros = Micros::from_seconds(7);
+/// etcd warns of a failed probe up to this long after the peer is back.
+const STALE_PROBE: Micros = Micros::from_seconds(10);
 /// A transfer of the leadership ends within this time.
 const TRANSFER_TIME: Micros = Micros::from_seconds(3);
 /// A process that stops writes its last lines within this time.
 const CLOSING: Micros = Micros::from_seconds(30);
+/// Most of those lines come within this time.
+const LAST_LINES: Micros = Micros::from_seconds(5);
+/// A member that is removed ends within this time, and one that starts learns of its removal.
+const LEAVING: Micros = Micros::from_seconds(3);
 /// A start needs this long for its first election.
 const FIRST_ELECTION: Micros = Micros::from_seconds(3);
 /// A start that takes longer is a trouble.
@@ -36,10 +44,11 @@ const LONG_START: Micros = Micros::from_seconds(10);
 
 /// What the member knows at the current line.
 pub struct Replay<'a> {
+    id: u64,
     rank: u8,
     members: &'a mut Members,
     etcd: &'a mut Etcd,
-    joins: Joins,
+    plans: Plans,
     remarks: Remarks,
     /// Whether the log would show that a peer is back. One with only warnings does not.
     has_information: bool,
@@ -52,10 +61,20 @@ pub struct Replay<'a> {
     ending: Ending,
     /// Since when it has been starting, perhaps several times, without getting ready.
     starting_since: Option<Micros>,
+    /// When its last process logged its first line.
+    running_since: Micros,
+    /// Whether that process has started within the log.
+    has_started: bool,
+    /// Whether that process has ended because the member was removed while it ran.
+    has_left: bool,
+    /// Until when it may wait for members that have never started.
+    forming_until: Micros,
     leader: Option<u8>,
     leaderless_since: Option<Micros>,
     /// The peers that do not answer, with what is known of why, and until when that holds.
     down: BTreeMap<u8, (Link, Micros)>,
+    /// When each peer that is connected answered again.
+    up_since: BTreeMap<u64, Micros>,
     store: Store,
 }
 
@@ -71,22 +90,26 @@ fn link_with(error: &str) -> Link {
 }
 
 impl Replay<'_> {
-    /// The slices for the `records` of the member with this `rank`, which are in order. What the
+    /// The slices for the `records` of the member with this `id`, which are in order. What the
     /// slices cannot hold goes into `etcd`.
     pub fn run(
-        rank: u8,
+        id: u64,
         records: Vec<Record>,
         members: &mut Members,
         etcd: &mut Etcd,
     ) -> (Vec<Slice>, Proof) {
         let mut proof = Proof::of(&records);
+        let rank = members.rank_of(id);
+        let leader = first_leader(&records, id).filter(|id| *id != Journal::UNKNOWN_WRITER);
         let mut replay = Replay {
+            id,
             rank,
+            leader: leader.map(|id| members.rank_of(id)),
             members,
             etcd,
-            joins: Joins::of(&records),
+            plans: Plans::of(&records),
             has_information: records.iter().any(|it| {
-                matches!(it.entry, Entry::Start { .. } | Entry::PeerUp(_) | Entry::Leader(_))
+                matches!(it.entry, Entry::Start { .. } | Entry::PeerUp(_) | Entry::Leader { .. })
             }),
             remarks: Remarks::default(),
             slices: Vec::new(),
@@ -94,12 +117,17 @@ impl Replay<'_> {
             last: Micros(0),
             ending: Ending::Unknown,
             starting_since: None,
-            leader: None,
+            running_since: records.first().map_or(Micros(0), |record| record.first),
+            has_started: false,
+            has_left: false,
+            forming_until: Micros(0),
             leaderless_since: None,
             down: BTreeMap::new(),
+            up_since: BTreeMap::new(),
             store: Store::default(),
         };
         replay.etcd.hides_recovery |= !replay.has_information;
+        replay.etcd.has_plain_lines |= records.iter().any(|it| matches!(it.entry, Entry::Other));
         for record in without_noise(records) {
             if replay.enter(&record) {
                 replay.last = record.at;
@@ -112,9 +140,11 @@ impl Replay<'_> {
             replay.slice().period.until = last + Micros(1);
         }
         replay.end_slice();
-        replay.etcd.remarks.extend(replay.remarks.finish(last, has_stopped));
+        replay.remarks.on_end(last, has_stopped);
+        let lacks_leader = replay.leaderless_since.is_some() || replay.remarks.lacks_leader();
+        replay.etcd.remarks.extend(replay.remarks.into_all());
 
-        if replay.leaderless_since.is_some() && !has_stopped {
+        if lacks_leader && !has_stopped {
             proof = Proof::Waiting;
         }
         if let Some(since) = replay.starting_since {
@@ -142,6 +172,7 @@ impl Replay<'_> {
                 self.advance_to(at, record.width);
                 return true;
             }
+            _ if self.has_left && at <= self.last + LEAVING => false,
             // An excerpt, or a start that fails early, lacks the line of the start.
             Entry::Said(message) if message.level == LogLevel::Fatal => {
                 message.row.is_some() || at > self.last + SECOND
@@ -151,6 +182,14 @@ impl Replay<'_> {
         };
 
         if is_new_process {
+            // A log can begin after the line that says why its first process ends.
+            let is_fragment = self.slices.first().is_some_and(|first| {
+                !self.has_started && self.last < first.period.from + LAST_LINES
+            });
+            if is_fragment && self.ending == Ending::Crash {
+                self.ending = Ending::Unknown;
+            }
+            self.has_started = true;
             self.end_process(self.last, at);
             if !matches!(record.entry, Entry::Start { .. }) {
                 self.ending = Ending::Crash;
@@ -173,6 +212,8 @@ impl Replay<'_> {
             slice.period.until = (last + Micros(1)).min(at).max(slice.period.from);
         }
         self.end_slice();
+        self.running_since = at;
+        self.has_left = false;
         self.down.clear();
         self.leader = None;
         self.leaderless_since = None;
@@ -235,14 +276,25 @@ impl Replay<'_> {
         slice.trim();
     }
 
+    /// The member has a leader again, or perhaps has.
+    fn end_election(&mut self) {
+        self.leaderless_since = None;
+        self.remarks.on_leader();
+    }
+
     fn on_leader(&mut self, at: Micros, id: u64, term: u64) -> Option<Event> {
         let to = self.members.rank_of(id);
-        let silence = self.leaderless_since.take().map(|since| at.since(since)).unwrap_or_default();
-        let is_forming = self.joins.is_forming(at);
-        self.remarks.on_leader(is_forming);
+        let silence = self.leaderless_since.map(|since| at.since(since)).unwrap_or_default();
+        self.forming_until = Micros(0);
+        self.end_election();
+
         // The only member steps down while it waits for a second one.
-        let from = self.leader.replace(to).filter(|from| *from != to || !is_forming)?;
+        let from =
+            self.leader.replace(to).filter(|from| *from != to || !self.plans.is_waiting(at))?;
         let is_near = |moved: &Micros| moved.0.abs_diff(at.0) <= TRANSFER_TIME.0;
+        let former = self.members.roster.id_of(from);
+        let has_handed_over = self.plans.has_handed_over(former, at) && silence < SECOND;
+        let was_removed = self.plans.was_removed_before(former, at);
         let change = LeaderChange {
             term,
             from,
@@ -251,7 +303,9 @@ impl Replay<'_> {
             silence,
             has_closed: false,
             has_lost_majority: false,
-            was_announced: self.members.transfers.iter().any(is_near),
+            was_announced: self.members.transfers.iter().any(is_near)
+                || has_handed_over
+                || was_removed,
             own_cause: None,
             longest_wait: Micros(0),
         };
@@ -260,30 +314,79 @@ impl Replay<'_> {
 
     /// Whether the member with this `id` should answer now.
     fn is_expected(&self, id: u64) -> bool {
-        !self.members.removed.contains(&id) && !self.joins.is_joining(id, self.last)
+        !self.members.removed.contains(&id) && !self.plans.is_awaited(id, self.last)
+    }
+
+    /// Whether a line that misses the peer with this `id` is news. A probe's warning can be older
+    /// than the peer's return, and a peer may go first in a shutdown.
+    fn is_missed(&self, id: u64) -> bool {
+        let is_back = self.up_since.get(&id).is_some_and(|since| self.last < *since + STALE_PROBE);
+        self.is_expected(id) && !is_back && !self.plans.is_shutting_down(self.last)
+    }
+
+    /// Whether the member has no leader now, because it waits for a planned step.
+    fn is_waiting(&self) -> bool {
+        let lacks_leader = self.leader.is_none() || self.leaderless_since.is_some();
+        lacks_leader && self.plans.is_waiting(self.last)
     }
 
     fn on_peer_down(&mut self, id: u64, error: &str, until: Micros) {
-        if self.is_expected(id) {
+        if self.is_missed(id) {
             let rank = self.members.rank_of(id);
             let until = self.down.get(&rank).map_or(until, |(_, earlier)| until.max(*earlier));
             self.down.insert(rank, (link_with(error), until));
         }
     }
 
+    /// Whether the member was removed while it ran, and has not merely started with its old data.
+    fn was_removed_while_running(&self, at: Micros) -> bool {
+        let has_run = self.running_since + LEAVING < at || self.members.removed.contains(&self.id);
+        has_run && self.starting_since.is_none()
+    }
+
+    /// Whether a planned step explains `message`, or the absence of a peer that is known already.
+    fn is_explained(&mut self, at: Micros, message: &Message) -> bool {
+        let has_just_started =
+            self.starting_since.is_some_and(|since| since < at && at < since + FIRST_ELECTION);
+        if message.row.is_some_and(|row| row.effect == Effect::Leaderless) {
+            return has_just_started || self.plans.is_waiting(at);
+        }
+        let is_hint = message.row.is_some_and(|row| row.effect == Effect::Hint);
+        if is_hint && self.is_waiting() {
+            return true;
+        }
+
+        let Some(id) = message.peer else { return false };
+        let is_down = self.down.contains_key(&self.members.rank_of(id));
+        let misses_peer = is_hint && message.is_about(Kind::PeerUnreachable);
+        let is_news = if misses_peer { self.is_missed(id) } else { self.is_expected(id) };
+        !is_news || (is_down && message.is_about(Kind::SaturatedLink))
+    }
+
     fn on_message(&mut self, record: &Record, message: &Message) -> Option<Event> {
-        let is_leaderless = message.row.is_some_and(|row| row.effect == Effect::Leaderless);
-        let has_just_started = self
-            .starting_since
-            .is_some_and(|since| since < record.at && record.at < since + FIRST_ELECTION);
-        if (is_leaderless && has_just_started)
-            || message.peer.is_some_and(|id| !self.is_expected(id))
-        {
+        if message.is_about(Kind::MemberRemoved) && self.was_removed_while_running(record.at) {
+            self.ending = Ending::Stop;
+            self.has_left = true;
+            return Some(Event::Removed { rank: self.rank, name: self.members.name_of(self.id) });
+        }
+        if self.is_explained(record.at, message) {
             return None;
         }
 
+        let mut message = message.clone();
+        if message.row.is_some_and(|row| row.effect == Effect::Leaderless)
+            && record.at < self.forming_until
+        {
+            message.row = Row::named(Row::FORMING);
+        }
+        if message.row.is_some_and(|row| row.is_failed_request) {
+            let (kind, text) = (ErrorKind::TimedOut, message.quote.clone());
+            Failures { kind, text, count: record.count, ..Failures::default() }
+                .add_to(&mut self.slice().errors);
+        }
+
         let peer = message.peer.map(|id| self.members.rank_of(id));
-        self.remarks.add(self.rank, peer, record, message);
+        self.remarks.add(self.rank, peer, record, &message);
         if message.level < LogLevel::Fatal {
             return None;
         }
@@ -293,8 +396,7 @@ impl Replay<'_> {
 
     /// The member has done something that needs a leader.
     fn on_service(&mut self) -> Option<Event> {
-        self.leaderless_since = None;
-        self.remarks.on_leader(self.joins.is_forming(self.last));
+        self.end_election();
         self.remarks.on_service();
         self.starting_since.take().map(|_| Event::Ready)
     }
@@ -302,8 +404,28 @@ impl Replay<'_> {
     fn on_start(&mut self, at: Micros) -> Event {
         let ending = std::mem::replace(&mut self.ending, Ending::Crash);
         self.starting_since.get_or_insert(at);
-        let after = if self.joins.is_first_start(at) { Ending::Never } else { ending };
+        let mut after = ending;
+        if self.plans.is_first_start(at) {
+            after = Ending::Never;
+            self.forming_until = Micros::NEVER;
+        }
         Event::Started { after, number: (at.0 / 1_000) as u32, memory_kills: None }
+    }
+
+    fn on_member_change(&mut self, at: Micros, change: &Entry) -> Option<Event> {
+        self.remarks.on_member_change();
+        match *change {
+            // A new voter counts for the majority before it has started.
+            Entry::Added(id) if !self.members.was_learner(id) => {
+                self.forming_until = at + TIME_TO_START;
+                None
+            }
+            Entry::Removed(id) => {
+                let rank = self.members.rank_of(id);
+                Some(Event::Removed { rank, name: self.members.name_of(id) })
+            }
+            _ => None,
+        }
     }
 
     fn apply(&mut self, record: Record) {
@@ -315,6 +437,7 @@ impl Replay<'_> {
         match record.entry {
             Entry::Start { .. } => event = Some(self.on_start(at)),
             Entry::Ready => {
+                self.forming_until = Micros(0);
                 self.remarks.on_ready();
                 event = self.on_service();
             }
@@ -325,23 +448,32 @@ impl Replay<'_> {
                 event = Some(Event::Stopped { failure: String::new() });
             }
             Entry::Said(ref message) => event = self.on_message(&record, message),
-            Entry::Leader(None) => self.leaderless_since = self.leaderless_since.or(Some(at)),
-            Entry::Leader(Some((id, term))) => event = self.on_leader(at, id, term),
+            Entry::Leader { elected: None, .. } => {
+                self.leaderless_since = self.leaderless_since.or(Some(at))
+            }
+            Entry::Leader { elected: Some((id, term)), .. } => event = self.on_leader(at, id, term),
+            Entry::MayHaveLeader => {
+                self.leader = None;
+                self.end_election();
+            }
             Entry::PeerUp(id) => {
                 let rank = self.members.rank_of(id);
                 self.down.remove(&rank);
+                self.up_since.insert(id, at);
                 self.remarks.on_reached(rank);
             }
             Entry::PeerDown { id, ref error } if self.has_information => {
-                self.on_peer_down(id, error, Micros::NEVER)
+                self.up_since.remove(&id);
+                self.on_peer_down(id, error, Micros::NEVER);
             }
             Entry::PeerDown { id, ref error } | Entry::PeerUnhealthy { id, ref error } => {
                 self.on_peer_down(id, error, at + PROBE_LIFE)
             }
             // A member that starts replays old changes.
-            Entry::Removed(id) if self.starting_since.is_none() => {
-                let rank = self.members.rank_of(id);
-                event = Some(Event::Removed { rank, name: self.members.name_of(id) });
+            Entry::Added(_) | Entry::Promoted | Entry::Removed(_)
+                if self.starting_since.is_none() =>
+            {
+                event = self.on_member_change(at, &record.entry);
             }
             Entry::SnapshotSent(id) => {
                 event = Some(Event::SnapshotSent {
@@ -364,6 +496,8 @@ impl Replay<'_> {
     /// Adds the figures of a record.
     fn measure(&mut self, Record { first, at, count, entry, .. }: Record) {
         match entry {
+            Entry::Slow(_) | Entry::Traced(..) if self.is_waiting() => {}
+            Entry::Failed(failures, _) if failures.kind.is_delay() && self.is_waiting() => {}
             Entry::SlowSyncs(syncs) => self.slice().syncs.merge(&syncs),
             Entry::LateHeartbeat(us) => {
                 let longest = &mut self.slice().processor.longest_turn_us;
@@ -380,7 +514,11 @@ impl Replay<'_> {
                 let period = Period::new(first, at + Micros(1));
                 self.etcd.steps.push(StepTime { rank: self.rank, step, period, time_us });
             }
-            Entry::Failed(failures) => {
+            Entry::Failed(failures, longest_us) => {
+                if failures.kind == ErrorKind::TimedOut && longest_us > 0 {
+                    SlowRequests { wait: Wait::Leader, count: 0, longest_us }
+                        .add_to(&mut self.slice().slow);
+                }
                 Failures { count, ..*failures }.add_to(&mut self.slice().errors)
             }
             _ => {}

@@ -110,6 +110,7 @@ impl Request {
             "DeleteRange" => Operation::Delete,
             "Txn" => Operation::Txn,
             "LeaseGrant" => Operation::LeaseGrant,
+            "LeaseRevoke" => Operation::LeaseRevoke,
             _ => return None,
         };
         let [keys, bytes] = ["response count", "response size"]

@@ -48,10 +48,10 @@ impl Store {
                 self.on_no_space();
             }
             Entry::NoSpace => self.on_no_space(),
-            Entry::Failed(ref failures) if failures.kind == ErrorKind::NoSpace => {
+            Entry::Failed(ref failures, _) if failures.kind == ErrorKind::NoSpace => {
                 self.on_no_space()
             }
-            Entry::Failed(ref failures) if failures.kind == ErrorKind::Corrupt => {
+            Entry::Failed(ref failures, _) if failures.kind == ErrorKind::Corrupt => {
                 self.is_corrupt = true
             }
             Entry::Corrupt(_) => self.is_corrupt = true,

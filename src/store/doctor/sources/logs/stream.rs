@@ -43,6 +43,8 @@ pub struct Stream {
     pub origin: Origin,
     /// Whether the form of some line shows that etcd has written it.
     pub is_of_etcd: bool,
+    /// Whether etcd's name before some line is not the only sign of that.
+    pub has_own_line: bool,
     /// Whether some line is a panic, or names one of etcd's faults.
     pub has_fault: bool,
     /// The journal of the last line, and those of other members. A paste can have several.
@@ -82,6 +84,18 @@ impl Stream {
 
     pub fn has_assumed_times(&self) -> bool {
         self.dating < Dating::Full
+    }
+
+    /// The time of its last line, if any line has a time.
+    pub fn end(&self) -> Option<Micros> {
+        (self.dating > Dating::None).then_some(self.last)
+    }
+
+    /// Moves its lines to the time `at`, if none of them has a time.
+    pub fn assume_time(&mut self, at: Micros) {
+        if self.dating == Dating::None {
+            self.shift(at.0 as i64 - self.last.0 as i64);
+        }
     }
 
     pub fn records(&self) -> usize {
@@ -134,9 +148,7 @@ impl Stream {
         let short = || Some(Micros(prefix.time_without_year()?.0.saturating_add_signed(offset_us)));
         let Some(at) = full.or_else(short) else { return self.last };
 
-        if self.dating == Dating::None {
-            self.shift(at.0 as i64 - self.last.0 as i64);
-        }
+        self.assume_time(at);
         self.dating =
             self.dating.max(if full.is_some() { Dating::Full } else { Dating::WithoutYear });
 
@@ -220,13 +232,12 @@ impl Stream {
                 return;
             }
         }
-        self.is_of_etcd |= is_of_etcd
-            || !matches!(
-                entry,
-                Entry::Other | Entry::Repeat | Entry::Failed(_) | Entry::Setting(_)
-            );
+        let is_known =
+            !matches!(entry, Entry::Other | Entry::Repeat | Entry::Failed(..) | Entry::Setting(_));
+        self.is_of_etcd |= is_of_etcd || is_known;
+        self.has_own_line |= is_known || (is_of_etcd && line.level != LogLevel::Unstated);
         self.has_fault |=
-            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, Entry::Failed(_));
+            row.is_some() || line.level == LogLevel::Fatal || matches!(entry, Entry::Failed(..));
         self.frames_left = if line.level == LogLevel::Fatal { TOP_FRAMES } else { 0 };
 
         let at = self.time_of(line.at, prefix);

@@ -7,7 +7,7 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, Period};
 
 use super::logs::*;
-use crate::{LogSource, add_logs};
+use crate::{Input, LogSource, add_logs};
 
 /// One slow sync in each format and wrapping.
 fn forms() -> Vec<String> {
@@ -150,6 +150,74 @@ fn folders_and_archives_are_searched_and_other_programs_are_left_out() {
     }
 }
 
+/// The start of a database of etcd.
+fn database() -> Vec<u8> {
+    [&[0; 16][..], &0xED0C_DAED_u32.to_le_bytes(), &[2], &[0; 4_096]].concat()
+}
+
+fn tar_of(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut tar = tar::Builder::new(Vec::new());
+    for (name, content) in files {
+        let mut header = tar::Header::new_ustar();
+        header.set_size(content.len() as u64);
+        tar.append_data(&mut header, name, *content).unwrap();
+    }
+    tar.into_inner().unwrap()
+}
+
+#[test]
+fn a_snapshot_that_the_finder_has_zipped_is_a_snapshot() {
+    let mut zip = zip::ZipWriter::new(tempfile::NamedTempFile::new().unwrap());
+    for (name, content) in [("a.db", database()), ("__MACOSX/._a.db", b"\0\x05\x16\x07".to_vec())] {
+        zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+        zip.write_all(&content).unwrap();
+    }
+    assert!(matches!(Input::of(zip.finish().unwrap().path()), Ok(Input::Snapshot(_))));
+}
+
+#[test]
+fn a_tar_may_begin_with_a_short_name_and_its_snapshot_is_named() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, gzip(&tar_of(&[("a", slow_sync(0).as_bytes()), ("b.db", &database())])))
+        .unwrap();
+    let Ok(Input::Log(source)) = Input::of(file.path()) else { panic!("it has a log") };
+    let mut evidence = Evidence::default();
+    add_logs(&mut evidence, vec![source]).unwrap();
+
+    let advice = "b.db: it is a snapshot, so unpack it";
+    assert!(evidence.members.len() == 1 && evidence.problems[0].contains(advice));
+    assert!(read(tar_of(&[("b.db", &database())])).unwrap_err().contains(advice));
+}
+
+#[test]
+fn settings_other_programs_and_the_terminal_are_no_members() {
+    let log = start(0) + &ready(1) + &slow_sync(9);
+    let stop = line(20, "info", "received signal; shutting down", "");
+    for text in [
+        format!("==> Last Start <==\netcd:\n  local:\n==> etcd [0a] <==\n{log}"),
+        format!("Jan 01 00:00:00 a etcd-backup[7]: saved\n{log}"),
+        format!("{log}^C{stop}"),
+        format!("{log}^[[A^C{stop}"),
+        format!("{log}root@host:~# {stop}"),
+    ] {
+        let words = diagnose(text.clone()).verdict.words;
+        assert!(words.contains("of 1 member cover") && words.contains(" seconds from"), "{text}");
+    }
+
+    let undated = diagnose(format!("==> etcd [0a] <==\n{log}==> etcd-b <==\npanic: odd"));
+    assert!(undated.verdict.words.contains("cover 10 seconds"));
+}
+
+#[test]
+fn a_part_of_an_id_or_of_a_duration_does_not_count() {
+    let cut = |line: String, end: &str| line[..line.find(end).unwrap()].to_owned() + ">\n";
+    let peer = cut(line(2, "warn", "prober detected unhealthy status", PEER), "b2\"}");
+    let evidence =
+        read(start(0) + &ready(1) + &peer + &cut(slow_put(3, "150ms"), "s\",\"request")).unwrap();
+    assert_eq!(evidence.members[0].state.members.len(), 1);
+    assert!(evidence.members[0].slices.iter().all(|slice| slice.slow.is_empty()));
+}
+
 #[test]
 fn what_is_not_etcds_or_is_packed_too_often_is_refused() {
     let packed = |times| (0..times).fold(ready(0).into_bytes(), |content, _| gzip(&content));
@@ -172,7 +240,7 @@ fn a_page_of_metrics_gives_the_totals_since_the_start() {
     };
     assert!(page(1, 6).is_empty());
     assert_eq!(page(1, 160), ["slow_disk a1"]);
-    assert_eq!(page(0, 6), ["lost_majority "]);
+    assert_eq!(page(0, 6), ["no_leader a1"]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
-//! Gives the doctor made-up logs. `tests/serve/test_doctor_etcd*.py` have those of a real etcd.
+//! Gives the doctor made-up logs. `healthy` and `tests/serve/test_doctor_etcd*.py` have real ones.
 
+mod healthy;
 mod inputs;
 mod logs;
+mod proofs;
 mod verdicts;

@@ -5,7 +5,7 @@ use laconic_history::Period;
 
 use super::logs::*;
 
-fn elections(seconds: std::ops::Range<u64>) -> String {
+pub fn elections(seconds: std::ops::Range<u64>) -> String {
     let message = format!("{OWN_ID} is starting a new election at term 2");
     seconds.map(|second| line(second, "info", &message, "")).collect()
 }
@@ -56,14 +56,14 @@ fn a_failed_start_is_one_trouble_with_steps_of_its_own() {
 
 #[test]
 fn a_new_cluster_is_advised_only_after_a_copy_and_without_a_milder_cause() {
-    let stuck = start(0) + &elections(1..9);
+    let stuck = start(0) + &elections(1..29);
     let diagnosis = diagnose(stuck.clone());
     assert_eq!(accused(&diagnosis), ["lost_majority "]);
     let (before, _) = diagnosis.troubles[0].advice.split_once("--force-new-cluster").unwrap();
     assert!(before.contains("`cp -a ") && diagnosis.verdict.is_ongoing);
 
     let error = format!(r#"{PEER},"error":"x509: certificate has expired""#);
-    let diagnosis = diagnose(stuck + &line(8, "warn", "prober detected unhealthy status", &error));
+    let diagnosis = diagnose(stuck + &line(28, "warn", "prober detected unhealthy status", &error));
     assert_eq!(accused(&diagnosis)[1], "certificate_expired b2b2b2b2b2b2b2b2");
     assert!(diagnosis.troubles.iter().all(|trouble| !trouble.advice.contains("--force")));
 }

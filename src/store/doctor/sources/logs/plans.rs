@@ -1,0 +1,140 @@
+//! Finds the times in which a member waited for a planned step: for the other members to start,
+//! for a new member to join, or for its own turn to stop. Only later lines show that it was
+//! planned.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_doctor::Kind;
+use laconic_history::Period;
+use laconic_raft::Micros;
+
+use super::entry::Entry;
+use super::journal::Record;
+
+/// A new member may take this long to start.
+const TIME_TO_JOIN: Micros = Micros::from_seconds(180);
+/// Members that are started together may be this far apart.
+pub const TIME_TO_START: Micros = Micros::from_seconds(60);
+/// Members that are stopped together may be this far apart.
+pub const TIME_TO_STOP: Micros = Micros::from_seconds(15);
+/// A leader is elected within this time after that.
+const ELECTION: Micros = Micros::from_seconds(10);
+/// A leader that is stopped closes its connections within this time after it has handed over.
+const HANDOVER: Micros = Micros::from_seconds(3);
+/// After a crash, the election comes much later than this after the closed connections.
+const SHORTEST_TIMEOUT: Micros = Micros::from_millis(300);
+
+/// The planned steps in one member's log.
+#[derive(Default)]
+pub struct Plans {
+    /// When the member waited for the first answer of each peer.
+    awaited: Vec<(u64, Period)>,
+    /// When the member had no leader for one of these reasons.
+    waits: Vec<Period>,
+    /// The times before its own orderly ends, in which the other members may have stopped already.
+    shutdowns: Vec<Period>,
+    /// The starts of this member with an empty folder.
+    first_starts: BTreeSet<Micros>,
+    /// When each peer closed its connections.
+    departures: BTreeSet<(u64, Micros)>,
+    removals: BTreeSet<(u64, Micros)>,
+}
+
+/// One process of the member, as far as its lines have been read.
+#[derive(Default)]
+struct Process {
+    /// `None` if it started before its log began, and had already got ready by then.
+    started: Option<Micros>,
+    is_first: bool,
+    is_ready: bool,
+    answered: BTreeSet<u64>,
+}
+
+impl Process {
+    /// The process with which `records` begin. If it gets ready, they begin during its start.
+    fn first_of(records: &[Record]) -> Process {
+        let mut entries = records.iter().map(|record| &record.entry);
+        let step = entries.find(|it| matches!(it, Entry::Start { .. } | Entry::Ready));
+        let is_starting = matches!(step, Some(Entry::Ready));
+        let started = records.first().filter(|_| is_starting).map(|record| record.first);
+        Process { started, is_ready: !is_starting, ..Process::default() }
+    }
+
+    /// The time from its start `until` then, if other members may take that long to start too.
+    fn usual_wait(&self, until: Micros) -> Option<Period> {
+        let longest = if self.is_first { TIME_TO_JOIN } else { TIME_TO_START };
+        let wait = Period::new(self.started?, until + Micros(1));
+        (wait.length() < longest).then_some(wait)
+    }
+}
+
+impl Plans {
+    pub fn of(records: &[Record]) -> Plans {
+        let mut plans = Plans::default();
+        let mut process = Process::first_of(records);
+        let mut added = BTreeMap::new();
+        for &Record { at, ref entry, .. } in records {
+            let shutdown = Period::new(at.since(TIME_TO_STOP), at + Micros(1));
+            match *entry {
+                Entry::Start { .. } => {
+                    process = Process { started: Some(at), ..Process::default() }
+                }
+                Entry::Founded => {
+                    plans.first_starts.extend(process.started);
+                    process.is_first = true;
+                }
+                Entry::Ready if !process.is_ready => {
+                    plans.waits.extend(process.usual_wait(at));
+                    process.is_ready = true;
+                }
+                // A member that starts lists its old peers again.
+                Entry::Added(id) if process.is_ready => drop(added.insert(id, at)),
+                Entry::PeerUp(id) if process.answered.insert(id) => {
+                    let since = added.remove(&id).filter(|since| *since + TIME_TO_JOIN > at);
+                    let join = since.map(|since| Period::new(since, at + Micros(1)));
+                    plans.waits.extend(join.map(|join| join.widened(Micros(0), ELECTION)));
+                    plans.awaited.extend(join.or(process.usual_wait(at)).map(|wait| (id, wait)));
+                }
+                Entry::PeerDown { id, .. } => drop(plans.departures.insert((id, at))),
+                Entry::Removed(id) => drop(plans.removals.insert((id, at))),
+                Entry::Stop => plans.shutdowns.push(shutdown),
+                Entry::Said(ref message) if message.is_about(Kind::MemberRemoved) => {
+                    plans.shutdowns.push(shutdown);
+                }
+                _ => {}
+            }
+        }
+        plans
+    }
+
+    pub fn is_first_start(&self, at: Micros) -> bool {
+        self.first_starts.contains(&at)
+    }
+
+    /// Whether the peer with this `id` is on its way `at` that time.
+    pub fn is_awaited(&self, id: u64, at: Micros) -> bool {
+        self.awaited.iter().any(|(peer, wait)| *peer == id && (wait.from..wait.until).contains(&at))
+    }
+
+    /// Whether the member is about to stop `at` that time.
+    pub fn is_shutting_down(&self, at: Micros) -> bool {
+        self.shutdowns.iter().any(|time| (time.from..time.until).contains(&at))
+    }
+
+    /// Whether the member may lack a leader `at` that time.
+    pub fn is_waiting(&self, at: Micros) -> bool {
+        self.waits.iter().any(|wait| (wait.from..wait.until).contains(&at))
+    }
+
+    /// Whether the leader with this `id` has gone only once its successor was elected `at` that
+    /// time. Only the two members themselves log such a handover.
+    pub fn has_handed_over(&self, id: u64, at: Micros) -> bool {
+        let times = (id, at.since(SHORTEST_TIMEOUT))..(id, at + HANDOVER);
+        self.departures.range(times).next().is_some()
+    }
+
+    /// Whether the member with this `id` was removed just before an election `at` that time.
+    pub fn was_removed_before(&self, id: u64, at: Micros) -> bool {
+        self.removals.range((id, at.since(ELECTION))..(id, at + HANDOVER)).next().is_some()
+    }
+}
