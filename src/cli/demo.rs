@@ -103,7 +103,7 @@ mod served {
         print(&format!("\n$ {}\n\n", words.join(" ")))?;
         let arguments = Vec::from_iter(words.iter().skip(2).map(String::as_str));
         limit::run(&typed(&arguments)?)?;
-        print("\nThe controller is contained. Only its own writes fail, and the quota is safe.\n")
+        print("\nThe controller is contained. Only its own writes fail.\n")
     }
 
     fn play(arguments: &DemoArguments, folder: &Path, cluster: &Cluster) -> Result<(), Failure> {

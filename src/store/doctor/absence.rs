@@ -18,6 +18,11 @@ const NOTICE: Micros = Micros::from_seconds(5);
 /// TCP repeats this many segments only if the other machine does not answer.
 const MANY_REPEATS: u64 = 3;
 
+/// A member that is away more often than this, within `LOOP_TIME` before and after one of those
+/// times, is in a crash loop. No operator restarts it that often.
+const MAX_RESTARTS: usize = 4;
+const LOOP_TIME: Micros = Micros::from_seconds(300);
+
 /// A time in which a member did not answer the others.
 struct Silence {
     period: Period,
@@ -265,8 +270,8 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     suspect
 }
 
-/// A member that was silent, and whose own history does not say why.
-fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
+/// A member that was silent, and whose own history does not say why. `all` are its silences.
+fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> Suspect {
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [silence.period]);
     let length = time(silence.period.length().0);
     suspect.words = format!("{} did not answer for {length}.", suspect.culprit);
@@ -289,7 +294,10 @@ fn silent(context: &Context, rank: u8, silence: &Silence) -> Suspect {
         .into();
         // In the log of another member, an orderly restart of etcd looks like this.
         let is_back = silence.period.length() < MINUTE && !silence.period.overlaps(context.end());
-        suspect.is_normal = context.etcd().is_some() && is_back && silence.link.timeouts == 0;
+        let near = silence.period.widened(LOOP_TIME, LOOP_TIME);
+        let is_loop = all.iter().filter(|it| it.period.overlaps(near)).count() > MAX_RESTARTS;
+        suspect.is_normal =
+            context.etcd().is_some() && is_back && !is_loop && silence.link.timeouts == 0;
         if context.etcd().is_some() && !silence.link.error.is_empty() {
             suspect.add(&format!("Calls to it ended with: {}.", silence.link.error));
             suspect.advice.first("Check that it runs, and that no firewall blocks its peer port.");
@@ -354,7 +362,8 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
             && members.any(|it| context.is_joining(it, silence.period.from))
     };
     let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));
-    found.extend(long.map(|silence| silent(context, rank, silence)));
+    let long = Vec::from_iter(long);
+    found.extend(long.iter().map(|silence| silent(context, rank, silence, &long)));
     if found.iter().all(|suspect| suspect.kind != Kind::MissingMember) {
         found.extend(failed(context, rank));
     }

@@ -124,12 +124,14 @@ fn room_advice(
         Some(excess @ 1..) => format!("at least {} that are", size(excess)),
         _ => "what is".to_owned(),
     };
+    // After a restore or a change of the flag, the store can be several times its quota.
+    let factor = (storage.live + storage.old).div_ceil(AIM.of(quota).max(1)).max(2);
     Advice::from([
         format!(
             "A compaction frees only {}. If all data are needed, set `--quota-backend-bytes={}` on \
              all members.{disarm}",
             size(storage.old),
-            quota.saturating_mul(2),
+            quota.saturating_mul(factor),
         ),
         format!("Otherwise delete {amount} not needed{place}, and run {compact}.{disarm}"),
     ])

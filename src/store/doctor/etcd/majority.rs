@@ -38,11 +38,14 @@ struct Outage<'a> {
     finding: Finding,
 }
 
-/// Whether `remark` shows more than an ordinary election. A removed member never finds a leader.
+/// Whether `remark` shows more than an ordinary election. A member finds no leader after its
+/// removal.
 fn is_outage(context: &Context, remark: &Remark) -> bool {
     let fits = |row: &Row| row.effect == Effect::Leaderless && remark.count >= row.min_lines;
     let has_lasted = remark.period.length() >= GAP && remark.count > 2;
-    let is_removed = context.evidence.removals().any(|(_, rank, _)| rank == remark.rank);
+    let mut removals = context.evidence.removals();
+    let is_removed =
+        removals.any(|(at, rank, _)| rank == remark.rank && at < remark.period.until + GAP);
     Row::of(remark).is_some_and(fits) && (has_lasted || goes_on(context, remark)) && !is_removed
 }
 

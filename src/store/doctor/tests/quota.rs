@@ -52,6 +52,13 @@ fn a_deletion_has_its_amount_and_comes_after_a_larger_quota() {
 }
 
 #[test]
+fn the_advised_quota_holds_a_store_that_is_far_above_the_present_one() {
+    let mut world = full(95);
+    world.evidence.members[0].state.storage.as_mut().unwrap().live = 3 * QUOTA;
+    assert!(trouble(&world).steps[0].contains("=500000000`"));
+}
+
+#[test]
 fn the_step_for_old_versions_fits_the_members_compaction() {
     let minute = Some(Micros::from_seconds(60));
     for (delays, step) in [

@@ -48,6 +48,10 @@ struct Process {
     is_first: bool,
     is_ready: bool,
     answered: BTreeSet<u64>,
+    /// The peers that have gone, and are neither back nor removed.
+    away: BTreeSet<u64>,
+    /// When the last of those came back.
+    complete_since: Micros,
 }
 
 impl Process {
@@ -66,13 +70,26 @@ impl Process {
         let wait = Period::new(self.started?, until + Micros(1));
         (wait.length() < longest).then_some(wait)
     }
+
+    /// Notes that the peer with this `id` is no longer missing `at` that time.
+    fn stop_missing(&mut self, id: u64, at: Micros) {
+        if self.away.remove(&id) {
+            self.complete_since = at;
+        }
+    }
+
+    /// The part of a `join` in which only the new member can have been missing for a majority.
+    fn wait_for(&self, join: Period) -> Option<Period> {
+        let wait = Period::new(join.from.max(self.complete_since), join.until + ELECTION);
+        self.away.is_empty().then_some(wait)
+    }
 }
 
 impl Plans {
     pub fn of(records: &[Record]) -> Plans {
         let mut plans = Plans::default();
         let mut process = Process::first_of(records);
-        let mut added = BTreeMap::new();
+        let (mut added, mut removed) = (BTreeMap::new(), BTreeSet::new());
         for &Record { at, ref entry, .. } in records {
             let shutdown = Period::new(at.since(TIME_TO_STOP), at + Micros(1));
             match *entry {
@@ -89,14 +106,27 @@ impl Plans {
                 }
                 // A member that starts lists its old peers again.
                 Entry::Added(id) if process.is_ready => drop(added.insert(id, at)),
-                Entry::PeerUp(id) if process.answered.insert(id) => {
+                Entry::PeerUp(id) => {
+                    process.stop_missing(id, at);
+                    if !process.answered.insert(id) {
+                        continue;
+                    }
                     let since = added.remove(&id).filter(|since| *since + TIME_TO_JOIN > at);
                     let join = since.map(|since| Period::new(since, at + Micros(1)));
-                    plans.waits.extend(join.map(|join| join.widened(Micros(0), ELECTION)));
+                    plans.waits.extend(join.and_then(|join| process.wait_for(join)));
                     plans.awaited.extend(join.or(process.usual_wait(at)).map(|wait| (id, wait)));
                 }
-                Entry::PeerDown { id, .. } => drop(plans.departures.insert((id, at))),
-                Entry::Removed(id) => drop(plans.removals.insert((id, at))),
+                Entry::PeerDown { id, .. } => {
+                    plans.departures.insert((id, at));
+                    if !added.contains_key(&id) && !removed.contains(&id) {
+                        process.away.insert(id);
+                    }
+                }
+                Entry::Removed(id) => {
+                    plans.removals.insert((id, at));
+                    removed.insert(id);
+                    process.stop_missing(id, at);
+                }
                 Entry::Stop => plans.shutdowns.push(shutdown),
                 Entry::Said(ref message) if message.is_about(Kind::MemberRemoved) => {
                     plans.shutdowns.push(shutdown);

@@ -324,10 +324,14 @@ impl Replay<'_> {
         self.is_expected(id) && !is_back && !self.plans.is_shutting_down(self.last)
     }
 
-    /// Whether the member has no leader now, because it waits for a planned step.
+    /// Whether the member has no leader now, because it waits for a planned step. Requests that
+    /// fail for longer than a start takes have hurt their clients, whatever the plan was.
     fn is_waiting(&self) -> bool {
-        let lacks_leader = self.leader.is_none() || self.leaderless_since.is_some();
-        lacks_leader && self.plans.is_waiting(self.last)
+        let is_bearable = match self.leaderless_since {
+            Some(since) => self.last < since + TIME_TO_START,
+            None => self.leader.is_none(),
+        };
+        is_bearable && self.plans.is_waiting(self.last)
     }
 
     fn on_peer_down(&mut self, id: u64, error: &str, until: Micros) {

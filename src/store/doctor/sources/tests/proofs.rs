@@ -1,6 +1,6 @@
 //! A verdict needs the facts that it states, and names the cause before its effects.
 
-use laconic_doctor::{Kind, Status, Trouble};
+use laconic_doctor::{Kind, Severity, Status, Trouble};
 
 use super::logs::*;
 use super::verdicts::elections;
@@ -20,6 +20,24 @@ fn added(second: u64, id: &str, is_learner: bool) -> String {
 fn unreached(seconds: std::ops::Range<u64>, id: &str) -> String {
     let fields = format!(r#","remote-peer-id":"{id}","error":"connection refused""#);
     seconds.map(|it| line(it, "warn", "prober detected unhealthy status", &fields)).collect()
+}
+
+fn away(seconds: std::ops::Range<u64>, id: &str) -> [String; 2] {
+    let fields = format!(r#","peer-id":"{id}","error":"connection refused""#);
+    let gone = "peer became inactive (message send to peer failed)";
+    [line(seconds.start, "warn", gone, &fields), answers(seconds.end, id)]
+}
+
+fn answers(second: u64, id: &str) -> String {
+    line(second, "info", "peer became active", &format!(r#","peer-id":"{id}""#))
+}
+
+fn elected(second: u64) -> String {
+    raft(second, &format!("elected leader {OWN_ID} at term {second}"))
+}
+
+fn calm(second: u64) -> String {
+    line(second, "info", "finished scheduled compaction", "")
 }
 
 /// The troubles in `log`, without its restarts.
@@ -127,7 +145,6 @@ fn a_buffer_for_a_peer_that_is_off_is_no_full_link() {
 fn a_clock_that_was_set_back_stays_wrong_until_it_is_corrected() {
     let early =
         failure(9, "warn", "rejected connection", "has expired or is not yet valid: 1 is before 2");
-    let calm = |second| line(second, "info", "finished scheduled compaction", "");
     let log = start(90_000) + &ready(90_001) + &calm(5) + &early + &calm(300);
 
     for (end, goes_on) in [(calm(600), true), (calm(91_000), false)] {
@@ -173,5 +190,54 @@ fn another_operating_system_and_a_change_that_succeeds_later_are_no_trouble() {
             + &line(9, "info", "promote member", ""),
     ] {
         assert_eq!(kinds(healthy.clone() + &lines), []);
+    }
+}
+
+#[test]
+fn a_join_excuses_no_outage_while_another_member_is_away() {
+    let new = "d4d4d4d4d4d4d4d4";
+    for ([gone, back], is_lost) in [(away(90..200, OTHER_ID), true), (Default::default(), false)] {
+        let before = start(0) + &elected(1) + &ready(1) + &gone + &added(100, new, false);
+        let after = answers(200, new) + &back + &elected(201) + &calm(300);
+        let kinds = kinds(before + &elections(101..200) + &after);
+        assert_eq!(kinds.contains(&Kind::LostMajority), is_lost, "{kinds:?}");
+    }
+}
+
+#[test]
+fn requests_that_fail_for_minutes_of_a_join_have_hurt_their_clients() {
+    let timeout = |second| failure(second, "warn", "Range fails", "etcdserver: request timed out");
+    for (end, is_hurt) in [(130, false), (270, true)] {
+        let lost = raft(101, &format!("lost leader {OWN_ID} at term 1"));
+        let before = start(0) + &elected(1) + &ready(1) + &added(100, OTHER_ID, false) + &lost;
+        let after = answers(end, OTHER_ID) + &elected(end) + &calm(400);
+        let troubles = serious(before + &String::from_iter((102..end).map(timeout)) + &after);
+        assert_eq!(troubles.iter().any(|it| it.severity == Severity::Hurt), is_hurt, "{end}");
+    }
+}
+
+#[test]
+fn a_later_removal_does_not_undo_an_outage() {
+    let outage = start(0) + &ready(1) + &elections(100..400) + &elected(400);
+    let removal = failure(3_000, "warn", "server error", "permanently removed from the cluster");
+    assert!(kinds(outage + &removal).contains(&Kind::LostMajority));
+}
+
+#[test]
+fn a_peer_that_is_away_in_every_minute_is_no_rolling_restart() {
+    for (times, expected) in [(2, 0), (10, 1)] {
+        let absences = (1..=times).flat_map(|it| away(60 * it..60 * it + 40, OTHER_ID));
+        let log = start(0) + &ready(1) + &String::from_iter(absences) + &calm(700);
+        assert_eq!(accused(&diagnose(log)).len(), expected, "{times}");
+    }
+}
+
+#[test]
+fn a_routine_message_does_not_hide_the_fault_in_its_error() {
+    for (message, error, kind) in [
+        ("stopping grpc server due to error", "too many open files", Kind::ManyConnections),
+        ("failed hash kv request", "x509: certificate has expired", Kind::CertificateExpired),
+    ] {
+        assert_eq!(kinds(start(0) + &ready(1) + &failure(9, "warn", message, error)), [kind]);
     }
 }
