@@ -45,7 +45,7 @@ Each seed generates a cluster in virtual time: replicas, knobs, clocks, clients
 and faults. Every run checks Raft's invariants after each step, linearizability,
 the message counts, and that the logs agree in the end. Once the faults stop,
 every request must be answered. The table shows how many runs took each rare
-branch of the core. See docs/internals/testing.md.
+branch of the core. See docs/internals/campaigns.md.
 
 A failing run is shrunk and described in a text file in --stories.
 

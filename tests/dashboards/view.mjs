@@ -1,4 +1,5 @@
-// Draws dashboards with Grafana's libraries, and prints what each panel displays. See README.md.
+// Draws dashboards with Grafana's libraries, and prints what each panel displays.
+// tests/README.md explains its flags.
 
 import { once } from "node:events";
 import { readdir, readFile } from "node:fs/promises";

@@ -1,5 +1,5 @@
 //! Model checking: explores every state of a small cluster of real cores, within bounds.
-//! `tests/model/README.md` lists the bounds and the state counts.
+//! `tests/README.md` describes the method and its limits.
 //!
 //! The explorer is our own. `stateright` would bring its own actors, its own network and its own
 //! timers, and the core has none of these: it is one function over state, time and input. What is
@@ -226,7 +226,7 @@ fn slow_a_second_leader_where_logs_are_truncated_and_snapshots_installed() {
 }
 
 #[test]
-#[ignore = "slow: tests/model/README.md"]
+#[ignore = "slow: tests/README.md"]
 fn medium_bounds_with_snapshots() {
     let all = [
         Bounds { snapshots: 2, proposals: 2, ..with_a_snapshot() },
@@ -279,13 +279,13 @@ fn check_two_puts(fan_out: FanOut) {
 
 /// Apart from the others, since it has half of all their states.
 #[test]
-#[ignore = "takes minutes: tests/model/README.md"]
+#[ignore = "takes minutes: tests/README.md"]
 fn medium_bounds_where_appends_are_broadcast() {
     check_two_puts(Broadcast);
 }
 
 #[test]
-#[ignore = "takes minutes: tests/model/README.md"]
+#[ignore = "takes minutes: tests/README.md"]
 fn medium_bounds() {
     [Star, Thrifty, Chain].into_iter().for_each(check_two_puts);
     for fan_out in [Star, Thrifty, Chain] {
@@ -301,7 +301,7 @@ fn medium_bounds() {
 }
 
 #[test]
-#[ignore = "takes minutes: tests/model/README.md"]
+#[ignore = "takes minutes: tests/README.md"]
 fn medium_bounds_where_replicas_die_and_come_back() {
     let one = check(&Bounds { restarts: 1, ..from_a_leader(Thrifty) });
     must_have_happened(&one, &[Seen::LeaderRestarted, Seen::TwoLeaders], &ANOTHER_LEADER_MARKS);
@@ -312,7 +312,7 @@ fn medium_bounds_where_replicas_die_and_come_back() {
 }
 
 #[test]
-#[ignore = "takes 20 minutes in a release build, and 9 GB: tests/model/README.md"]
+#[ignore = "takes 20 minutes in a release build, and 9 GB: tests/README.md"]
 fn large_bounds() {
     for fan_out in [Star, Broadcast] {
         check(&Bounds { reads: 1, ..from_a_leader(fan_out) });

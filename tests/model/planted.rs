@@ -1,5 +1,5 @@
 //! Would the explorer find a fault? Bugs of the core, planted one at a time. In the project there
-//! is nothing to find, so this is only run in the copy that has them (`tests/planted/README.md`).
+//! is nothing to find, so this is only run in the copy that has them (`tests/README.md`).
 
 use laconic_raft::tuning::FanOut::{self, Star, Thrifty};
 

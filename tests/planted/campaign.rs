@@ -1,5 +1,5 @@
 //! What a fault campaign finds of the bugs. In the project there is nothing to find, so the tests
-//! are only run in the copy that has them (`README.md`).
+//! are only run in the copy that has them (`tests/README.md`).
 
 use std::fmt::Write;
 use std::path::Path;
@@ -24,7 +24,7 @@ const MAX_SHRINKING_RUNS: u64 = 4_000;
 /// Within how many seeds the bugs of the smoke set are found.
 const SMOKE_SEEDS: u64 = 100;
 
-/// What no campaign can find (`README.md`).
+/// What no campaign can find (`tests/README.md`).
 const OUT_OF_REACH: &str = "own_copy_counted_at_once";
 
 /// Twenty of those that are found soonest, of all sorts.
@@ -101,7 +101,7 @@ fn median<T: Copy + Ord>(values: impl Iterator<Item = T>) -> T {
 
 /// Every bug, how it was found, and the medians, as a table.
 fn table(found: &[(Bug, Option<Found>)]) -> String {
-    let mut text = String::new();
+    let mut text = String::from("| bug | breaks | seeds | found as | left | what it does |\n");
     for (Bug { name, breaks, what, .. }, found) in found {
         let (seeds, kind, left) = match found {
             Some(Found { seeds, kind, left }) => {
@@ -141,19 +141,9 @@ fn every_bug_is_found() {
             (bug, found)
         })
         .collect();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/planted/README.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    // The table is the end of the page.
-    let rule = "| --- | --- | --- | --- | --- | --- |\n";
-    let (head, before) = page.split_once(rule).unwrap();
-    let table = table(&found);
+    println!("{}", table(&found));
     if only.is_some() {
-        return println!("{table}");
-    }
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, format!("{head}{rule}{table}")).unwrap();
-    } else {
-        assert_eq!(before, table, "UPDATE=1 writes the table");
+        return;
     }
     let missing = found.iter().filter(|(_, found)| found.is_none()).map(|(bug, _)| &bug.name);
     assert_eq!(missing.collect::<Vec<_>>(), Vec::<&str>::new());

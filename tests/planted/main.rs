@@ -1,4 +1,4 @@
-//! Bugs planted on purpose: does a fault campaign find them? `README.md` beside this says how soon.
+//! Bugs planted on purpose: does a fault campaign find them? `tests/README.md` says how soon.
 //!
 //! The project has none of them. `bugs/` and `store/` say what each would change in `src/`, and the
 //! first test here writes a copy of the project that has them all, `target/planted`. There the

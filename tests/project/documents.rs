@@ -292,11 +292,13 @@ fn the_example_outside_the_workspace_is_that_of_the_cores_readme() {
 }
 
 #[test]
-fn the_design_names_every_kind_and_every_cause() {
+fn the_manual_names_every_kind_and_every_cause() {
+    let in_reports = |cause: &Cause| cause.name().replace('_', " ");
+    let causes: BTreeSet<String> = Cause::ALL.iter().map(in_reports).collect();
+    assert_eq!(first_cells(&table(&read("docs/reference/reports.md"), "cause")), causes);
+
     let design = read("docs/internals/design.md");
     let records = design.split_once("\n## 5. ").unwrap().1.split_once("\n## 6. ").unwrap().0;
-    let causes: BTreeSet<String> = Cause::ALL.iter().map(|cause| cause.name().into()).collect();
-    assert_eq!(first_cells(&table(records, "cause")), causes);
     for kind in Kind::ALL {
         assert!(records.contains(&format!("`{}`", kind.name())), "{}", kind.name());
     }

@@ -3,14 +3,13 @@
 //!     UPDATE=1 cargo test --test project reference
 
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::{env, fs};
 
 use laconic::tuning_file::{self, EMBEDDED};
 
 use crate::conventions::files_below;
 use crate::documents::{first_cells, table};
-use crate::{PROGRAM, read, root};
+use crate::{read, root};
 
 /// Checks the named parts of `page`, each of which stands between `<!-- begin NAME -->` and
 /// `<!-- end NAME -->`. With `UPDATE` set, it replaces them instead.
@@ -28,47 +27,6 @@ fn check_generated(page: &str, parts: &[(&str, String)]) {
     } else {
         assert!(new == old, "{page} is stale; run UPDATE=1 cargo test --test project reference");
     }
-}
-
-/// The help of a command such as `["budget", "diff"]`.
-fn help(command: &[String]) -> String {
-    // The help would show the values of environment variables.
-    let mut program = Command::new(PROGRAM);
-    let output = program.args(command).arg("--help").env_clear().env("COLUMNS", "100").output();
-    let text = String::from_utf8(output.unwrap().stdout).unwrap();
-    assert!(text.contains("Usage: "), "{command:?}: {text}");
-    text.lines().map(|line| format!("{}\n", line.trim_end())).collect()
-}
-
-/// The commands that a help lists between its usage and its arguments or options.
-fn subcommands(help: &str) -> Vec<String> {
-    let paragraphs = help.split("\n\n").skip_while(|it| !it.starts_with("Usage: ")).skip(1);
-    let rows = paragraphs.flat_map(|paragraph| paragraph.lines().skip(1));
-    let names = rows.filter_map(|row| row.strip_prefix("  ")?.split(' ').next());
-    let names = names.take_while(|name| !name.starts_with(['-', '<', '[']));
-    names.filter(|name| !["", "help"].contains(name)).map(str::to_owned).collect()
-}
-
-/// Adds a section with the help of `command`, and one for each command below it.
-fn add_help(command: &[String], page: &mut String) {
-    let help = help(command);
-    let title = format!("laconic {}", command.join(" "));
-    *page += &format!("## {}\n\n```text\n{help}```\n\n", title.trim());
-    let has_commands = command.is_empty() || help.contains("\nCommands:\n");
-    for name in subcommands(&help).into_iter().filter(|_| has_commands) {
-        add_help(&[command, &[name]].concat(), page);
-    }
-}
-
-#[test]
-#[cfg_attr(not(feature = "default"), ignore = "features")]
-fn the_flags_are_those_of_the_help() {
-    let mut sections = String::new();
-    add_help(&[], &mut sections);
-    assert!(
-        sections.contains("## laconic replica\n") && sections.contains("## laconic budget diff")
-    );
-    check_generated("docs/reference/flags.md", &[("help", sections)]);
 }
 
 /// The string literals in `source`, which has no escaped quotes.

@@ -1,6 +1,6 @@
 """Zeroes each page of a small folder in turn, and prints the outcomes.
 
-docs/internals/store-testing.md has the table.
+tests/README.md has the table.
 """
 
 import contextlib

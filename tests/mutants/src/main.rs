@@ -1,6 +1,6 @@
 //! Mutation tests of the whole: every mutant that cargo-mutants lists is written into one copy of
 //! the project, each behind a switch; the tests are built once; and each mutant is tried against
-//! the tests that reach it (tests/mutants/README.md).
+//! the tests that reach it (tests/README.md).
 
 mod list;
 mod problem;

@@ -125,7 +125,7 @@ pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &Setup) -> Stri
         "name" => word(&setup.name, "NAME"),
         "folder" => word(&setup.folder, "DATA_FOLDER"),
         "url" => word(&setup.peer_url, "PEER_URL"),
-        _ => unreachable!("the test of the manual fills in every text"),
+        _ => unreachable!("a test fills in every text"),
     };
     text.split(['{', '}']).enumerate().map(part).collect()
 }

@@ -1,8 +1,10 @@
 //! The troubles that only the sources of etcd show. The crate in `sources` tests whole logs.
 
-use laconic_history::{LogLevel, Period, Remark, Totals, Wait, Work};
+use laconic_history::{LogLevel, Period, Remark, Setup, Totals, Wait, Work};
+use strum::IntoEnumIterator;
 
 use super::world::{World, slow, time};
+use crate::etcd::procedures::{Procedure, fill};
 use crate::messages::{Effect, Row};
 
 fn log(world: &mut World, second: u64, remark: Remark) {
@@ -43,5 +45,17 @@ fn each_row_has_advice_and_no_pattern_is_hidden_by_an_earlier_row() {
             let found = Row::find(&pattern.replace('*', " and "), level);
             assert_eq!(found.map(|found| &found.name), Some(&row.name), "{pattern}");
         }
+    }
+}
+
+/// `fill` panics at a name that it does not know.
+#[test]
+fn each_name_in_braces_can_be_filled_in() {
+    let of_rows = Row::all().iter().flat_map(|row| row.steps.iter().chain([&row.cause]));
+    let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
+
+    for text in of_rows.map(String::as_str).chain(of_procedures) {
+        let filled = fill(text, "MEMBER", None, &Setup::default());
+        assert_eq!(filled != text, text.contains('{'), "{text}");
     }
 }

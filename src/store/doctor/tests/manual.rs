@@ -1,12 +1,9 @@
-//! Generates the manual's tables of troubles and of etcd's messages. `UPDATE=1` writes them.
+//! Generates the manual's table of troubles. `UPDATE=1` writes it.
 
 use std::fs;
 
-use laconic_history::Setup;
 use strum::IntoEnumIterator;
 
-use crate::etcd::messages::Row;
-use crate::etcd::procedures::{Procedure, fill};
 use crate::kind::Kind::{self, *};
 use crate::thresholds::*;
 
@@ -133,30 +130,4 @@ fn check(name: &str, head: &str, body: &str) {
 fn the_manual_lists_each_kind_with_its_threshold() {
     let row = |kind: Kind| format!("| `{kind}` | {} | {} |\n", kind.headline(), threshold(kind));
     check("troubles.md", HEAD, &String::from_iter(Kind::iter().map(row)));
-}
-
-#[test]
-fn the_manual_lists_each_message_of_etcd_with_its_steps() {
-    let filled = |text: &str| fill(text, "MEMBER", None, &Setup::default());
-    let link = |it: Procedure| format!("Follow [{it}](#{}).", it.to_string().to_lowercase());
-
-    let mut body = String::new();
-    for row in Row::all() {
-        let patterns = Vec::from_iter(row.patterns.iter().map(|it| format!("`{it}`"))).join(", ");
-        let mut effect = row.effect.to_string();
-        effect.extend((row.min_lines > 1).then(|| format!(" from {} lines", row.min_lines)));
-        effect.extend(row.trouble.map(|kind| format!(": `{kind}`")));
-        let steps =
-            Vec::from_iter(row.steps.iter().map(|it| filled(it)).chain(row.procedure.map(link)));
-
-        let cells = [patterns, row.versions.clone(), effect, filled(&row.cause), steps.join(" ")];
-        body += &format!("| {} |\n", cells.join(" | "));
-    }
-    for procedure in Procedure::iter() {
-        body += &format!("\n## {procedure}\n\n");
-        for (number, step) in (1..).zip(procedure.steps()) {
-            body += &format!("{number}. {}\n", filled(step));
-        }
-    }
-    check("etcd-messages.md", "| --- | --- | --- | --- | --- |\n", &body);
 }

@@ -1,4 +1,4 @@
-//! The campaign finds each bug of `tests/planted/store/`. See `tests/planted/README.md`.
+//! The campaign finds each bug of `tests/planted/store/`. See `tests/README.md`.
 
 use std::fs;
 use std::path::Path;
