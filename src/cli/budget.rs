@@ -43,8 +43,13 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
             "--since and --until are for a served cluster, and its folders",
         ));
     }
+    if arguments.what_if.is_given() {
+        return Err(Failure::input(
+            "--set and etcd's timers are for a served cluster; for a run, use `laconic sim --set`",
+        ));
+    }
     let known = Vec::from_iter(chart_names().map(|(name, _)| name));
-    let chart = chart_of(arguments, &known)?;
+    let chart = chart_of(arguments, &known, arguments.runs.len())?;
     // Checks all folders first: verifying the first run takes long, and a missing later one should
     // not be noticed only then.
     for folder in arguments.runs.iter().skip(1) {

@@ -81,7 +81,7 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
     use laconic_history::folder;
     use laconic_history::unix_now;
-    use laconic_store_budget::{Report, doctor, doctor_json};
+    use laconic_store_budget::{Question, Report, doctor, doctor_json};
 
     use super::live::{EtcdSampling, Source};
     use super::output::{check_files, complain, print, print_styled};
@@ -121,6 +121,11 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     let mut report = Report::of_period(&evidence, period);
     if !expected.is_empty() {
         report.diagnosis = Diagnosis::expecting(&evidence, period, &expected);
+    }
+    let goals = report.settings.goals;
+    if evidence.etcd.is_none() && (goals.failover.is_none() || goals.heartbeat.is_some()) {
+        // Only replays say what pinned timers cost. The diagnosis stands if they fail.
+        let _ = report.replay(&evidence.observations(period), &evidence, &Question::default());
     }
     if is_for_prometheus {
         print(&prometheus(Some(&report.diagnosis), unix_now()))?;

@@ -2,10 +2,11 @@
 
 import contextlib
 import os
+import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from members import Member, run
+from members import Lab, Member, run
 
 PAGE = 4096
 
@@ -47,12 +48,40 @@ def mount_own_disk(member: Member) -> None:
     member.lab.cleanup.callback(run, "umount", "--lazy", member.folder)
 
 
+def mount_disk_on_disk(member: Member) -> Path:
+    """Gives the member a disk whose image is on another file system, and returns that one. While
+    it is frozen, the member's writes reach the page cache, and only its syncs wait."""
+    below = member.lab.folder / f"{member.name}.below"
+    for image, point, size in (
+        (below.with_suffix(".disk"), below, "900M"),
+        (below / "disk", member.folder, "500M"),
+    ):
+        run("mkfs.ext4", "-q", "-O", "^has_journal", image, size)
+        run("mount", "-m", "-o", "loop,noinit_itable", image, point)
+        member.lab.cleanup.callback(run, "umount", "--lazy", point)
+    return below
+
+
 @contextlib.contextmanager
-def frozen(member: Member) -> Iterator[None]:
-    """Makes every write to the member's own disk wait."""
-    assert member.folder.is_mount()
-    run("fsfreeze", "--freeze", member.folder)
+def lab_in_memory() -> Iterator[Lab]:
+    """A lab whose members share no real disk with other programs. Call `isolate` first."""
+    with tempfile.TemporaryDirectory() as folder, (lab := Lab(Path(folder))).cleanup:
+        run("mount", "-t", "tmpfs", "disk", folder)
+        lab.cleanup.callback(run, "umount", "--lazy", folder)
+        yield lab
+
+
+@contextlib.contextmanager
+def frozen_at(point: Path) -> Iterator[None]:
+    """Makes every write to the file system at this mount point wait."""
+    assert point.is_mount()
+    run("fsfreeze", "--freeze", point)
     try:
         yield
     finally:
-        run("fsfreeze", "--unfreeze", member.folder)
+        run("fsfreeze", "--unfreeze", point)
+
+
+def frozen(member: Member) -> contextlib.AbstractContextManager[None]:
+    """Makes every write to the member's own disk wait."""
+    return frozen_at(member.folder)

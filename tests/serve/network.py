@@ -23,7 +23,7 @@ def links(member: Member, *others: Member) -> set[tuple[Member, Member]]:
 
 
 class Network:
-    def __init__(self, lab: Lab, store: Store = "laconic") -> None:
+    def __init__(self, lab: Lab, store: Store = "laconic", size: int = 3) -> None:
         self.store = store
         self.data_packets = 0
         """How many TCP packets with a payload the members have sent."""
@@ -40,7 +40,7 @@ class Network:
         self.devices: list[int] = []
         self.entries: dict[Member, list[str]] = {}
         """The words that run a command in each member's namespace."""
-        self.members = [self.attach(lab, rank) for rank in range(3)]
+        self.members = [self.attach(lab, rank) for rank in range(size)]
         self.stopped = threading.Event()
         router = threading.Thread(target=self.route)
         router.start()

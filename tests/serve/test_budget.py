@@ -112,7 +112,8 @@ def test_pinned_timers_stay_and_are_found(lab: Lab, is_pinned: bool) -> None:
 @pytest.mark.usefixtures("undisturbed")
 def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     def measure(*flags: str) -> tuple[Report, int, list[Report]]:
-        leader, *_ = members = lab.cluster(*flags)
+        # This goal leaves room for a wait of 50 ms, but not for one of 100 ms.
+        leader, *_ = members = lab.cluster("--latency-goal=290ms", *flags)
         # Batching begins when two writes overlap (R59). Without a burst, a fast cluster can commit
         # each write before this client has woken for the next.
         independent_writes(leader, 100, 50, burst=10)
@@ -132,7 +133,7 @@ def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     diff = run(LACONIC, "budget", "diff", plain["folder"], waiting["folder"])
     assert re.search(r"\n  syncs .* -\d\d %\n", diff), diff
     assert re.search(r"\n  mean of put .* \+\d+ %\n", diff), diff
-    assert re.search(r"\n  a request is called slow after +100 ms +150 ms", diff), diff
+    assert re.search(r"\n  a write may wait for others .* 50 ms", diff), diff
     assert waiting["latency"]["p50_us"] > plain["latency"]["p50_us"]
 
     run(LACONIC, "budget", plain["folder"], "--save-profile", lab.folder / "mine.toml")
@@ -161,7 +162,7 @@ def test_saved_profile_keeps_the_limits_and_frees_the_timers(lab: Lab) -> None:
     assert allowed[0] == allowed[1] and len(allowed[0]) == 3
 
 
-def test_report_begins_with_its_messages_and_is_short(lab: Lab) -> None:
+def test_report_begins_with_its_answer_and_is_short(lab: Lab) -> None:
     leader, follower, other = lab.cluster()
     with observed(lab, leader) as report:
         for habit in HABITS.values():
@@ -172,11 +173,13 @@ def test_report_begins_with_its_messages_and_is_short(lab: Lab) -> None:
         for flags in ([], ["--full"], ["--format=html"])
     )
     assert len([it for it in short.splitlines() if not it.startswith("laconic: ")]) <= 50, short
-    assert short.index("Messages by type and cause") < short.index("Health")
+    assert short.index("What to change") < short.index("by type and cause") < short.index("Health")
     assert "stored the value that was already there" in " ".join(short.split())
     assert full.index("Messages by type and cause") < full.index("Trouble")
     assert "By prefix" in full and "By prefix" not in short
-    assert html.index('data-part="budget"') < html.index('data-part="verdict"')
+    parts = 'id="overview"', 'data-chart="waterfall"', 'class="prices"', 'data-chart="timers"'
+    places = [html.index(part) for part in (*parts, 'data-part="budget"', 'data-part="verdict"')]
+    assert places == sorted(places)
     assert "<title>Message budget" in html
 
 
@@ -309,6 +312,8 @@ BAD: dict[str, Callable[[Lab], list[object]]] = {
     "default, flash, regions": lambda _: ["serve", "--profile=course"],
     "line 2: unknown field": lambda lab: ["serve", "--profile", lab.folder / "bad.toml"],
     "must be http://HOST:PORT": lambda _: ["budget", "--endpoints=ftp://x"],
+    "with its unit, from 0ms": lambda _: ["budget", "--endpoints=127.0.0.1:1", "--set=sync=25"],
+    "are for a served cluster": lambda lab: ["budget", lab.folder, "--set=members=5"],
     "give only one": lambda lab: ["budget", lab.folder, "--endpoints=127.0.0.1:1"],
     "need each other": lambda _: ["trace", "--endpoints=127.0.0.1:1", "--cert=x"],
 }

@@ -29,15 +29,18 @@ Examples for a served cluster:
   laconic budget --endpoints localhost:2379 observe it for 30 s
   laconic budget --endpoints URL --since 2h what it remembers, at once
   laconic budget data                       what `laconic cluster data` spent
+  laconic budget saved --set members=5      what if it had five members?
 
-For a running etcd, it shows the syncs, bytes and calls in etcd's metrics.
+For etcd, it advises --heartbeat-interval and --election-timeout, from running
+members or from saved pages of /metrics. It also shows etcd's syncs and calls.
 
 This command only reports. To make a served cluster keep a limit, give
 `laconic serve` a flag such as --budget-syncs-per-second.
 
 Charts: figures references limits seconds knobs causes fates phases matrix
 trade_off latency story linger_saved linger_wait.
-A served cluster has the charts prefixes, clients and purposes.
+A served cluster has the charts waterfall, batch_wait, timers, prefixes, clients
+and purposes, and etcd has timers.
 
 A damaged run folder is analysed as far as it can be read; the report says so,
 and the exit status is 2.
@@ -57,9 +60,8 @@ pub struct BudgetArguments {
     /// for a simulated run, search all settings first
     #[arg(long, value_name = "FILE.toml", conflicts_with = "model")]
     pub save_profile: Option<PathBuf>,
-    /// For a simulated run, advise the second choice: fewer messages, but a worse latency or
-    /// failover
-    #[arg(long, conflicts_with_all = ["model", "since", "until"], requires = "runs")]
+    /// Advise the second choice: fewer messages, but a worse latency or failover
+    #[arg(long, conflicts_with = "model")]
     pub accept_price: bool,
     /// Number of seeds to verify on, starting with the run's seed [default: 10, and up to 100 for
     /// --save-profile]
@@ -99,6 +101,31 @@ pub struct BudgetArguments {
     /// Keep what was observed in this folder, for `laconic budget diff`
     #[arg(long, value_name = "DIR", conflicts_with_all = ["runs", "since", "until"])]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub what_if: WhatIfFlags,
+}
+
+/// What the user says about a served cluster, beyond what is observed.
+#[derive(Args)]
+pub struct WhatIfFlags {
+    /// Predict a changed cluster: members=5, load=2, leader=m2, sync=25ms, m3.round-trip=80ms, or
+    /// a time for batch-wait, failover-goal, election-timeout or heartbeat-interval
+    #[arg(long = "set", value_name = "KEY=VALUE", conflicts_with = "save_profile")]
+    pub changes: Vec<String>,
+    /// etcd's present heartbeat interval, if its command line does not show it
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub heartbeat_interval: Option<u64>,
+    /// etcd's present election timeout, if its command line does not show it
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(5..=50_000))]
+    pub election_timeout: Option<u64>,
+}
+
+impl WhatIfFlags {
+    pub const fn is_given(&self) -> bool {
+        !self.changes.is_empty()
+            || self.heartbeat_interval.is_some()
+            || self.election_timeout.is_some()
+    }
 }
 
 #[derive(Subcommand)]

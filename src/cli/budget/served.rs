@@ -3,14 +3,21 @@
 use laconic_budget::report::LimitRow;
 use laconic_budget::{Chart, page};
 use laconic_console::report_page;
-use laconic_store_budget::{CHARTS, EtcdCosts, advised_profile, brief, chart, diff, document};
+use laconic_doctor::timer_advice;
+use laconic_history::TimerFlags;
+use laconic_history::counts::Observation;
+use laconic_raft::Micros;
+use laconic_store_budget::{
+    CHARTS, Question, ReplayError, advised_profile, brief, chart, diff, document,
+};
 use laconic_util::blocks::Block;
 
 use super::arguments::{BudgetArguments, DiffArguments};
 use super::show::{Budget, chart_of, show, status};
 use crate::cli::failure::{ExitStatus, Failure};
 pub use crate::cli::live::is_stored;
-use crate::cli::live::{self, Source, observed, remembered, stored};
+use crate::cli::live::{self, Source, is_metrics_page, observed, remembered, stored};
+use crate::cli::output::complain;
 use crate::cli::saved_run::SavedRun;
 
 impl Budget for live::Budget {
@@ -22,11 +29,11 @@ impl Budget for live::Budget {
     }
 
     fn brief(&self, ending: &[Block]) -> Vec<Block> {
-        self.report.etcd.as_ref().map_or_else(|| brief(&self.report, ending), EtcdCosts::document)
+        brief(&self.report, ending)
     }
 
     fn document(&self) -> Vec<Block> {
-        self.report.etcd.as_ref().map_or_else(|| document(&self.report), EtcdCosts::document)
+        document(&self.report)
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {
@@ -49,6 +56,11 @@ impl Budget for live::Budget {
         self.report.findings.iter().any(|finding| finding.goals.is_some())
     }
 
+    fn use_of_saving(&self) -> Option<&'static str> {
+        let is_what_if = self.report.replays.as_ref().is_some_and(|it| it.what_if.is_some());
+        (self.advises_settings() && !is_what_if).then_some("write this advice as a profile")
+    }
+
     fn profile(&self) -> Result<String, Failure> {
         if self.report.etcd.is_some() {
             return Err(Failure::input(
@@ -66,20 +78,103 @@ impl Budget for live::Budget {
     }
 }
 
+/// What the arguments ask beyond the usual report.
+struct Request<'a> {
+    arguments: &'a BudgetArguments,
+    question: Question,
+    etcd_timers: TimerFlags,
+}
+
+impl<'a> Request<'a> {
+    fn of(arguments: &'a BudgetArguments) -> Result<Request<'a>, Failure> {
+        let what_if = &arguments.what_if;
+        let change = |text: &String| {
+            text.parse().map_err(|cause| Failure::input(format!("--set {text}: {cause}")))
+        };
+        let changes = what_if.changes.iter().map(change).collect::<Result<_, _>>()?;
+
+        let timers = [what_if.heartbeat_interval, what_if.election_timeout];
+        if let [Some(heartbeat), Some(timeout)] = timers
+            && 5 * heartbeat > timeout
+        {
+            let rule = "--election-timeout: etcd needs at least five times --heartbeat-interval";
+            return Err(Failure::input(rule));
+        }
+        let [heartbeat, timeout] = timers.map(|millis| millis.map(Micros::from_millis));
+        Ok(Request {
+            arguments,
+            question: Question { accepts_price: arguments.accept_price, changes },
+            etcd_timers: TimerFlags { heartbeat, timeout, has_pre_vote: None },
+        })
+    }
+
+    /// Whether the report is of no use without replays.
+    const fn needs_replays(&self) -> bool {
+        self.arguments.verify || !self.question.changes.is_empty()
+    }
+
+    /// Checks that the request fits the cluster with these `members`, which are `None` for etcd.
+    fn check(&self, members: Option<&[Observation]>) -> Result<(), Failure> {
+        match members {
+            None if self.needs_replays() || self.arguments.out.is_some() => Err(Failure::input(
+                "the cluster is etcd, and --set, --verify and --out need Laconic's counters",
+            )),
+            None => Ok(()),
+            Some(_) if self.etcd_timers != TimerFlags::default() => Err(Failure::input(
+                "--heartbeat-interval and --election-timeout state the timers of etcd; to try \
+                 others on Laconic, use --set",
+            )),
+            Some(all) => self.question.check(all).map_err(bad_change),
+        }
+    }
+
+    /// Adds the advice on settings to `budget`.
+    fn answer(&self, budget: &mut live::Budget) -> Result<(), Failure> {
+        let live::Budget { report, evidence, observations } = budget;
+        self.check(report.etcd.is_none().then_some(observations))?;
+        if let Some(costs) = &mut report.etcd {
+            costs.timers = timer_advice(evidence, self.etcd_timers);
+            return Ok(());
+        }
+
+        match report.replay(observations, evidence, &self.question) {
+            Ok(()) => Ok(()),
+            Err(ReplayError::BadChange(cause)) => Err(bad_change(cause)),
+            Err(ReplayError::Failed(cause)) if self.needs_replays() => {
+                Err(Failure::environment(format!("the replay has failed: {cause}")))
+            }
+            Err(ReplayError::Failed(cause)) => {
+                complain(format!("no setting is advised, because the replay has failed: {cause}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+fn bad_change(cause: String) -> Failure {
+    Failure::input(format!("--set {cause}"))
+}
+
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
-    let BudgetArguments { runs, endpoints, period, past, out, verify, .. } = arguments;
+    let BudgetArguments { runs, endpoints, period, past, out, .. } = arguments;
     let metrics_urls = &arguments.metrics.metrics_urls;
     if arguments.model {
         return Err(Failure::input("--model is for imported runs: use --verify"));
     }
-    let chart = chart_of(arguments, &CHARTS)?;
-    let budgets = if past.is_given() {
-        vec![remembered(&Source::open(endpoints, metrics_urls, runs)?, *past, *verify)?]
+    let request = Request::of(arguments)?;
+
+    // Each member of etcd has a page of its own, and all of them make one report.
+    let is_one_cluster = past.is_given() || runs.iter().any(|run| is_metrics_page(run));
+    let chart = chart_of(arguments, &CHARTS, if is_one_cluster { 1 } else { runs.len() })?;
+    let mut budgets = if is_one_cluster {
+        vec![remembered(&Source::open(endpoints, metrics_urls, runs)?, *past)?]
     } else if runs.is_empty() {
-        vec![observed(endpoints, metrics_urls, *period, out.as_deref(), *verify)?]
+        vec![observed(endpoints, metrics_urls, *period, out.as_deref(), |it| request.check(it))?]
     } else {
-        runs.iter().map(|run| stored(run, *verify)).collect::<Result<_, _>>()?
+        runs.iter().map(|run| stored(run)).collect::<Result<_, _>>()?
     };
+
+    budgets.iter_mut().try_for_each(|budget| request.answer(budget))?;
     show(arguments, chart, &budgets)
 }
 
@@ -90,7 +185,7 @@ pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
             return Err(Failure::input_at(folder, words));
         }
     }
-    let reports = [stored(&arguments.before, false)?, stored(&arguments.after, false)?];
+    let reports = [stored(&arguments.before)?, stored(&arguments.after)?];
     if reports.iter().any(|one| one.report.etcd.is_some()) {
         return Err(Failure::input("evidence about etcd has no messages to compare"));
     }

@@ -36,10 +36,11 @@ pub trait Budget: Sized {
     fn use_of_profile(&self, name: &str) -> String;
 }
 
-/// The chart to draw; `None` unless the format is svg.
+/// The chart to draw, if the format is svg. There are that many `reports`.
 pub fn chart_of<'a>(
     arguments: &'a BudgetArguments,
     names: &[&str],
+    reports: usize,
 ) -> Result<Option<&'a str>, Failure> {
     let is_picture = arguments.format() == Format::Svg;
     let known = || names.join(", ");
@@ -49,7 +50,7 @@ pub fn chart_of<'a>(
         (None, true) => {
             Err(Failure::input(format!("--format svg needs --chart NAME, one of {}", known())))
         }
-        (Some(_), true) if arguments.runs.len() > 1 => {
+        (Some(_), true) if reports > 1 => {
             Err(Failure::input("--format svg draws one run at a time"))
         }
         (Some(name), true) if names.contains(&name.as_str()) => Ok(Some(name)),

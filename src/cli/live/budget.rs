@@ -1,7 +1,7 @@
 //! The budget of a running cluster, or of a folder that one has written.
 
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,60 +13,66 @@ use laconic_raft::Micros;
 use laconic_server::for_admin::has_store;
 use laconic_store_budget::Report;
 use laconic_util::interrupt;
+use laconic_util::text_file::open_text;
 
 use super::endpoints::{Running, find_either};
 use super::etcd::sample;
 use super::source::{self, Source, data_folders, fetch};
-use super::verify::verify;
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 use crate::cli::period::PeriodFlags;
 
+/// A page of etcd's metrics has one of etcd's own within this many bytes.
+const MAX_PAGE_BYTES: u64 = 1 << 20;
+
 /// A report, and what it was made of.
 pub struct Budget {
     pub report: Report,
     pub evidence: Evidence,
+    pub observations: Vec<Observation>,
 }
 
-/// Whether a served cluster or `laconic doctor --out` has written `path`.
+/// Whether `path` is a saved page of etcd's metrics.
+pub fn is_metrics_page(path: &Path) -> bool {
+    // A pipe can be read only once.
+    let Some(text) = path.is_file().then(|| open_text(path).ok()).flatten() else { return false };
+    let mut lines = text.take(MAX_PAGE_BYTES).split(b'\n').map_while(Result::ok);
+    lines.any(|line| line.starts_with(b"etcd_"))
+}
+
+/// Whether a served cluster or `laconic doctor --out` has written `path`, or it has etcd's metrics.
 pub fn is_stored(path: &Path) -> bool {
     let is_evidence =
         || File::open(path).is_ok_and(|it| Evidence::decode(BufReader::new(it)).is_ok());
     // A data folder of an earlier version has no history, and its user must learn that.
     let is_data_folder = has_store(path) || !data_folders(path).is_empty();
-    folder::find(path).is_some() || is_data_folder || (path.is_file() && is_evidence())
+    folder::find(path).is_some()
+        || is_data_folder
+        || (path.is_file() && is_evidence())
+        || is_metrics_page(path)
 }
 
-fn budget(
-    all: &[Observation],
-    evidence: Evidence,
-    period: Period,
-    verifies: bool,
-) -> Result<Budget, Failure> {
+fn budget(observations: Vec<Observation>, evidence: Evidence, period: Period) -> Budget {
     evidence.problems.iter().for_each(complain);
-    let mut report = Report::new(all, &evidence, period);
-    if verifies {
-        verify(all, &mut report.findings).map_err(Failure::environment)?;
-    }
-    Ok(Budget { report, evidence })
+    Budget { report: Report::new(&observations, &evidence, period), evidence, observations }
 }
 
 /// The budget of a period that the members remember, or have stored.
-pub fn remembered(source: &Source, flags: PeriodFlags, verifies: bool) -> Result<Budget, Failure> {
+pub fn remembered(source: &Source, flags: PeriodFlags) -> Result<Budget, Failure> {
     let (evidence, period) = source.load(flags)?;
     let all = evidence.observations(period);
     if all.is_empty() {
         return Err(Failure::input("no member remembers this period"));
     }
-    budget(&all, evidence, period, verifies)
+    Ok(budget(all, evidence, period))
 }
 
 /// The budget of all starts that are stored in `path`.
-pub fn stored(path: &Path, verifies: bool) -> Result<Budget, Failure> {
+pub fn stored(path: &Path) -> Result<Budget, Failure> {
     let Some(observations) = folder::find(path) else {
         let source = Source::Stored(source::stored(&[path.to_owned()])?.into());
-        return remembered(&source, PeriodFlags::default(), verifies);
+        return remembered(&source, PeriodFlags::default());
     };
     let (all, problems) = folder::load(&observations);
     if all.is_empty() {
@@ -80,32 +86,31 @@ pub fn stored(path: &Path, verifies: bool) -> Result<Budget, Failure> {
     let new = Vec::from_iter(problems.into_iter().filter(|it| !evidence.problems.contains(it)));
     evidence.problems.extend(new);
     let period = evidence.asked.unwrap_or(Period::ALWAYS);
-    budget(&all, evidence, period, verifies)
+    Ok(budget(all, evidence, period))
 }
 
 /// Observes a cluster for `period`, or until Ctrl-C. `out` is a folder that keeps the result.
+/// `check` gets to refuse the cluster before that wait; its argument is `None` for etcd.
 pub fn observed(
     endpoints: &Endpoints,
     metrics_urls: &[String],
     period: Duration,
     out: Option<&Path>,
-    verifies: bool,
+    check: impl Fn(Option<&[Observation]>) -> Result<(), Failure>,
 ) -> Result<Budget, Failure> {
     if let Some(out) = out.filter(|out| folder::find(out).is_some()) {
         return Err(Failure::input_at(out, "already holds a budget; choose another folder"));
     }
     match find_either(endpoints, metrics_urls)? {
-        Running::Laconic(remote) => observe(&remote.of_one_cluster()?, period, out, verifies),
-        Running::Etcd(_) if verifies || out.is_some() => Err(Failure::input(
-            "the cluster is etcd, and --verify and --out need Laconic's counters",
-        )),
+        Running::Laconic(remote) => observe(&remote.of_one_cluster()?, period, out, check),
         Running::Etcd(cluster) => {
+            check(None)?;
             complain(format!(
                 "sampling etcd for {}; Ctrl-C ends this early",
                 format_duration(period)
             ));
             let evidence = sample(*cluster, period)?;
-            budget(&evidence.observations(Period::ALWAYS), evidence, Period::ALWAYS, false)
+            Ok(budget(evidence.observations(Period::ALWAYS), evidence, Period::ALWAYS))
         }
     }
 }
@@ -114,12 +119,13 @@ fn observe(
     remote: &Remote,
     period: Duration,
     out: Option<&Path>,
-    verifies: bool,
+    check: impl Fn(Option<&[Observation]>) -> Result<(), Failure>,
 ) -> Result<Budget, Failure> {
     interrupt::watch().map_err(Failure::environment)?;
     // This ends each member's current slice, so that the period has slices of its own.
     remote.evidence(unix_now(), None);
-    let (before, _) = remote.observe(Detail::Summary, None);
+    let before = remote.begin_observing();
+    check(Some(&before))?;
     let diagnosed = Period::new(unix_now(), Micros::NEVER);
     let began = Instant::now();
     let names = Vec::from_iter(before.iter().map(Observation::name)).join(", ");
@@ -159,5 +165,5 @@ fn observe(
         let saved = saved.and_then(|()| folder::save_evidence(out, &evidence));
         saved.map_err(|error| Failure::io(out, error))?;
     }
-    budget(&all, evidence, diagnosed, verifies)
+    Ok(budget(all, evidence, diagnosed))
 }

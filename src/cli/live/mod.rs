@@ -9,9 +9,8 @@ mod source;
 #[cfg(feature = "top")]
 mod top;
 mod trace;
-mod verify;
 
-pub use budget::{Budget, is_stored, observed, remembered, stored};
+pub use budget::{Budget, is_metrics_page, is_stored, observed, remembered, stored};
 pub use console::console_source;
 pub use endpoints::credentials;
 pub use postmortem::postmortem;

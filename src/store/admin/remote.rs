@@ -289,6 +289,16 @@ impl Remote {
             }
             format!("{OBSERVATION}?{}", words.join("&"))
         };
+        self.ask_for_observations(path)
+    }
+
+    /// The members' sums at the start of an observation. From now on they measure the round trips
+    /// of all their links, until they are observed in full detail.
+    pub fn begin_observing(&self) -> Vec<Observation> {
+        self.ask_for_observations(|_| format!("{OBSERVATION}?probe")).0
+    }
+
+    fn ask_for_observations(&self, path: impl Fn(u8) -> String) -> (Vec<Observation>, Vec<String>) {
         let Pages { all, absent, .. } = self.ask(path, |rank, answer| {
             let observation = parse(&answer.bytes).map_err(|error| error.to_string())?;
             self.check(rank, &observation).map(|()| observation)

@@ -13,7 +13,7 @@ const WIDTH: usize = 100;
 /// The cluster's present goals and limits, with the changes that `report` advises.
 pub fn advised_profile(report: &Report) -> String {
     let present = report.settings.goals;
-    let goals = advised_goals(report);
+    let goals = report.advised_goals();
     let mut text = String::new();
     for paragraph in introduction(report, &goals) {
         text += &wrap(&paragraph, WIDTH, "# ", "# ");
@@ -31,11 +31,12 @@ pub fn advised_profile(report: &Report) -> String {
         set("failover_goal_ms", failover, present.failover);
     }
     set("batch_wait_ms", goals.batch_wait, Some(present.batch_wait));
-    // The server raises its goal in the same way, so that a wait for a batch is not called slow.
     let before = report.settings.latency_goal;
-    let least = Goals::least_latency_goal(goals.batch_wait);
-    let is_raised = goals.batch_wait != present.batch_wait;
-    set("latency_goal_ms", if is_raised { before.max(least) } else { before }, Some(before));
+    set(
+        "latency_goal_ms",
+        report.replays.as_ref().map_or(before, |it| it.latency_goal),
+        Some(before),
+    );
 
     let tables = [json!(goals.budget), json!(report.settings.limits)];
     let limits = tables.iter().filter_map(|table| table.as_object()).flatten();
@@ -46,21 +47,6 @@ pub fn advised_profile(report: &Report) -> String {
         text += &lines;
     }
     text
-}
-
-/// The present goals, with what each finding changes in them.
-fn advised_goals(report: &Report) -> Goals {
-    let present = report.settings.goals;
-    let mut goals = present;
-    for advised in report.findings.iter().filter_map(|finding| finding.goals) {
-        if advised.batch_wait != present.batch_wait {
-            goals.batch_wait = advised.batch_wait;
-        }
-        if (advised.failover, advised.heartbeat) != (present.failover, present.heartbeat) {
-            (goals.failover, goals.heartbeat) = (advised.failover, advised.heartbeat);
-        }
-    }
-    goals
 }
 
 /// The comments at the top: the reason and the price of each change, and what to do with the flags.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_basis::message_times;
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
 use laconic_budget::{Chart, bar_chart};
-use laconic_doctor::{Diagnosis, answer};
+use laconic_doctor::{Diagnosis, Status, answer};
 use laconic_history::budget_words;
 use laconic_history::counts::part;
 use laconic_util::blocks::{Block, heading, table};
@@ -14,14 +14,19 @@ use laconic_util::words::{
     bytes, count, counted, limit, limited, number, percent, size, spaced, time,
 };
 
-use super::findings::{Finding, Verified};
+use super::etcd::EtcdCosts;
+use super::etcd_timers;
+use super::findings::Finding;
+use super::first_screen::{harm, headline, waterfall};
 use super::keeping::Resource;
 use super::minimum::SURPLUSES;
+use super::replays::{batch_wait_chart, curves, failover_chart, links, price};
 use super::report::{Cost, Report, TradeOff};
 use super::shares::{HotKey, Share};
 
 /// The names of the charts.
-pub const CHARTS: [&str; 3] = ["prefixes", "clients", "purposes"];
+pub const CHARTS: [&str; 6] =
+    ["waterfall", "batch_wait", "timers", "prefixes", "clients", "purposes"];
 /// Longer names lose their middle in tables, so that these fit a terminal.
 const NAME_LETTERS: usize = 34;
 /// The most prefixes in the table of the quota.
@@ -110,37 +115,44 @@ pub(crate) fn finding(found: &Finding) -> String {
     if !saved.is_empty() {
         words += &format!(" That would have saved {}.", saved.join(" and "));
     }
-    if let Some(Verified { messages, syncs, latency_us }) = found.verified {
-        let [messages, syncs] = [messages, syncs].map(|pair| pair.map(count).join(" to "));
-        words +=
-            &format!(" In a replay, the messages go from {messages}, and the syncs from {syncs}.");
-        if latency_us[0] > 0 {
-            let latency = latency_us.map(|us| time(us as f64)).join(" to ");
-            words += &format!(" The mean time of a request goes from {latency}.");
-        }
-    }
     words
 }
 
 /// The whole report.
 pub fn document(report: &Report) -> Vec<Block> {
-    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary(report))];
+    if let Some(costs) = &report.etcd {
+        return of_etcd(report, costs, true);
+    }
+
+    let mut blocks = opening(report);
     blocks.extend(list(INCOMPLETE, report.problems.clone()));
-    blocks.extend(messages_and_advice(report));
+    blocks.extend(advice(report));
+    blocks.extend(spending(report));
     blocks.push(heading("Trouble"));
     blocks.extend(answer(&report.diagnosis));
     blocks.extend(details(report));
     blocks
 }
 
-/// The part of the report that says where the messages went, and what to change.
-pub fn messages_and_advice(report: &Report) -> Vec<Block> {
-    [spending(report), advice(report)].concat()
+/// The report about etcd. Its table of timers has all timeouts if it `is_full`.
+fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
+    let mut blocks = Vec::from_iter(harm(report).map(|words| Block::Paragraph(words.to_owned())));
+    blocks.extend(costs.timers.iter().flat_map(|advice| etcd_timers::document(advice, is_full)));
+    blocks.extend(costs.document());
+    blocks
+}
+
+fn opening(report: &Report) -> Vec<Block> {
+    let words = format!("{} {}", headline(report), summary(report));
+    vec![heading("Message budget"), Block::Paragraph(words.trim_start().to_owned())]
 }
 
 /// The part of the report that follows its verdict: the limits, and who causes the load.
 pub fn details(report: &Report) -> Vec<Block> {
     let mut blocks = limits(report);
+    blocks.extend(report.replays.iter().flat_map(|it| [links(it), curves(it)].concat()));
+    blocks.extend(list("Slow requests", report.slow_requests.clone()));
+    blocks.extend(list("Decisions of the controller", report.decisions.clone()));
     blocks.extend(report.budget.document());
     blocks.extend(message_times::document(&report.message_times));
     blocks.extend(busiest(report));
@@ -150,12 +162,31 @@ pub fn details(report: &Report) -> Vec<Block> {
 
 /// The short report. Its `ending` says what to do next.
 pub fn brief(report: &Report, ending: &[Block]) -> Vec<Block> {
-    fitted(|room| within(report, room), ending)
+    match (&report.etcd, &report.replays) {
+        (Some(costs), _) => [&of_etcd(report, costs, false), ending].concat(),
+        (None, Some(replays)) if replays.what_if.is_some() => {
+            let problems = list(INCOMPLETE, report.problems.clone());
+            [&opening(report)[..], &problems, &price(replays), &links(replays), ending].concat()
+        }
+        _ => fitted(|room| within(report, room), ending),
+    }
 }
 
 fn within(report: &Report, room: Room) -> Vec<Block> {
-    let mut blocks = vec![heading("Message budget"), Block::Paragraph(summary(report))];
+    let mut blocks = opening(report);
     blocks.extend(list(INCOMPLETE, room.shorten(report.problems.clone())));
+    // The first change is the answer, so it stays when all other lists must go.
+    let changes = Room { items: room.items.max(1), ..room };
+    blocks.extend(what_to_change(
+        report,
+        changes.shorten(report.findings.iter().map(finding).collect()),
+    ));
+    match report.replays.as_ref().filter(|_| room.items > 0) {
+        Some(replays) if replays.advised.is_some() => blocks.extend(price(replays)),
+        Some(replays) => blocks.extend(replays.accuracy.words().map(Block::Paragraph)),
+        None => {}
+    }
+
     let counts = by_type_and_cause(report).into_iter().map(|(count, _)| count);
     blocks.push(heading(BY_TYPE_AND_CAUSE));
     blocks.push(message_table(counts.collect(), report.commits, room));
@@ -168,14 +199,15 @@ fn within(report: &Report, room: Room) -> Vec<Block> {
     blocks.extend(report.budget.latest_decision().map(Block::Paragraph));
 
     let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
-    blocks.extend([heading("Health"), Block::Paragraph(verdict.words.clone())]);
+    if verdict.status != Status::Healthy {
+        blocks.extend([heading("Health"), Block::Paragraph(verdict.words.clone())]);
+    }
     let current = troubles.iter().filter(|trouble| trouble.is_current());
     let headlines = Vec::from_iter(current.map(|trouble| trouble.headline.clone()));
     if !headlines.is_empty() {
         blocks.push(Block::List(room.shorten(headlines)));
         blocks.push(Block::Paragraph("`laconic doctor` says what to do about this.".to_owned()));
     }
-    blocks.extend(what_to_change(room.shorten(report.findings.iter().map(finding).collect())));
     blocks
 }
 
@@ -206,16 +238,20 @@ fn summary(report: &Report) -> String {
     summary
 }
 
-fn what_to_change(items: Vec<String>) -> [Block; 2] {
-    let nothing = || Block::Paragraph("Nothing.".to_owned());
-    [heading("What to change"), if items.is_empty() { nothing() } else { Block::List(items) }]
+fn what_to_change(report: &Report, items: Vec<String>) -> [Block; 2] {
+    let nothing = match report.replays {
+        Some(_) => "Nothing.",
+        None => "Nothing in the clients. `laconic budget` also tries other settings, in replays.",
+    };
+    let answer =
+        if items.is_empty() { Block::Paragraph(nothing.to_owned()) } else { Block::List(items) };
+    [heading("What to change"), answer]
 }
 
-/// What to change, and the latest events that bear on it.
-fn advice(report: &Report) -> Vec<Block> {
-    let mut blocks = what_to_change(report.findings.iter().map(finding).collect()).to_vec();
-    blocks.extend(list("Slow requests", report.slow_requests.clone()));
-    blocks.extend(list("Decisions of the controller", report.decisions.clone()));
+/// What to change, and its price.
+pub fn advice(report: &Report) -> Vec<Block> {
+    let mut blocks = what_to_change(report, report.findings.iter().map(finding).collect()).to_vec();
+    blocks.extend(report.replays.iter().flat_map(price));
     blocks
 }
 
@@ -271,8 +307,12 @@ fn all_costs(report: &Report) -> [Block; 3] {
         rate(Resource::Syncs, report.costs.syncs),
         size(report.bytes_written_per_day())
     );
-    if let Some(median) = report.latency.p50_us {
-        words += &format!(" The median request took {}.", time(median));
+    if let Some((median, tail)) = report.latency.p50_us.zip(report.latency.p99_us) {
+        words +=
+            &format!(" The median request took {}, and the p99 is {}.", time(median), time(tail));
+    }
+    if let Some(slowest) = report.latency.slowest {
+        words += &format!(" {}", slowest.words());
     }
     [heading("Costs"), costs("cost", &report.costs.all(), report.commits), Block::Paragraph(words)]
 }
@@ -281,7 +321,8 @@ fn trade_off(TradeOff { purpose, messages, buys }: &TradeOff) -> String {
     format!("{} for {purpose}: {buys}", count(*messages))
 }
 
-fn spending(report: &Report) -> Vec<Block> {
+/// Where the messages went.
+pub fn spending(report: &Report) -> Vec<Block> {
     let row = |(MessageCount { kind, cause, messages }, size)| {
         vec![kind, cause, count(messages), bytes(size)]
     };
@@ -323,7 +364,15 @@ pub fn chart(report: &Report, name: &str) -> Option<Chart> {
         };
         Vec::from_iter(rows.iter().map(row).filter(|(_, _, sent)| *sent >= 0.005))
     };
+    if let Some(costs) = &report.etcd {
+        return etcd_timers::chart(costs.timers.as_ref().filter(|_| name == "timers")?);
+    }
+
+    let goals = [report.settings.goals, report.advised_goals()];
     match name {
+        "waterfall" => waterfall(report),
+        "batch_wait" => batch_wait_chart(report.replays.as_ref()?, goals),
+        "timers" => failover_chart(report.replays.as_ref()?, goals),
         "prefixes" => {
             bar_chart("prefixes", "Share of the messages, by prefix", of_shares(&report.prefixes))
         }

@@ -1,7 +1,9 @@
 //! The costs of etcd, as far as its metrics show them.
 
+use laconic_doctor::timer_advice;
 use laconic_history::counts::part;
-use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice};
+use laconic_history::{Evidence, MemberHistory, Operation, Period, Slice, TimerFlags};
+use laconic_timers::TimerAdvice;
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, number, size};
 use serde::Serialize;
@@ -48,6 +50,8 @@ pub struct EtcdCosts {
     pub members: Vec<MemberCosts>,
     /// The calls of clients, the most frequent first.
     pub calls: Vec<Calls>,
+    /// The timers that suit it; `None` for a single member, and without metrics.
+    pub timers: Option<TimerAdvice>,
     /// Why it is incomplete.
     pub problems: Vec<String>,
 }
@@ -87,8 +91,12 @@ impl EtcdCosts {
         let etcd = evidence.etcd.as_ref()?;
         let sampled = etcd.sampled.unwrap_or_default();
         let period = Period::new(period.from.max(sampled.from), period.until.min(sampled.until));
-        let (members, calls) = (Vec::new(), Vec::new());
-        let mut costs = EtcdCosts { members, calls, problems: evidence.problems.clone() };
+        let mut costs = EtcdCosts {
+            members: Vec::new(),
+            calls: Vec::new(),
+            timers: timer_advice(evidence, TimerFlags::default()),
+            problems: evidence.problems.clone(),
+        };
         for member in evidence.members.iter().filter(|it| etcd.measured.contains(&it.state.rank)) {
             let slices = member.during(period);
             costs.members.extend((!slices.is_empty()).then(|| MemberCosts::of(member, slices)));
@@ -119,7 +127,9 @@ impl EtcdCosts {
     pub fn document(&self) -> Vec<Block> {
         let mut blocks = vec![heading("Costs of etcd")];
         if self.members.is_empty() {
-            blocks.push(Block::Paragraph("They are unknown without etcd's metrics.".to_owned()));
+            blocks.push(Block::Paragraph(
+                "They are known only from the metrics of running members.".to_owned(),
+            ));
             return blocks;
         }
         let head =

@@ -1,32 +1,20 @@
-//! What to change, and what that would save: settings, and the habits of clients.
+//! What to change, and what that would save. The findings about settings come from `replays`.
 
 use std::collections::BTreeMap;
 
-use laconic_basis::bounds::fewest_batches;
 use laconic_history::counts::{Observation, Storage, Tally, part, table};
-use laconic_mvcc::control::{Delays, Goals, Plan};
-use laconic_mvcc::measure::Purpose;
-use laconic_mvcc::node::Settings;
-use laconic_raft::Micros;
-use laconic_util::words::{bytes, count, number, percent, time};
+use laconic_mvcc::control::Goals;
+use laconic_util::words::{bytes, count, percent};
 use serde::Serialize;
 
 use super::shares::{FOR_READS, FOR_WRITES};
-use super::totals::{Totals, arrivals, is_latest, leader_of};
+use super::totals::{Totals, is_latest, leader_of};
 
-/// The wait that is suggested for writes.
-const BATCH_WAIT: Micros = Micros::from_millis(50);
-/// More writes a second than this, one after the other, are from clients that write all they can.
-const FAST_WRITES: f64 = 200.0;
 /// A smaller part of the messages or syncs is not worth a change of settings.
-const WORTHWHILE: f64 = 0.2;
-/// Saving fewer syncs a second is not worth any delay.
-const MIN_SAVED_SYNCS: f64 = 20.0;
+pub const WORTHWHILE: f64 = 0.2;
 /// A client's behaviour is a habit if it occurs this often in all, and this often in a second.
 const MIN_HABIT_COUNT: u64 = 20;
 const MIN_HABIT_RATE: f64 = 1.0;
-/// Fewer writes say too little about how they arrive.
-const MIN_WRITES: usize = 50;
 /// Fewer old versions are not worth a compaction.
 const OLD_BYTES: u64 = 1 << 20;
 
@@ -37,6 +25,9 @@ pub struct Finding {
     pub name: &'static str,
     /// What was seen, and what to do.
     pub words: String,
+    /// What to do, in a few words; empty if it saves no message.
+    #[serde(skip)]
+    pub change: String,
     /// The messages that it would have saved.
     pub saved_messages: f64,
     /// The syncs that it would have saved.
@@ -47,20 +38,28 @@ pub struct Finding {
     pub verified: Option<Verified>,
 }
 
-/// The costs of a replay with the present settings, and with the suggested ones.
+/// The costs of a replay without the suggested change, and with it.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Verified {
     /// The messages.
     pub messages: [u64; 2],
     /// The syncs.
     pub syncs: [u64; 2],
-    /// The mean time of a request.
+    /// The mean time of a request; 0 if the replays promise no latency.
     pub latency_us: [u64; 2],
 }
 
 impl Finding {
     pub(super) fn new(name: &'static str, words: String) -> Finding {
-        Finding { name, words, saved_messages: 0.0, saved_syncs: 0.0, goals: None, verified: None }
+        Finding {
+            name,
+            words,
+            change: String::new(),
+            saved_messages: 0.0,
+            saved_syncs: 0.0,
+            goals: None,
+            verified: None,
+        }
     }
 }
 
@@ -70,8 +69,6 @@ pub fn findings(all: &[Observation], totals: &Totals, storage: Option<&Storage>)
     };
     let found = [
         different_budgets(all, leader),
-        batching(all, leader, totals),
-        pinned_timers(leader, totals),
         unchanged_values(totals),
         polling(totals),
         unpaged_lists(totals),
@@ -90,75 +87,6 @@ fn different_budgets(all: &[Observation], leader: &Observation) -> Option<Findin
         leader.name(),
     );
     Some(Finding::new("different_budgets", words))
-}
-
-fn batching(all: &[Observation], leader: &Observation, totals: &Totals) -> Option<Finding> {
-    let spent = &totals.spent;
-    let (arrivals, length) = arrivals(all);
-    let writes = arrivals.iter().filter(|arrival| arrival.write_bytes.is_some());
-    let writes = Vec::from_iter(writes.map(|arrival| arrival.at));
-    let is_decided = leader.goals.batch_wait > Micros(0) || !leader.goals.budget.is_empty();
-    if is_decided || writes.len() < MIN_WRITES {
-        return None;
-    }
-    // Independent writes overlap as often as one is in progress. A lone client's never do, and
-    // clients that keep the leader busy would only be slowed down.
-    let is_write = |row: &&Tally| row.commits > 0 && row.reads == 0;
-    let busy_us: u64 = totals.operations.values().filter(is_write).map(|row| row.busy_us).sum();
-    let busy = busy_us as f64 / 1e6 / totals.seconds;
-    let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
-    let are_independent =
-        spent.overlaps >= 3 && part(spent.overlaps, spent.commits) >= busy.min(1.0) / 5.0;
-    if !are_independent || is_saturated {
-        return None;
-    }
-    let batches_now = totals.tally.batch_parts as f64 / 1e6 / totals.seconds;
-    let batches = fewest_batches(&writes, BATCH_WAIT, None) as f64 / length.as_seconds();
-    let each_us = busy_us.max(1) as f64 / spent.commits.max(1) as f64;
-    let saved = 1.0 - batches / batches_now;
-    let messages = totals.messages(&[Purpose::Write, Purpose::Notice]) as f64;
-    let words = format!(
-        "Independent writes arrive {} times a second, and few share a sync. With --batch-wait=50ms \
-         the members would sync {} less. A write would wait up to 50 ms, unless its client is \
-         alone. A client that writes one after the other beside them would go from {} to {} writes \
-         a second.",
-        number(writes.len() as f64 / length.as_seconds(), 0),
-        percent(saved),
-        number(1e6 / each_us, 0),
-        number(1e6 / (each_us + BATCH_WAIT.0 as f64), 0),
-    );
-    let saved_syncs = spent.log_syncs as f64 * saved;
-    (saved >= WORTHWHILE && saved_syncs >= MIN_SAVED_SYNCS * totals.seconds).then_some(Finding {
-        saved_messages: messages * saved,
-        saved_syncs,
-        goals: Some(Goals { batch_wait: BATCH_WAIT, ..leader.goals }),
-        ..Finding::new("batching", words)
-    })
-}
-
-fn pinned_timers(leader: &Observation, totals: &Totals) -> Option<Finding> {
-    let is_pinned = leader.goals.failover.is_none() || leader.goals.heartbeat.is_some();
-    if !is_pinned {
-        return None;
-    }
-    let round_trip = leader.members.values().filter_map(|peer| peer.round_trip).max()?;
-    let delays = Delays { round_trip, ..Delays::default() };
-    let goal = Goals::FAILOVER;
-    let plan = Plan::new(goal, None, delays, &Settings::for_goals(goal, Micros(0)).tuning);
-    let heartbeats = totals.messages(&[Purpose::Heartbeat]) as f64;
-    let saved = heartbeats * (1.0 - part(leader.heartbeat.0, plan.heartbeat.0));
-    let all: u64 = totals.sent.iter().map(|row| row.messages).sum();
-    let words = format!(
-        "Flags pin the heartbeat interval to {}. Without --heartbeat-interval and \
-         --election-timeout it would be {}. A crashed leader is replaced as fast, and a silent one \
-         within {}.",
-        time(leader.heartbeat.0 as f64),
-        time(plan.heartbeat.0 as f64),
-        time(goal.0 as f64),
-    );
-    let goals = Some(Goals { failover: Some(goal), heartbeat: None, ..leader.goals });
-    let found = Finding { goals, saved_messages: saved, ..Finding::new("pinned_timers", words) };
-    (saved >= WORTHWHILE * all.max(1) as f64).then_some(found)
 }
 
 /// The client and the prefix with the most of a habit, in words.
@@ -192,6 +120,7 @@ fn unchanged_values(totals: &Totals) -> Option<Finding> {
         percent(share),
     );
     Some(Finding {
+        change: "write only what has changed".to_owned(),
         saved_messages: totals.messages(&FOR_WRITES) as f64 * share,
         saved_syncs: totals.share("", all).syncs * share,
         ..Finding::new("unchanged_values", words)
@@ -213,7 +142,8 @@ fn polling(totals: &Totals) -> Option<Finding> {
     );
     let share = part(all.polls, all.reads).min(1.0);
     let saved_messages = totals.messages(&FOR_READS) as f64 * share;
-    Some(Finding { saved_messages, ..Finding::new("polling", words) })
+    let change = "watch the keys".to_owned();
+    Some(Finding { change, saved_messages, ..Finding::new("polling", words) })
 }
 
 fn unpaged_lists(totals: &Totals) -> Option<Finding> {

@@ -2,23 +2,29 @@
 //!
 //! - A [`Report`] has the budget of the members' observations, and the doctor's diagnosis. `totals`
 //!   adds them up, `minimum` sets them beside what is needed, and `shares` divides them. `price`
-//!   has what the clients waited. `findings` suggests changes, and `advice` writes those as a
-//!   profile. `document` and `diff` put it all into words.
-//! - `doctor` has the answer of that command, and `etcd` the costs that etcd's metrics show.
+//!   has what the clients waited. `findings` suggests changes to the clients, and `replays` to the
+//!   settings. `advice` writes those as a profile. `document` and `diff` put it all into words, and
+//!   `first_screen` sums it up. `curve` draws a setting.
+//! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
+//!   [`etcd_timers`] the timers that suit it.
 //! - `clocks` aligns the members' records for a trace.
 //! - [`keeping`] says how an operator's budget was kept.
 
 mod advice;
 mod clocks;
+mod curve;
 mod diff;
 mod doctor;
 mod document;
 mod etcd;
+pub mod etcd_timers;
 mod findings;
+mod first_screen;
 mod in_force;
 pub mod keeping;
 mod minimum;
 mod price;
+mod replays;
 mod report;
 mod shares;
 #[cfg(test)]
@@ -29,12 +35,17 @@ pub use advice::advised_profile;
 pub use clocks::offsets;
 pub use diff::{Difference, diff};
 pub use doctor::{doctor, doctor_json};
-pub use document::{CHARTS, brief, busiest, chart, details, document, messages_and_advice};
+pub use document::{CHARTS, advice, brief, busiest, chart, details, document, spending};
 pub use etcd::{Calls, EtcdCosts, MemberCosts};
 pub use findings::{Finding, Verified};
+pub use first_screen::first_screen;
 pub use in_force::InForce;
 pub use minimum::{Coverage, min_messages};
-pub use price::{Latency, Settings};
+pub use price::{Latency, Settings, Slowest};
+pub use replays::{
+    Accuracy, BatchWaitPoint, Change, FailoverPoint, Figures, LinkBytes, Question, ReplayError,
+    Replays, WhatIf,
+};
 pub use report::{Cost, Costs, Report, TradeOff};
 pub use shares::{HotKey, Share};
-pub use totals::{ObservedArrival, arrivals, leader_of};
+pub use totals::leader_of;

@@ -1,13 +1,16 @@
 //! What a cluster's savings cost its clients: the time of their requests, and the settings that
 //! decide how long they wait.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_basis::limits::Limits;
-use laconic_history::counts::Observation;
+use laconic_history::counts::{Observation, StageTimes, part};
 use laconic_history::{Evidence, MemberHistory};
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
+use laconic_timers::rough;
+use laconic_util::words::{counted, percent};
 use serde::Serialize;
 
 use super::totals::{Totals, leader_of};
@@ -21,6 +24,58 @@ pub struct Latency {
     pub p99_us: Option<f64>,
     /// The mean of each operation.
     pub mean_us: BTreeMap<String, f64>,
+    /// Where the slowest requests have spent their time; `None` if the members do not say.
+    pub slowest: Option<Slowest>,
+}
+
+/// At least the slowest hundredth of the requests.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Slowest {
+    /// They took at least this long.
+    pub above_us: u64,
+    /// Their number, and the sum of each stage.
+    #[serde(flatten)]
+    pub times: StageTimes,
+}
+
+impl Slowest {
+    fn of(totals: &Totals) -> Option<Slowest> {
+        let all: u64 = totals.stage_times.values().map(|times| times.requests).sum();
+        let mut times = StageTimes::default();
+        for (limit, bucket) in totals.stage_times.iter().rev() {
+            times.add(bucket);
+            if times.requests >= all.div_ceil(100).max(1) {
+                return Some(Slowest { above_us: *limit, times });
+            }
+        }
+        None
+    }
+
+    /// The stages that took a notable share of their time, the longest first.
+    pub(crate) fn words(&self) -> String {
+        let times = &self.times;
+        let mut stages = [
+            (times.queue_us, "in the queue"),
+            (times.leader_us, "waiting for the leader"),
+            (times.disk_us, "waiting for the leader's disk"),
+            (times.followers_us, "waiting for followers"),
+            (times.apply_us, "applying"),
+            (times.read_us, "reading keys"),
+            (times.send_us, "sending the response"),
+            (times.other_us, "in other work or waiting for a CPU"),
+        ];
+        stages.sort_by_key(|(time_us, _)| Reverse(*time_us));
+        let all_us: u64 = stages.iter().map(|(time_us, _)| time_us).sum();
+
+        let notable = stages.iter().take(3).filter(|(time_us, _)| 10 * time_us >= all_us);
+        let shares = notable.map(|(us, name)| format!("{} {name}", percent(part(*us, all_us))));
+        format!(
+            "The slowest {} (over {}) spent {}.",
+            counted(times.requests, "request", "requests"),
+            rough(self.above_us as f64),
+            Vec::from_iter(shares).join(", "),
+        )
+    }
 }
 
 impl Latency {
@@ -31,6 +86,7 @@ impl Latency {
             p50_us: quantile(all, 0.5),
             p99_us: quantile(all, 0.99),
             mean_us: means.collect(),
+            slowest: Slowest::of(totals),
         }
     }
 }

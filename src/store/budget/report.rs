@@ -11,7 +11,8 @@ use laconic_history::counts::{
     ExplainedChange, NotableEvent, Observation, Sent, Storage, Tally, adjustment_words,
     leader_changes, part,
 };
-use laconic_history::{Evidence, Period, Slice};
+use laconic_history::{ErrorKind, Evidence, Period, Slice};
+use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
@@ -21,6 +22,7 @@ use super::in_force::InForce;
 use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need, SURPLUSES};
 use super::price::{Latency, Settings};
+use super::replays::{Basis, Question, ReplayError, Replays};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
 use crate::minimum::min_messages;
@@ -74,6 +76,8 @@ pub struct Report {
     pub diagnosis: Diagnosis,
     /// What to change.
     pub findings: Vec<Finding>,
+    /// What replays have shown. Only [`Report::replay`] runs them.
+    pub replays: Option<Replays>,
     /// The changes of leader.
     pub leader_changes: Vec<ExplainedChange>,
     /// The latest slow requests.
@@ -260,6 +264,40 @@ impl Report {
         (each / self.seconds * 86_400.0) as u64
     }
 
+    /// Replays the requests in `all`, of which this report was made, and adds the findings about
+    /// settings.
+    ///
+    /// # Errors
+    /// If a change does not fit the cluster, or a replay fails.
+    pub fn replay(
+        &mut self,
+        all: &[Observation],
+        evidence: &Evidence,
+        question: &Question,
+    ) -> Result<(), ReplayError> {
+        let period = self.diagnosis.verdict.period;
+        let slices = evidence.members.iter().flat_map(|member| member.during(period));
+        let errors = slices.flat_map(|slice| &slice.errors);
+        let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count);
+        let basis = Basis {
+            settings: self.settings,
+            seconds: self.seconds,
+            messages: self.costs.messages.spent,
+            syncs: self.costs.syncs.spent,
+            timeout_share: part(timeouts.sum(), self.requests),
+        };
+
+        let (replays, findings) = Replays::of(all, &basis, question)?;
+        self.findings.splice(..0, findings);
+        self.replays = Some(replays);
+        Ok(())
+    }
+
+    /// The cluster's goals after all advised changes. Each finding includes those before it.
+    pub fn advised_goals(&self) -> Goals {
+        self.findings.iter().rev().find_map(|finding| finding.goals).unwrap_or(self.settings.goals)
+    }
+
     /// The budget of the members in `all`, with what can be diagnosed without their histories.
     pub fn of(all: &[Observation], problems: Vec<String>) -> Report {
         let mut evidence = Evidence { problems, ..Evidence::default() };
@@ -314,6 +352,7 @@ impl Report {
             keys: HotKey::busiest(recent.keys),
             diagnosis: Diagnosis::of(evidence, period),
             findings: found,
+            replays: None,
             storage,
             slow_requests: latest(all, |_, event| match event {
                 NotableEvent::Slow(words) => Some(words.clone()),

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use laconic_history::counts::table::Rows;
-use laconic_history::counts::{MAX_ARRIVALS, Observation, Sent, Spent, Tally};
+use laconic_history::counts::{MAX_ARRIVALS, Observation, Sent, Spent, StageTimes, Tally};
 use laconic_mvcc::measure::Purpose;
 use laconic_raft::Micros;
 
@@ -23,6 +23,8 @@ pub struct Totals {
     pub clients: BTreeMap<String, Tally>,
     pub prefixes: BTreeMap<String, Tally>,
     pub operations: BTreeMap<String, Tally>,
+    /// By the time that the requests took at least.
+    pub stage_times: BTreeMap<u64, StageTimes>,
 }
 
 fn merged(all: &[Observation], rows: fn(&Observation) -> &Rows) -> BTreeMap<String, Tally> {
@@ -51,7 +53,12 @@ impl Totals {
             row.clone().add_to(&mut sent);
         }
         sent.sort_by_key(|row| Reverse(row.messages));
+        let mut stage_times = BTreeMap::<u64, StageTimes>::new();
+        for (limit, times) in all.iter().flat_map(|one| &one.stage_times) {
+            stage_times.entry(*limit).or_default().add(times);
+        }
         Totals {
+            stage_times,
             // Rates divide by this, so it is never 0.
             seconds: lengths.into_values().fold(1e-6, f64::max),
             spent,

@@ -1,7 +1,9 @@
 //! The budget of the period: the charts and the tables of `laconic budget`.
 
 use laconic_doctor::background;
-use laconic_store_budget::{CHARTS, Cost, Report, chart, details, messages_and_advice};
+use laconic_store_budget::{
+    Cost, Report, advice, chart, details, etcd_timers, first_screen, spending,
+};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{count, number, size};
 
@@ -19,10 +21,32 @@ fn tile(cost: Cost, amount: fn(u64) -> String) -> Element {
     tag("div").class("tile").with(tag("b").with(spent)).with(tag("span").with(beside))
 }
 
+/// The charts with these `names`, side by side.
+fn charts(report: &Report, names: &[&str]) -> Element {
+    let charts = names.iter().filter_map(|name| chart(report, name));
+    let charts =
+        charts.map(|chart| tag("div").with(quiet(&*chart.title)).with(Html::of_chart(&chart)));
+    tag("div").class("two").with_all(charts)
+}
+
+/// The answer of `laconic budget`, and then its curves.
+pub fn answer(report: &Report) -> Element {
+    let screen = first_screen(report).map(|screen| Html::of_first_screen(&screen));
+    let has_curves = report.replays.as_ref().is_some_and(|replays| {
+        !replays.batch_wait_curve.is_empty() || !replays.failover_curve.is_empty()
+    });
+    let curves = has_curves.then(|| {
+        let section = tag("section").with(tag("h2").with("What each setting does"));
+        section.with(charts(report, &["batch_wait", "timers"]))
+    });
+    tag("div").with_all(screen).with_all(curves)
+}
+
 /// Where the messages went, and what to change.
 pub fn messages(report: &Report) -> Element {
     if let Some(costs) = &report.etcd {
-        return tables("messages", &costs.document());
+        let timers = costs.timers.iter().flat_map(|advice| etcd_timers::document(advice, true));
+        return tables("messages", &Vec::from_iter(timers.chain(costs.document())));
     }
     let costs = report.costs;
     let tiles = [
@@ -31,15 +55,12 @@ pub fn messages(report: &Report) -> Element {
         tile(costs.bytes_sent, size),
         tile(costs.bytes_written, size),
     ];
-    let charts = CHARTS.iter().filter_map(|name| chart(report, name));
-    let charts =
-        charts.map(|chart| tag("div").with(quiet(&*chart.title)).with(Html::of_chart(&chart)));
     let overview = tag("section")
         .class("budget")
         .with(tag("h2").with("Message budget"))
         .with(tag("div").class("tiles").with_all(tiles))
-        .with(tag("div").class("two").with_all(charts));
-    tag("div").with(overview).with(tables("messages", &messages_and_advice(report)))
+        .with(charts(report, &["prefixes", "clients", "purposes"]));
+    tag("div").with(overview).with(tables("messages", &[advice(report), spending(report)].concat()))
 }
 
 /// The limits, and who causes the load.

@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use laconic_budget::first_screen::FirstScreen;
 use laconic_budget::{Chart, elements, escaped};
 use laconic_util::blocks::Block;
 
@@ -14,6 +15,11 @@ impl Html {
     /// The blocks of a document.
     pub fn of_blocks(blocks: &[Block]) -> Html {
         Html(elements(blocks))
+    }
+
+    /// The top of a report.
+    pub fn of_first_screen(screen: &FirstScreen) -> Html {
+        Html(screen.html())
     }
 
     /// A chart.

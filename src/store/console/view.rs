@@ -4,7 +4,7 @@ use laconic_doctor::Diagnosis;
 use laconic_history::{Evidence, Period};
 use laconic_store_budget::Report;
 
-use crate::budget::{load, messages};
+use crate::budget::{answer, load, messages};
 use crate::changes::changes;
 use crate::culprits::culprits;
 use crate::levels::levels;
@@ -101,5 +101,6 @@ pub fn explore(evidence: &Evidence, window: Period, selection: Option<Period>) -
 pub fn fixed(evidence: &Evidence, report: &Report) -> Html {
     let Diagnosis { verdict, troubles, .. } = &report.diagnosis;
     let timeline = timeline(evidence, verdict.period, troubles).into();
-    Parts::new(evidence, report, Choice::Whole, timeline).arrange(Layout::Report)
+    let rest = Parts::new(evidence, report, Choice::Whole, timeline).arrange(Layout::Report);
+    answer(report).with(rest).into()
 }

@@ -81,6 +81,7 @@ pub use diagnosis::Diagnosis;
 pub use document::{limits_table, overview, stock_amount, stock_label};
 pub use etcd::messages;
 pub use etcd::remarks::MessageCount;
+pub use etcd::timers::timer_advice;
 pub use expected::Expected;
 pub use kind::Kind;
 pub use phrases::about;

@@ -10,6 +10,7 @@ use laconic_util::words::{counted, percent, size};
 use crate::absence::{is_silent, was_running};
 use crate::client_links::blame_download;
 use crate::context::{Context, SECOND};
+use crate::etcd::timers::is_remote;
 use crate::kind::Kind;
 use crate::phrases::{byte_rate, list, rejection, time, top_writer};
 use crate::suspect::{Occurrence, Resource, Suspect, runs, runs_within, span, warning_if};
@@ -303,15 +304,12 @@ fn explain(
         Fault::Distant => {
             let trip = time(link.fastest_probe_us);
             let words = format!("A round trip over the network {links} takes {trip}.");
-            let remedy = context.by_product(
-                "start the members with --profile=regions",
-                "set --heartbeat-interval to the round trip, and --election-timeout to ten times \
-                 that",
+            let advice = context.by_product(
+                "If the distance is intended, start the members with --profile=regions. Otherwise \
+                 check the route with mtr.",
+                "If the distance is not intended, check the route with mtr.",
             );
-            let advice = format!(
-                "If the distance is intended, {remedy}. Otherwise check the route with mtr."
-            );
-            (Kind::DistantMember, words, advice)
+            (Kind::DistantMember, words, advice.to_owned())
         }
     }
 }
@@ -327,6 +325,11 @@ fn suspect(context: &Context, mut all: Vec<Faulty>) -> Suspect {
     let common = members.iter().filter(|it| pairs.iter().all(|(a, b)| a == *it || b == *it));
     // Of a single pair, the follower is the one that the cluster loses.
     let common = common.min_by_key(|rank| leaders.contains(rank)).copied();
+    let common = common.filter(|rank| {
+        let is_doubtful = worst.fault == Fault::Distant && pairs.len() > 1;
+        let etcd = context.etcd().filter(|_| is_doubtful);
+        etcd.is_none_or(|etcd| is_remote(context, etcd, *rank, worst.link.fastest_probe_us))
+    });
     let name = |rank: &u8| context.name(*rank);
     let is_directed = pairs.len() == 1 && worst.is_one_way && worst.link.received_bytes > 0;
     let links = match common {

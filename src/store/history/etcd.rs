@@ -49,6 +49,8 @@ pub struct Etcd {
     pub totals: BTreeMap<u8, Totals>,
     /// Whether the logs list all members.
     pub are_members_known: bool,
+    /// What the latest metrics of each rank say about its timers.
+    pub lifetimes: BTreeMap<u8, Lifetime>,
     /// Whether the logs show that the cluster has only one member.
     pub is_single: bool,
     /// Whether the files show too little to call the cluster healthy.
@@ -78,6 +80,46 @@ pub struct Totals {
 impl Totals {
     /// The first bound of etcd's histogram above the time of a slow request.
     pub const LONG_SYNC_US: u64 = 128_000;
+}
+
+/// What a member has met since its start, as far as that decides which timers suit it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lifetime {
+    /// For how long it has run.
+    pub length: Micros,
+    /// The syncs of its WAL.
+    pub syncs: Work,
+    /// How many of them took longer than each bound in microseconds, and up to the next.
+    pub syncs_above: BTreeMap<u64, u64>,
+    /// The commits of its database.
+    pub commits: Work,
+    /// How many of them took longer than each bound, in the same way.
+    pub commits_above: BTreeMap<u64, u64>,
+    /// The samples of its round trip to each other member, by that member's ID.
+    pub round_trips: BTreeMap<u64, Work>,
+    /// The heartbeats that it sent more than one interval late, as the leader.
+    pub late_heartbeats: u64,
+    /// The changes of leader that it has seen, without its first leader.
+    pub leader_changes: u64,
+    /// How often a client has made it hand over the lead.
+    pub transfers: u64,
+    /// Whether its version has pre-vote on by default. Only 3.4 has not.
+    pub has_pre_vote_by_default: bool,
+    /// The timers on its command line; `None` if that was not read.
+    pub flags: Option<TimerFlags>,
+}
+
+/// etcd's flags about elections. Those that were not given are `None`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TimerFlags {
+    /// `--heartbeat-interval`.
+    pub heartbeat: Option<Micros>,
+    /// `--election-timeout`.
+    pub timeout: Option<Micros>,
+    /// `--pre-vote`.
+    pub has_pre_vote: Option<bool>,
 }
 
 /// The side that one member of a split cluster is on.

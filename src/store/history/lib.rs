@@ -38,7 +38,7 @@ mod usage;
 mod uses;
 
 pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
-pub use etcd::{Contents, Divergence, Etcd, Side, Stored, Totals};
+pub use etcd::{Contents, Divergence, Etcd, Lifetime, Side, Stored, TimerFlags, Totals};
 pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
 pub use evidence::{Absent, Evidence, MemberHistory};
 pub use figures::{Disk, Link, Processor, Standing, Work};

@@ -2,6 +2,7 @@
 
 use laconic_raft::Micros;
 
+use crate::counts::Histogram;
 use crate::figures::{Link, Work};
 
 /// Times the jobs that one thread does after each other.
@@ -9,6 +10,7 @@ use crate::figures::{Link, Work};
 pub struct WorkMeter {
     began: Option<Micros>,
     ended: Work,
+    times: Histogram,
 }
 
 impl WorkMeter {
@@ -22,6 +24,12 @@ impl WorkMeter {
         let Some(began) = self.began.take() else { return };
         let took = now.since(began).0;
         self.ended.merge(&Work { count: 1, time_us: took, longest_us: took });
+        self.times.add(Micros(took));
+    }
+
+    /// The times of all jobs that have ended.
+    pub const fn times(&self) -> &Histogram {
+        &self.times
     }
 
     /// The work since the last call.
@@ -36,7 +44,7 @@ impl WorkMeter {
 /// Follows the connection to one member, and times its probes.
 ///
 /// A probe asks the other member for a receipt, which needs no disk there. Members probe only
-/// while something is slow, so a healthy link carries none.
+/// while something is slow or they are profiled, so a healthy link usually carries none.
 #[derive(Debug, Default)]
 pub struct ProbeMeter {
     /// Since when the connection is not open, or since the last slice if that is later.
@@ -45,6 +53,7 @@ pub struct ProbeMeter {
     asked_at: Option<Micros>,
     next_probe_at: Micros,
     link: Link,
+    times: Histogram,
 }
 
 impl ProbeMeter {
@@ -92,6 +101,12 @@ impl ProbeMeter {
         let probe =
             Link { probes: 1, fastest_probe_us: took, longest_probe_us: took, ..Link::default() };
         self.link.merge(&probe);
+        self.times.add(Micros(took));
+    }
+
+    /// The times of the probes since the last call.
+    pub fn take_times(&mut self) -> Histogram {
+        std::mem::take(&mut self.times)
     }
 
     /// The figures since the last call.

@@ -4,6 +4,7 @@ use laconic_mvcc::api::{AlarmMember, Member, alarm};
 use laconic_mvcc::control::Steering;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
+use laconic_raft::tuning::Reads;
 use laconic_records::type_name;
 
 use crate::counts::{Observation, Peer, Sent, Spent};
@@ -82,6 +83,7 @@ fn observe(node: &Node, now: Micros) -> Observation {
         incarnation: node.incarnation(),
         until: now,
         goals: node.goals(),
+        has_lease_reads: raft.tuning().reads == Reads::Lease,
         timeout: raft.tuning().election_timeout_min(),
         heartbeat: raft.tuning().heartbeat_interval(),
         plan: node.plan(),

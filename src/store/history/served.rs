@@ -8,7 +8,7 @@ use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
 use laconic_raft::{Member, Micros};
 use laconic_util::words::{bytes, counted, time};
 
-use crate::counts::{Tally, prefixes, printable, shown};
+use crate::counts::{StageTimes, Tally, prefixes, printable, shown};
 use crate::errors::RequestError;
 use crate::events::Act;
 use crate::slice::Wait;
@@ -151,6 +151,27 @@ impl ServedRequest {
         if timeline.behind.is_some() {
             self.behind_write = timeline.behind;
         }
+    }
+
+    /// Adds its stages to `times`.
+    pub(crate) fn count_stages(&self, times: &mut StageTimes) {
+        let mut staged_us = 0;
+        for (stage, spent) in &self.stages {
+            let sum = match stage {
+                Stage::Queue => &mut times.queue_us,
+                Stage::Agreement(Awaited::Leader) => &mut times.leader_us,
+                Stage::Agreement(Awaited::Disk) => &mut times.disk_us,
+                Stage::Agreement(Awaited::Follower(_) | Awaited::Quorum) => &mut times.followers_us,
+                Stage::Apply => &mut times.apply_us,
+                Stage::Read => &mut times.read_us,
+                Stage::Send => &mut times.send_us,
+                Stage::Password => &mut times.other_us,
+            };
+            *sum += spent.0;
+            staged_us += spent.0;
+        }
+        times.other_us += self.tally.busy_us.saturating_sub(staged_us);
+        times.requests += 1;
     }
 
     /// The controller behind it, or else its client.

@@ -10,7 +10,7 @@ use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
-use crate::counts::{Observation, Sent, Spent, Tally};
+use crate::counts::{Observation, Sent, Spent, Tally, bucket};
 use crate::errors::Failures;
 use crate::events::Event;
 use crate::figures::{Disk, Link, Processor, Standing, Work, is_default};
@@ -23,11 +23,6 @@ const NOTABLE_US: u64 = 100_000;
 
 /// How many rows each list of a sum keeps at least.
 const SUMMED_ROWS: usize = 128;
-
-/// `time`, rounded up by at most an eighth.
-pub fn bucket(time: u64) -> u64 {
-    time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
-}
 
 /// What a slow request has spent most of its time on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -8,7 +8,8 @@ use laconic_raft::Micros;
 
 use crate::counts::table::Table;
 use crate::counts::{
-    MAX_ARRIVALS, NotableEvent, Observation, Span, Tally, longest_prefix, prefixes, printable,
+    MAX_ARRIVALS, NotableEvent, Observation, Span, StageTimes, Tally, longest_prefix, prefixes,
+    printable,
 };
 use crate::errors::{Failures, RequestError};
 use crate::events::Event;
@@ -47,6 +48,8 @@ pub struct Usage {
     prefixes: Table,
     operations: Table,
     latencies: BTreeMap<u64, u64>,
+    /// The stages of the requests, each at the [`stage_place`] of its time.
+    stage_times: Vec<StageTimes>,
     /// The latest reads, each in the slot that its question's hash selects.
     reads: Vec<ReadHashes>,
     // Each kind of event has its own ring, so that frequent ones do not push out rare ones.
@@ -91,6 +94,17 @@ impl PendingRow {
             && self.operation == served.operation
             && self.prefix == longest_prefix(&served.key)
     }
+}
+
+/// The place of a request that took `time_us`. Each doubling of the time has four places.
+fn stage_place(time_us: u64) -> usize {
+    let shift = time_us.max(4).ilog2() - 2;
+    (4 * u64::from(shift) + (time_us >> shift)) as usize
+}
+
+/// The shortest time that has this `place`.
+const fn shortest_time_at(place: u64) -> u64 {
+    if place < 4 { place } else { (4 + place % 4) << (place / 4 - 1) }
 }
 
 fn keep<T>(ring: &mut VecDeque<T>, max: usize, item: T) {
@@ -154,6 +168,12 @@ impl Usage {
     fn add_latency(&mut self, served: &ServedRequest, tally: &mut Tally) {
         let took = tally.busy_us;
         self.recent.slice.add_latency(took);
+        let place = stage_place(took);
+        if place >= self.stage_times.len() {
+            self.stage_times.resize(place + 1, StageTimes::default());
+        }
+        served.count_stages(&mut self.stage_times[place]);
+
         let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
         if took > goal.0 && took > served.patience(goal).0 {
             // A request that has failed counts as that, but still shows where the time went.
@@ -302,7 +322,9 @@ impl Usage {
         let rings = [&self.leader_events, &self.member_events, &self.request_events];
         let mut events = Vec::from_iter(rings.into_iter().flatten().cloned());
         events.sort_by_key(|(at, _)| *at);
+        let stage_times = (0..).map(shortest_time_at).zip(self.stage_times.iter().copied());
         let mut observation = Observation {
+            stage_times: stage_times.filter(|(_, times)| times.requests > 0).collect(),
             total: self.total,
             clients: self.clients.rows(),
             prefixes: self.prefixes.rows(),

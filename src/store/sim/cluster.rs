@@ -18,6 +18,7 @@ use laconic_raft::{Index, Member, MemberSet, Micros, Term};
 use crate::balance::Balance;
 use crate::judge::{Asked, Judge, Reply};
 use crate::meters::Meters;
+use crate::times::Times;
 use crate::watching::Watch;
 
 /// Most runs scale their pages down, so that a few entries fill a segment.
@@ -60,6 +61,12 @@ impl Setup {
             page_bytes: SMALL_PAGE_BYTES,
         }
     }
+
+    /// Sets the mean delays. Each one varies between two and four thirds of its mean.
+    pub const fn set_delays(&mut self, round_trip: Micros, sync: Micros) {
+        self.latency = Micros(round_trip.0 / 3 + 1);
+        self.sync = Micros(sync.0 * 2 / 3 + 1);
+    }
 }
 
 /// The machine of one member.
@@ -86,6 +93,10 @@ pub struct Host {
     pub install_time: Micros,
     /// The extra time of each sync.
     pub sync_delay: Micros,
+    /// The measured times of its syncs, which add to that.
+    pub sync_times: Option<Times>,
+    /// The bytes of the messages that it has sent to each rank.
+    pub sent_bytes: [u64; RANKS],
     /// Whether it has had an old copy of its folder, or an empty one.
     pub was_rolled_back: bool,
     /// How many processes it has run.
@@ -216,6 +227,8 @@ pub struct Cluster {
     pub hosts: Vec<Host>,
     /// From one host to another; those that are missing are ideal.
     pub paths: BTreeMap<(usize, usize), Path>,
+    /// The measured round trips from one host to another. A message varies as much as they do.
+    pub round_trips: BTreeMap<(usize, usize), Times>,
     /// Until when nothing gets from one host to another.
     pub blocked: BTreeMap<(usize, usize), Micros>,
     /// Until when the calls from one host to another are refused, and not just unanswered.

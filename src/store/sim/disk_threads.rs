@@ -17,7 +17,9 @@ impl Cluster {
     fn log_job(&mut self, host: usize) -> (Micros, Micros) {
         let begin = self.now.max(self.process(host).log_free_at);
         let Host { stalled_until, sync_delay, .. } = self.hosts[host];
-        let end = begin.max(stalled_until) + sync_delay + self.about(self.setup.sync);
+        let measured = self.hosts[host].sync_times.as_ref().map(|it| it.draw(&mut self.random));
+        let delay = sync_delay + measured.unwrap_or_default();
+        let end = begin.max(stalled_until) + delay + self.about(self.setup.sync);
         self.process(host).log_free_at = end;
         (begin, end)
     }

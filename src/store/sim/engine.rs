@@ -23,6 +23,7 @@ impl Cluster {
             max_events: 300_000,
             hosts: Vec::new(),
             paths: Default::default(),
+            round_trips: Default::default(),
             blocked: Default::default(),
             refused: Default::default(),
             reports_refusals: true,

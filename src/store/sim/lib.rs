@@ -21,7 +21,7 @@
 //!   `floods` ends others with a greedy client beside a quiet one.
 //! - `harm` ends each run with pairs of new clusters, with and without an optimisation.
 //! - `diagnosis` has runs of its own, which judge `laconic doctor`. Only they use `meters`.
-//! - `replay` runs given requests without faults, and counts their costs.
+//! - `replay` runs the requests of a real cluster with its measured `times`, and counts the costs.
 
 mod accidents;
 mod advice;
@@ -57,6 +57,7 @@ mod rescue;
 mod scaling;
 mod space;
 mod starvation;
+mod times;
 mod users;
 mod watching;
 mod workload;
@@ -64,4 +65,5 @@ mod workload;
 pub use case::{Case, Violation};
 pub use cluster::Counts;
 pub use diagnosis::{DiagnosisCase, Grade, Graded};
-pub use replay::{Arrival, Replay, Replayed};
+pub use replay::{Arrival, Machine, Replay, Replayed, Request};
+pub use times::Times;

@@ -24,6 +24,8 @@ const CHECK_TIMEOUT: Micros = Micros::from_seconds(3);
 /// TCP sends a lost packet again after a round trip and this time, as Linux does for the last one.
 const RETRANSMISSION: Micros = Micros::from_millis(200);
 const PACKET_BYTES: usize = 1_400;
+/// The length that precedes each frame on a connection.
+const FRAMING_BYTES: u64 = 4;
 
 pub fn encoded(snapshot: &Snapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -71,7 +73,15 @@ impl Cluster {
     }
 
     pub fn latency(&mut self, from: usize, to: usize) -> Micros {
-        self.about(self.setup.latency) + self.distance(from, to)
+        let usual = self.about(self.setup.latency) + self.distance(from, to);
+        let Some(trips) = self.round_trips.get(&(from, to)) else { return usual };
+
+        // A round trip has two messages. If half of them deviate as much as a whole round trip
+        // does, round trips keep both their spread and their rare long delays.
+        if self.random.below(2) == 0 {
+            return usual;
+        }
+        (usual + trips.draw(&mut self.random)).since(trips.median())
     }
 
     /// How much later a frame of `bytes` arrives because one of its packets is lost.
@@ -303,6 +313,7 @@ impl Cluster {
 
     pub fn send(&mut self, host: usize, to: Member, bytes: Vec<u8>) {
         self.count("messages");
+        self.hosts[host].sent_bytes[to.rank()] += bytes.len() as u64 + FRAMING_BYTES;
         self.transmit(host, to, bytes);
     }
 

@@ -42,6 +42,8 @@ impl Cluster {
                 distance: Micros(0),
                 install_time: Micros(0),
                 sync_delay: Micros(0),
+                sync_times: None,
+                sent_bytes: Default::default(),
                 was_rolled_back: false,
                 starts: 0,
                 is_off_until: Micros(0),

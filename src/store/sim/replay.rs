@@ -1,98 +1,292 @@
-//! Replays requests on a healthy cluster, to see what they cost with other settings.
+//! Runs the requests of a real cluster on its measured disks and links, to see what they would cost
+//! with other settings or on another cluster.
+
+use std::collections::BTreeMap;
 
 use laconic_campaign::panics::catch;
+use laconic_mvcc::api::{self, LeaseGrantRequest, PutRequest};
+use laconic_mvcc::command::Write;
+use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::node::Settings;
-use laconic_raft::Micros;
+use laconic_mvcc::watch::Subscription;
+use laconic_raft::{MemberSet, Micros};
 
-use crate::cluster::{Cluster, Setup};
-use crate::workload::{get, put_of};
+use crate::cluster::{Cluster, Path, Served, Setup};
+use crate::judge::Call;
+use crate::times::Times;
+use crate::workload::{get, put, renewal};
 
-/// By then the cluster has a leader, and its controller has settled.
-const WARM_UP: Micros = Micros::from_seconds(15);
+/// The simulator keeps every write, so it shortens longer values. Their bytes still count.
+const MAX_VALUE_BYTES: u64 = 512;
+/// What a put has besides its key and its value, and what the key of a replay takes.
+const PUT_OVERHEAD_BYTES: u64 = 12;
+/// The lease that all renewals are for. It outlasts any replay.
+const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 1_000_000 };
+/// A controller needs this long and two failover goals to find its timers.
+const SETTLING: Micros = Micros::from_seconds(10);
+/// A replay repeats its requests until it has this many, so that its p99 means something, or until
+/// it has lasted this many election timeouts, so that it has enough heartbeats.
+const ENOUGH_REQUESTS: usize = 1_500;
+const ENOUGH_TIMEOUTS: u64 = 30;
+/// How many leaders die to find the longest failover.
+const DEATHS: u64 = 5;
+const LONGEST_WAIT: Micros = Micros::from_seconds(300);
+
+/// What a client asks for.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Request {
+    /// A write.
+    Write {
+        /// Its size.
+        bytes: u64,
+        /// Watchers at these ranks get its event.
+        watchers: MemberSet,
+    },
+    /// A linearizable read.
+    Read,
+    /// The renewal of a lease.
+    Renewal {
+        /// Whether the member first confirms its users.
+        has_users: bool,
+    },
+}
 
 /// One request.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
     /// When it arrives, counted from the start.
     pub at: Micros,
-    /// The member that it goes to. 0 is the leader.
+    /// The place of its member among the machines.
     pub member: usize,
-    /// The size of a write; `None` for a read.
-    pub write_bytes: Option<u64>,
+    /// What it asks for.
+    pub request: Request,
+}
+
+/// The machine of one voter.
+#[derive(Clone, Debug)]
+pub struct Machine {
+    /// The member's name.
+    pub name: String,
+    /// Its syncs.
+    pub syncs: Times,
 }
 
 /// A cluster and its requests.
 #[derive(Clone, Debug)]
 pub struct Replay {
-    /// The number of members.
-    pub members: u64,
-    /// The mean round trip between them.
-    pub round_trip: Micros,
-    /// The mean time of a sync.
-    pub sync: Micros,
-    /// The requests.
+    /// The voters.
+    pub machines: Vec<Machine>,
+    /// The round trips between each two machines, by the lower place and the higher one.
+    pub round_trips: BTreeMap<(usize, usize), Times>,
+    /// The place of the leader.
+    pub leader: usize,
+    /// The members' settings.
+    pub settings: Settings,
+    /// The requests, in the order of their times.
     pub arrivals: Vec<Arrival>,
-    /// How long to run.
+    /// The period in which they arrive.
     pub span: Micros,
 }
 
 /// What a [`Replay`] has cost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Replayed {
+    /// For how long it has run.
+    pub length: Micros,
     /// The messages between the members.
     pub messages: u64,
-    /// Their syncs.
+    /// The syncs of their logs.
     pub syncs: u64,
-    /// The mean time of a request.
-    pub latency: Micros,
+    /// The bytes that each machine has sent to each other one.
+    pub bytes: BTreeMap<(usize, usize), u64>,
+    /// The time of each request, in ascending order.
+    pub latencies: Vec<Micros>,
+    /// The same for the writes alone.
+    pub write_latencies: Vec<Micros>,
+    /// The requests that have failed.
+    pub failed: u64,
+    /// The leader's heartbeat interval at the end.
+    pub heartbeat: Micros,
 }
 
-impl Setup {
-    /// Sets the mean delays. Each one varies between two and four thirds of its mean.
-    pub(crate) const fn set_delays(&mut self, round_trip: Micros, sync: Micros) {
-        self.latency = Micros(round_trip.0 / 3 + 1);
-        self.sync = Micros(sync.0 * 2 / 3 + 1);
+/// A key below a prefix that only these `watchers` watch.
+fn key_for(watchers: MemberSet) -> String {
+    let bits: u32 = watchers.iter().map(|member| 1 << member.rank()).sum();
+    format!("{bits}/k")
+}
+
+impl Request {
+    fn call(self) -> Call {
+        match self {
+            Request::Write { bytes, watchers } => {
+                let length = bytes.saturating_sub(PUT_OVERHEAD_BYTES).min(MAX_VALUE_BYTES);
+                let (key, value) = (key_for(watchers).into(), vec![b'v'; length as usize].into());
+                let put = PutRequest { key, value, ..PutRequest::default() };
+                Call::Write(Write::Keys(api::Request::Put(put).into()))
+            }
+            Request::Read => get(),
+            Request::Renewal { has_users } => renewal(LEASE.id, has_users),
+        }
     }
+}
+
+fn sorted_times<'a>(requests: impl Iterator<Item = &'a Served>) -> Vec<Micros> {
+    let mut times = Vec::from_iter(requests.map(|request| request.took));
+    times.sort_unstable();
+    times
 }
 
 impl Replay {
-    /// Runs the requests with `settings`.
-    ///
-    /// # Errors
-    /// What went wrong, such as a cluster without a leader.
-    pub fn run(&self, settings: Settings) -> Result<Replayed, String> {
-        catch(|| {
-            let mut cluster = self.cluster(0, settings);
-            // Writes wait for others only after two have overlapped. The first pass teaches the
-            // controller that, as the load before the observed period would have.
-            self.run_on(&mut cluster);
-            self.run_on(&mut cluster)
-        })
-    }
-
-    /// A cluster that is ready for the requests.
-    pub(crate) fn cluster(&self, seed: u64, settings: Settings) -> Cluster {
-        let mut setup = Setup::calm(self.members, settings);
-        setup.set_delays(self.round_trip, self.sync);
+    /// A cluster whose leader and timers have settled.
+    fn cluster(&self, seed: u64) -> Cluster {
+        let setup = Setup {
+            latency: Micros(10),
+            sync: Micros(10),
+            page_bytes: 512,
+            ..Setup::calm(self.machines.len() as u64, self.settings.clone())
+        };
         let mut cluster = Cluster::new(seed, setup);
         cluster.max_events = u64::MAX;
-        cluster.run_for(WARM_UP);
+
+        // The distances come later, because the timers may be too short for an election over them.
+        let has_leader = |cluster: &Cluster| cluster.judge.commit() > 0;
+        assert!(cluster.run_until(LONGEST_WAIT, has_leader), "no leader is elected");
+        cluster.call(0, Call::Write(Write::Grant(LEASE))).expect("a calm cluster serves");
+        let first = cluster.leader().expect("a calm cluster keeps its leader");
+        if first != self.leader {
+            let successor = MemberSet::only(cluster.hosts[self.leader].rank);
+            cluster.input(first, |node, now| node.hand_over(now, successor));
+            cluster.run_for(Micros::from_millis(100));
+        }
+
+        for (host, machine) in cluster.hosts.iter_mut().zip(&self.machines) {
+            host.sync_times = Some(machine.syncs.clone());
+        }
+        for (&(one, other), trips) in &self.round_trips {
+            for link in [(one, other), (other, one)] {
+                let delay = Micros(trips.median().0 / 2);
+                cluster.paths.insert(link, Path { delay, ..Path::IDEAL });
+                cluster.round_trips.insert(link, trips.clone());
+            }
+        }
+        let settling = self.settings.goals.failover.map(|goal| SETTLING + goal + goal);
+        cluster.run_for(settling.unwrap_or(self.settings.tuning.election_timeout_min()));
         cluster
     }
 
-    pub(crate) fn run_on(&self, cluster: &mut Cluster) -> Replayed {
-        let leader = cluster.leader().expect("a leader is elected");
-        let start = cluster.now;
-        for &Arrival { at, member, write_bytes } in &self.arrivals {
-            let host = (leader + member) % self.members as usize;
-            cluster.at(start + at, move |cluster| {
-                cluster.ask(host, write_bytes.map_or_else(get, put_of));
-            });
+    /// Creates the watchers, which last until the result is dropped.
+    fn watch(&self, cluster: &mut Cluster) -> Vec<Subscription> {
+        let mut audiences = Vec::new();
+        for arrival in &self.arrivals {
+            if let Request::Write { watchers, .. } = arrival.request
+                && !audiences.contains(&watchers)
+            {
+                audiences.push(watchers);
+            }
         }
-        cluster.counts.clear();
-        cluster.waited = Default::default();
-        cluster.run_for(self.span);
-        let latency = Micros(cluster.waited.sum.0 / cluster.counted("requests answered").max(1));
-        Replayed { messages: cluster.counted("messages"), syncs: cluster.counted("syncs"), latency }
+
+        let mut subscriptions = Vec::new();
+        for watchers in audiences {
+            let hosts = watchers.iter().map(|member| member.rank());
+            for host in hosts.filter(|host| *host < self.machines.len()) {
+                subscriptions.push(cluster.wait_for_key(host, &key_for(watchers)));
+            }
+        }
+        subscriptions
+    }
+
+    /// Sends the requests of the span from the time `from` on, and runs to its end.
+    fn pass(&self, cluster: &mut Cluster, from: Micros) {
+        let start = cluster.now;
+        for &Arrival { at, member, request } in self.arrivals.iter().filter(|it| it.at >= from) {
+            cluster.at(start + at.since(from), move |cluster| cluster.ask(member, request.call()));
+        }
+        cluster.run_for(self.span.since(from));
+    }
+
+    fn passes(&self) -> u64 {
+        let for_requests = ENOUGH_REQUESTS / self.arrivals.len().max(1);
+        let enough_time = ENOUGH_TIMEOUTS * self.settings.tuning.election_timeout_min_us;
+        (for_requests as u64).min(enough_time / self.span.0.max(1)).max(1)
+    }
+
+    /// The bytes that the links have carried, with those that the shortened values lack.
+    fn bytes(&self, cluster: &Cluster, passes: u64) -> BTreeMap<(usize, usize), u64> {
+        let places = 0..self.machines.len();
+        let mut bytes = BTreeMap::new();
+        for from in places.clone() {
+            for to in places.clone().filter(|to| *to != from) {
+                bytes.insert((from, to), cluster.hosts[from].sent_bytes[to]);
+            }
+        }
+
+        for arrival in &self.arrivals {
+            let Request::Write { bytes: size, .. } = arrival.request else { continue };
+            let lacking = passes * size.saturating_sub(PUT_OVERHEAD_BYTES + MAX_VALUE_BYTES);
+            for (&(from, to), sum) in &mut bytes {
+                if from == self.leader || (from, to) == (arrival.member, self.leader) {
+                    *sum += lacking;
+                }
+            }
+        }
+        bytes
+    }
+
+    /// Runs the requests.
+    ///
+    /// # Errors
+    /// What went wrong, such as a cluster without a leader.
+    pub fn run(&self) -> Result<Replayed, String> {
+        catch(|| {
+            let mut cluster = self.cluster(0);
+            let _watchers = self.watch(&mut cluster);
+            // The controller learns how the writes arrive, as it has from the load before.
+            self.pass(&mut cluster, Micros(self.span.0 / 4 * 3));
+
+            cluster.counts.clear();
+            cluster.served = Some(Vec::new());
+            cluster.hosts.iter_mut().for_each(|host| host.sent_bytes = Default::default());
+            let passes = self.passes();
+            (0..passes).for_each(|_| self.pass(&mut cluster, Micros(0)));
+
+            let served = cluster.served.take().unwrap_or_default();
+            let writes = served.iter().filter(|it| it.kind == Some(RequestKind::Write));
+            let leader = cluster.leader().unwrap_or(self.leader);
+            Replayed {
+                length: Micros(self.span.0 * passes),
+                messages: cluster.counted("messages"),
+                syncs: cluster.counted("syncs"),
+                bytes: self.bytes(&cluster, passes),
+                latencies: sorted_times(served.iter()),
+                write_latencies: sorted_times(writes),
+                failed: served.iter().filter(|request| request.has_failed).count() as u64,
+                heartbeat: cluster.node(leader).raft().tuning().heartbeat_interval(),
+            }
+        })
+    }
+
+    /// The longest time from the moment in which the leader loses its power, just after all its
+    /// followers have heard from it, until the next leader commits. `None` if they elect none.
+    pub fn failover(&self) -> Option<Micros> {
+        let trial = |seed| {
+            let mut cluster = self.cluster(seed);
+            let old = cluster.leader()?;
+            cluster.call(old, put()).ok()?;
+            let have_heard = |it: &Cluster| it.running().iter().all(|host| it.is_current(*host));
+            cluster.run_until(LONGEST_WAIT, have_heard);
+
+            let died_at = cluster.now;
+            let last = cluster.node(old).raft().log().last_index();
+            cluster.crash(old, true, LONGEST_WAIT + LONGEST_WAIT);
+            let patience = Micros(ENOUGH_TIMEOUTS * self.settings.tuning.election_timeout_min_us);
+            let is_replaced = cluster.run_until(patience, |it| it.judge.commit() > last);
+            is_replaced.then(|| cluster.now.since(died_at))
+        };
+
+        if self.machines.len() < 3 {
+            return None;
+        }
+        let trials = catch(|| (0..DEATHS).map(trial).collect::<Option<Vec<_>>>());
+        trials.ok()??.into_iter().max()
     }
 }

@@ -58,8 +58,8 @@ pub fn advise_for(symptom: &mut Symptom, traffic: Traffic<'_>) -> bool {
         }
         SymptomKind::ElectionStorm | SymptomKind::NoLeader => {
             "Look for slow disks and pauses first (etcd_disk_wal_fsync_duration_seconds). If they \
-             persist, set a longer --election-timeout on all members. --pre-vote stops rejoining \
-             members from disrupting the leader."
+             persist, `laconic budget --endpoints` says which --election-timeout suits them. \
+             --pre-vote stops rejoining members from disrupting the leader."
         }
         SymptomKind::HastyResends => {
             "etcd sends entries again to a follower that has refused some, or has returned. Look \

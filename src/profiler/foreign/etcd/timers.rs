@@ -1,31 +1,25 @@
-//! Whether a cluster's timers fit its network, as etcd's tuning guide has it: a heartbeat interval
-//! of about the round trip between members, and an election timeout of at least ten round trips.
-//! The defaults do for a local network.
+//! Measures a cluster's timers, round trips and stalls in its messages. `laconic_timers` says which
+//! timers suit those.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use laconic_raft::{Member, Micros};
+use laconic_timers::{self as model, Conditions, Origin, Stalls, TimerAdvice, Verdict};
 use laconic_util::words::number;
 
 use super::frames::{Found, kind};
 use crate::symptoms::{Symptom, SymptomKind};
 
-/// Round trips in an election timeout, which leave room for a network that varies.
-const ROUND_TRIPS: u64 = 10;
 /// etcd's default election timeout.
-pub const USUAL_TIMEOUT: Micros = Micros::from_seconds(1);
+pub const USUAL_TIMEOUT: Micros = model::Timers::DEFAULT.timeout;
 /// Followers start an election after one to two timeouts.
 pub const LONGEST_WAIT: u64 = 2;
-/// The longest election timeout that etcd accepts.
-const MAX_TIMEOUT: Micros = Micros::from_seconds(50);
+/// Who changes the heartbeat interval mostly keeps this many intervals in a timeout.
+const USUAL_TICKS: u64 = 10;
 /// The maximum number of questions that wait for an answer.
 const MAX_ASKED: usize = 1_024;
 /// The minimum number of replies for a round-trip estimate.
 const MIN_ANSWERS: u64 = 20;
-/// CPU time of a heartbeat or reply in etcd 3.4.23, for sender and receiver together.
-/// `tests/etcd/clusters.py` measures it by comparing three members at 100 and 10 heartbeats per
-/// second.
-const PROCESSOR_US: f64 = 250.0;
 
 /// A request that can be matched unambiguously with its reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,8 +48,8 @@ fn question(found: &Found) -> Option<Question> {
 struct Link {
     /// Questions whose answers are awaited, and when they were sent.
     asked: VecDeque<(Question, Micros)>,
-    /// When it sent a heartbeat last.
-    beat: Option<Micros>,
+    /// When it sent a heartbeat last, and in which term.
+    beat: Option<(Micros, u64)>,
     /// How many answers came, and how long they took together.
     answers: u64,
     waited: Micros,
@@ -68,9 +62,11 @@ pub struct Timers {
     links: Vec<Link>,
     /// A histogram of the gaps between heartbeats, in milliseconds.
     gaps: BTreeMap<u64, u64>,
-    /// All heartbeats and answers, and their bytes.
-    messages: u64,
-    bytes: u64,
+    /// The terms in which a leader has sent heartbeats.
+    terms: BTreeSet<u64>,
+    has_pre_vote: bool,
+    /// The time of the last message.
+    ended_at: Micros,
 }
 
 /// A pair of etcd's timers, and their cost.
@@ -88,7 +84,14 @@ impl Timers {
     /// For `replicas` members.
     pub fn new(replicas: usize) -> Timers {
         let links = vec![Link::default(); replicas * replicas];
-        Timers { replicas, links, gaps: BTreeMap::new(), messages: 0, bytes: 0 }
+        Timers {
+            replicas,
+            links,
+            gaps: BTreeMap::new(),
+            terms: BTreeSet::new(),
+            has_pre_vote: false,
+            ended_at: Micros(0),
+        }
     }
 
     /// Processes a message. Messages come in time order.
@@ -110,24 +113,24 @@ impl Timers {
                 (link.answers, link.waited) = (link.answers + 1, link.waited + at.since(asked_at));
             }
         }
+
+        self.ended_at = at;
+        self.has_pre_vote |= found.message.kind == kind::PRE_VOTE;
         // Heartbeats for reads come when reads do.
-        if found.message.reads.is_some() {
+        if found.message.kind != kind::HEARTBEAT || found.message.reads.is_some() {
             return;
         }
-        match found.message.kind {
-            kind::HEARTBEAT => {
-                if let Some(before) = self.links[place(from, to)].beat.replace(at) {
-                    let gap = at.since(before);
-                    // A longer gap means that another member led, or that the capture has a hole.
-                    if gap < MAX_TIMEOUT {
-                        *self.gaps.entry((gap.0 + 500) / 1_000).or_default() += 1;
-                    }
-                }
-            }
-            kind::HEARTBEAT_REPLY => {}
-            _ => return,
+        let term = found.message.term;
+        self.terms.insert(term);
+        let Some((before, earlier_term)) = self.links[place(from, to)].beat.replace((at, term))
+        else {
+            return;
+        };
+        // Otherwise another member has led meanwhile, or the capture has a hole.
+        let gap = at.since(before);
+        if earlier_term == term && gap < model::Timers::MAX_TIMEOUT {
+            *self.gaps.entry((gap.0 + 500) / 1_000).or_default() += 1;
         }
-        (self.messages, self.bytes) = (self.messages + 1, self.bytes + u64::from(found.bytes));
     }
 
     /// The heartbeat interval: the median gap, in whole milliseconds.
@@ -148,59 +151,78 @@ impl Timers {
         known.map(|link| Micros(link.waited.0 / link.answers)).max()
     }
 
-    /// The timers that etcd's tuning guide recommends for the measured round trip, with an election
-    /// timeout of at least `timeout`. Empty if no heartbeats were seen.
-    pub fn settings(&self, timeout: Option<Micros>) -> Vec<Setting> {
-        let trip = Micros(self.round_trip().unwrap_or_default().0.next_multiple_of(10_000));
-        let setting = |heartbeat: Micros| Setting {
-            heartbeat,
-            timeout: Micros(heartbeat.0 * ROUND_TRIPS)
-                .max(timeout.unwrap_or_default())
-                .min(MAX_TIMEOUT),
-            idle: 2.0 * (self.replicas - 1) as f64 / heartbeat.as_seconds(),
+    /// The gaps in which a leader has missed at least one heartbeat. Each follower sees each gap.
+    fn stalls(&self, interval: Micros) -> Vec<Stalls> {
+        let followers = self.replicas.saturating_sub(1).max(1) as u64;
+        let of_length = |(millis, count): (&u64, &u64)| {
+            let length = Micros::from_millis(*millis);
+            let per_day = Stalls::daily(*count, self.ended_at) / followers as f64;
+            let count = count.div_ceil(followers);
+            Stalls { member: String::new(), count, above: length, up_to: length, per_day }
         };
-        Vec::from_iter(self.interval().map(|interval| setting(trip.max(interval))))
+        self.gaps.range(2 * interval.0 / 1_000..).map(of_length).collect()
     }
 
-    /// Advice if the timers do not fit the network. `timeout` is the observed election timeout.
+    /// The advice for what was seen. `timeout` is the shortest silence before an election.
+    fn timer_advice(&self, timeout: Option<Micros>) -> Option<TimerAdvice> {
+        let heartbeat = self.interval()?;
+        // A follower counts whole intervals, and its first one may be nearly over.
+        let seen = timeout.map(|it| Micros(it.0.next_multiple_of(heartbeat.0)));
+        let seen = seen.map(|timeout| model::Timers { heartbeat, timeout });
+        let seen = seen.filter(|timers| timers.are_valid());
+        let usual = USUAL_TIMEOUT.max(Micros(heartbeat.0 * model::Timers::MIN_TICKS));
+        let usual = usual.min(Micros(heartbeat.0 * USUAL_TICKS));
+
+        let elections = self.terms.len().saturating_sub(1) as u64;
+        TimerAdvice::of(Conditions {
+            voters: self.replicas as u64,
+            period: self.ended_at,
+            round_trip: self.round_trip(),
+            // The answers to entries include the follower's sync.
+            sync: Micros(0),
+            stalls: self.stalls(heartbeat),
+            long_commits: Vec::new(),
+            elections,
+            late_heartbeats: None,
+            has_pre_vote: self.has_pre_vote || elections == 0,
+            timers: seen.unwrap_or(model::Timers { heartbeat, timeout: usual }),
+            origin: if seen.is_some() { Origin::Known } else { Origin::Assumed },
+        })
+    }
+
+    /// The timers that suit the measured round trips and stalls, with an election timeout of at
+    /// least `timeout`. Empty if no heartbeats were seen.
+    pub fn settings(&self, timeout: Option<Micros>) -> Vec<Setting> {
+        let setting = |TimerAdvice { advised, .. }| Setting {
+            heartbeat: advised.timers.heartbeat,
+            timeout: advised
+                .timers
+                .timeout
+                .max(timeout.unwrap_or_default())
+                .min(model::Timers::MAX_TIMEOUT),
+            idle: advised.idle_messages_per_second,
+        };
+        Vec::from_iter(self.timer_advice(timeout).map(setting))
+    }
+
+    /// Advice if the timers do not fit the cluster. `timeout` is the observed election timeout.
     pub fn advice(&self, timeout: Option<Micros>, ended_at: Micros) -> Option<Symptom> {
-        let (interval, trip) = (self.interval()?, self.round_trip()?);
-        let is_hasty = interval.0 * 2 < trip.0;
-        let is_short = timeout.is_some_and(|timeout| timeout.0 < trip.0 * ROUND_TRIPS);
-        if !is_hasty && !is_short {
-            return None;
-        }
-        let Setting { heartbeat, timeout: longer, .. } = self.settings(None).pop()?;
-        let idle = |interval: Micros| 2.0 * (self.replicas - 1) as f64 / interval.as_seconds();
-        let saved = idle(interval) - idle(heartbeat);
-        let each = self.bytes as f64 / self.messages.max(1) as f64;
-        let before = timeout.unwrap_or(USUAL_TIMEOUT);
-        let noticed = |timeout: Micros| {
-            let most = Micros(timeout.0 * LONGEST_WAIT);
-            format!("{} to {} s", number(timeout.as_seconds(), 1), number(most.as_seconds(), 1))
+        let advice = self.timer_advice(timeout).filter(|it| it.verdict != Verdict::Keep)?;
+        let saved =
+            advice.present.idle_messages_per_second - advice.advised.idle_messages_per_second;
+        let saving =
+            (saved > 0.0).then(|| format!("That saves {} messages a second.", number(saved, 1)));
+
+        let what = [Some(advice.reason()), advice.doubt()];
+        let change = [Some(advice.action()), saving, advice.price(), Some(advice.certainty())];
+        let joined = |sentences: &[Option<String>]| {
+            Vec::from_iter(sentences.iter().flatten().cloned()).join(" ")
         };
         Some(Symptom {
             disease: SymptomKind::FrequentHeartbeats,
-            what: format!(
-                "A heartbeat goes out every {} ms, but its answer takes {} ms.",
-                interval.0 / 1_000,
-                trip.0 / 1_000
-            ),
+            what: joined(&what),
             example: Vec::new(),
-            change: format!(
-                "etcd's tuning guide asks for a heartbeat interval of about the round trip, and \
-                 an election timeout of at least ten: start all members with \
-                 --heartbeat-interval={} --election-timeout={}. That saves {} messages, {} bytes \
-                 and about {} ms of CPU time per second. In return a dead leader is noticed after \
-                 {}, not after {}.",
-                heartbeat.0 / 1_000,
-                longer.0 / 1_000,
-                number(saved, 1),
-                number(saved * each, 0),
-                number(saved * PROCESSOR_US / 1e3, 1),
-                noticed(longer),
-                noticed(before),
-            ),
+            change: joined(&change),
             saving: (saved * ended_at.as_seconds()) as u64,
         })
     }

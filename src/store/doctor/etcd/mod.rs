@@ -4,7 +4,8 @@
 //! faults that only its sources show. `contents` and `unseen` complete the answer.
 //!
 //! `messages` is the table of what etcd logs, and `procedures` has the steps that its rows share.
-//! `remarks`, `majority` and `delays` make suspects of the logged lines.
+//! `remarks`, `majority` and `delays` make suspects of the logged lines. `timers` quotes the advice
+//! on etcd's timers.
 
 pub mod contents;
 pub mod delays;
@@ -14,6 +15,7 @@ pub mod messages;
 pub mod procedures;
 pub mod quota;
 pub mod remarks;
+pub mod timers;
 pub mod unseen;
 
 use laconic_history::{Ending, Etcd, Period, time_of_day};
@@ -31,6 +33,7 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     remarks::add_causes(context, etcd, suspects);
     majority::add_suspects(context, etcd, suspects);
     delays::add_slow_spells(context, etcd, suspects);
+    timers::quote(context, suspects);
 }
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.

@@ -3,6 +3,7 @@
 //! - `live` samples running members with a few cheap reads, and `usual` finds the certificates of
 //!   Kubernetes' machines.
 //! - `snapshot` counts what a database file holds.
+//! - `lifetime` reads what decides a member's timers.
 //! - `input` tells a snapshot from logs.
 //!
 //! Logs pass three stages:
@@ -16,6 +17,7 @@
 
 mod files;
 mod input;
+mod lifetime;
 mod lines;
 mod live;
 mod logs;

@@ -71,20 +71,25 @@ impl Metrics {
         bounds.filter(|bound| bound.is_finite()).fold(0.0, f64::max)
     }
 
-    /// The jobs in the histogram `name` that took longer than `bound_us`. Each counts with the
-    /// lower bound of its bucket.
-    pub fn work_above(&self, name: &str, bound_us: u64) -> Work {
+    /// How many jobs in the histogram `name` took longer than each bound, and up to the next one.
+    /// The bounds are in microseconds, and those without a job are left out.
+    pub fn counts_above(&self, name: &str) -> BTreeMap<u64, u64> {
         let bucket = |(labels, count)| {
             let seconds: f64 = label(labels, "le").parse().ok()?;
             Some(((seconds * 1e6).round() as u64, count as u64))
         };
         let mut buckets = Vec::from_iter(self.series(&format!("{name}_bucket")).filter_map(bucket));
-        buckets.retain(|(upper_us, _)| *upper_us >= bound_us);
         buckets.sort_unstable();
 
+        let filled = buckets.windows(2).filter(|pair| pair[1].1 > pair[0].1);
+        filled.map(|pair| (pair[0].0, pair[1].1 - pair[0].1)).collect()
+    }
+
+    /// The jobs in the histogram `name` that took longer than `bound_us`. Each counts with the
+    /// lower bound of its bucket.
+    pub fn work_above(&self, name: &str, bound_us: u64) -> Work {
         let mut work = Work::default();
-        for pair in buckets.windows(2).filter(|pair| pair[1].1 > pair[0].1) {
-            let (longest_us, count) = (pair[0].0, pair[1].1 - pair[0].1);
+        for (longest_us, count) in self.counts_above(name).split_off(&bound_us) {
             work.merge(&Work { count, time_us: count.saturating_mul(longest_us), longest_us });
         }
         work

@@ -7,6 +7,7 @@ use laconic_instruments::metrics::exposition::samples;
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::lifetime::{LAST_COLLECTION, lifetime};
 use crate::metrics::Metrics;
 use crate::roster::Roster;
 
@@ -67,7 +68,9 @@ pub struct PageLines(Vec<String>);
 impl PageLines {
     /// Keeps `line` if it is a sample of etcd's metrics, and says whether it is.
     pub fn take(&mut self, line: &str) -> bool {
-        if !line.starts_with("etcd_") && !line.starts_with("process_") {
+        let is_transfer = line.starts_with("grpc_server_handled") && line.contains("MoveLeader");
+        let mut starts = ["etcd_", "process_", LAST_COLLECTION].into_iter();
+        if !is_transfer && !starts.any(|start| line.starts_with(start)) {
             return false;
         }
         // Compose has prefixes such as `etcd_1 |`.
@@ -123,6 +126,7 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
 
     let etcd = evidence.etcd.get_or_insert_default();
     etcd.totals.insert(rank, totals(page, moment.from));
+    etcd.lifetimes.entry(rank).or_insert_with(|| lifetime(page, moment.until, None));
     etcd.has_assumed_times = true;
     match page.count(HAS_LEADER) {
         None => etcd.is_inconclusive |= etcd.logged.is_empty(),

@@ -3,9 +3,11 @@
 //! It hands that out as an [`Observation`], with a [`table`] of `tally` rows for the clients, and
 //! one for the key prefixes that `prefix` finds. [`controller`] finds who is behind a write of
 //! Kubernetes. `changes` explains each change of leader, and `words` names times and members.
+//! A [`Histogram`] has the times of syncs or of round trips.
 
 mod changes;
 pub mod controller;
+mod histogram;
 mod observation;
 mod prefix;
 pub mod table;
@@ -13,11 +15,13 @@ mod tally;
 mod words;
 
 pub use changes::{ChangeCause, ExplainedChange, explain, leader_changes};
+pub use histogram::Histogram;
+pub(crate) use histogram::bucket;
 pub use observation::{
     MAX_ARRIVALS, NotableEvent, Observation, Peer, Sent, Span, Storage, adjustment_words, mean_sync,
 };
 pub(crate) use prefix::{MAX_NAME_BYTES, common_prefix};
 pub use prefix::{bytes_of, longest_prefix, prefixes, printable, printable_in_full};
-pub use tally::{Spent, Tally, part};
+pub use tally::{Spent, StageTimes, Tally, part};
 pub(crate) use words::shown;
 pub use words::{member_name, with_names};

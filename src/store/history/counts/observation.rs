@@ -13,10 +13,12 @@ use laconic_mvcc::state::Keys;
 use laconic_raft::{Member, Micros};
 use serde::{Deserialize, Serialize};
 
+use super::histogram::Histogram;
 use super::prefix::prefixes;
 use super::table::{self, Rows, Table};
-use super::tally::{Spent, Tally};
+use super::tally::{Spent, StageTimes, Tally};
 use super::words::{member_name, shown};
+use crate::figures::is_default;
 
 /// How many arrivals an observation has at most.
 pub const MAX_ARRIVALS: usize = 8_192;
@@ -45,6 +47,12 @@ pub struct Observation {
     pub is_leaderless: bool,
     /// Its controller's goals.
     pub goals: Goals,
+    /// The failover goal in its profile, which `--election-timeout` may override.
+    #[serde(skip_serializing_if = "is_default")]
+    pub profile_failover: Option<Micros>,
+    /// Whether it answers reads under a lease.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_lease_reads: bool,
     /// Its election timeout.
     pub timeout: Micros,
     /// Its heartbeat interval.
@@ -72,6 +80,16 @@ pub struct Observation {
     pub operations: Rows,
     /// How many requests took up to each time, and longer than the time before.
     pub latencies: BTreeMap<u64, u64>,
+    /// The stages of the requests that took at least each time, and at most a quarter longer.
+    /// Versions up to 0.5.0 lack this and the next two.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stage_times: BTreeMap<u64, StageTimes>,
+    /// The writes of its log, each with its sync.
+    #[serde(skip_serializing_if = "Histogram::is_empty")]
+    pub sync_times: Histogram,
+    /// The round trips to each rank, without any sync. It measures them only while it is profiled.
+    #[serde(skip_serializing_if = "is_default")]
+    pub round_trips: BTreeMap<u8, Histogram>,
     /// The latest notable events.
     #[serde(rename = "happenings")]
     pub events: Vec<(Micros, NotableEvent)>,
@@ -244,6 +262,8 @@ impl Observation {
             is_leader: self.is_leader,
             is_leaderless: self.is_leaderless,
             goals: self.goals,
+            profile_failover: self.profile_failover,
+            has_lease_reads: self.has_lease_reads,
             timeout: self.timeout,
             heartbeat: self.heartbeat,
             plan: self.plan,
@@ -273,6 +293,13 @@ impl Observation {
         table::since(&mut self.operations, &before.operations);
         for (limit, count) in &mut self.latencies {
             *count = count.saturating_sub(before.latencies.get(limit).copied().unwrap_or(0));
+        }
+        for (limit, times) in &mut self.stage_times {
+            *times = times.without(&before.stage_times.get(limit).copied().unwrap_or_default());
+        }
+        self.sync_times.subtract(&before.sync_times);
+        for (rank, times) in &mut self.round_trips {
+            times.subtract(before.round_trips.get(rank).unwrap_or(&Histogram::default()));
         }
         self.events.retain(|(at, _)| *at > before.until);
         self.arrivals.retain(|(at, _)| *at > before.until);

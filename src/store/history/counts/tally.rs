@@ -29,7 +29,7 @@ macro_rules! counters {
             }
 
             /// Serializes only the counters that are not 0.
-            pub(crate) fn without_zeros<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+            pub fn without_zeros<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
                 let all = [$((stringify!($field), self.$field),)*];
                 out.collect_map(all.into_iter().filter(|(_, count)| *count > 0))
             }
@@ -122,6 +122,30 @@ counters! {
         min_bytes_sent,
         /// The fewest bytes that could have stored its writes.
         min_bytes_written,
+    }
+}
+
+counters! {
+    /// Where some requests have spent their time.
+    StageTimes {
+        /// The number of those requests.
+        requests,
+        /// Waiting for their turn, or for others to share a batch with.
+        queue_us,
+        /// Waiting at a follower for the leader's answer.
+        leader_us,
+        /// Waiting for this member's disk.
+        disk_us,
+        /// Waiting for the answers of followers.
+        followers_us,
+        /// Waiting for entries to be applied.
+        apply_us,
+        /// Reading keys.
+        read_us,
+        /// Waiting for the client to take the response.
+        send_us,
+        /// The rest: the upload, a password, or a thread to run on.
+        other_us,
     }
 }
 

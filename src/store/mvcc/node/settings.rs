@@ -36,6 +36,9 @@ pub struct Settings {
     /// Whether a leader lets its followers commit before it does (rule R93). Only the simulator
     /// turns this off, to compare.
     pub announces: bool,
+    /// Whether a leader asks spare followers after late answers (rule R90). Only replays turn this
+    /// off.
+    pub asks_spares: bool,
 }
 
 impl Settings {
@@ -96,7 +99,13 @@ impl Settings {
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
             places_leader: false,
             announces: true,
+            asks_spares: true,
         }
+    }
+
+    /// Whether a heartbeat may be late without causing an election.
+    pub const fn has_room_for_heartbeats(&self) -> bool {
+        self.tuning.heartbeat_interval_us <= self.tuning.election_timeout_min_us * 65 / 100
     }
 
     /// The core's knobs at a start.

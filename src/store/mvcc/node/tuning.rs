@@ -99,7 +99,7 @@ impl Node {
     pub(super) fn choose_spares(&mut self) {
         let present = self.raft.tuning().quorum_spares;
         let mut wanted = self.leadership.spares.unreliable().len() as u64;
-        if !self.can_afford_followers(wanted <= present) {
+        if !self.settings.asks_spares || !self.can_afford_followers(wanted <= present) {
             wanted = 0;
         }
         if wanted != present {

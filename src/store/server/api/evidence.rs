@@ -31,6 +31,8 @@ pub const PATHS: [&str; 3] = [OBSERVATION, RECORDS, HISTORY];
 /// The path of what a member knows about its quorum, as JSON. It needs no user.
 pub const QUORUM: &str = "/laconic/quorum";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A profiler gets about 300 round trips of each link, unless it ends its observation earlier.
+const LONGEST_PROBING: Micros = Micros::from_seconds(60);
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 
 /// All that this member has counted since its start.
@@ -42,6 +44,10 @@ async fn observe(api: &Api, detail: Detail) -> Result<Observation, Error> {
         cluster: format!("{:x}", api.node.identity.cluster_id),
         started_us: unix_now().since(api.profiler.clock.now()).0,
         limits: api.flags.profile().limits(),
+        profile_failover: api.flags.profile_failover(),
+        sync_times: tasks::locked(&api.meters.syncs).times().clone(),
+        round_trips: api.meters.round_trips(),
+        stage_times: usage.stage_times,
         total: usage.total,
         clients: usage.clients,
         prefixes: usage.prefixes,
@@ -88,6 +94,11 @@ async fn body(api: &Api, uri: &Uri) -> Result<Vec<u8>, Error> {
         return encoded.flatten().ok_or(Error::Stopped);
     }
     let detail = if has("details") { Detail::Full } else { Detail::Summary };
+    if has("probe") {
+        api.meters.profile_until(api.profiler.clock.now() + LONGEST_PROBING);
+    } else if detail == Detail::Full {
+        api.meters.profile_until(Micros(0));
+    }
     let mut observation = observe(api, detail).await?;
     if has("storage") {
         observation = with_storage(api, observation).await?;

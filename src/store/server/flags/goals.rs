@@ -35,11 +35,11 @@ impl Flags {
         if !(Micros::from_seconds(1)..=MAX_SCRUB_PERIOD).contains(&settings.scrub_period) {
             return Err(Failure::input("--scrub-period", "must be from 1s to 8760h"));
         }
-        let tuning = &mut settings.tuning;
-        if tuning.heartbeat_interval_us > tuning.election_timeout_min_us * 65 / 100 {
+        if !settings.has_room_for_heartbeats() {
             let rule = "must be at most 65 % of --election-timeout, or 43 % of --failover-goal";
             return Err(Failure::input("--heartbeat-interval", rule));
         }
+        let tuning = &mut settings.tuning;
         tuning.reads = self.reads()?;
         tuning.check().map_err(|violation| Failure::input("--election-timeout", violation))?;
         Ok(settings)
@@ -52,6 +52,11 @@ impl Flags {
         let of_profile = goal(None, profile.latency_goal_ms).unwrap_or(DEFAULT_LATENCY_GOAL);
         goal(self.latency_goal, None)
             .unwrap_or(of_profile.max(Goals::least_latency_goal(batch_wait)))
+    }
+
+    /// The failover goal in the profile, whether or not a flag overrides it.
+    pub fn profile_failover(&self) -> Option<Micros> {
+        goal(None, self.profile().failover_goal_ms)
     }
 
     /// Each limit from its flag, or else from the profile.

@@ -161,8 +161,12 @@ impl Sampler {
     fn run(mut self, requests: &Receiver<HistoryRequest>) {
         loop {
             let request = self.sleep(requests);
-            if self.telemetry.meters.longest_wait(self.now()) >= self.suspicious_wait() {
+            let (meters, now) = (&self.telemetry.meters, self.now());
+            let is_overdue = meters.longest_wait(now) >= self.suspicious_wait();
+            if is_overdue {
                 self.tick = ALERT_TICK;
+            }
+            if is_overdue || meters.is_profiled(now) {
                 self.peers.probe_all();
             }
 
@@ -264,6 +268,7 @@ impl Sampler {
         slice.trim();
 
         slice.links = self.peers.take_links(now);
+        meters.add_round_trips(now, &self.peers.take_round_trips());
         let (mut reading, longest_turn) = meters.take_node();
         count_disk_writes(&mut reading.observation.spent);
         reading.fill(&self.reading, flags.quota(), &mut slice);
@@ -331,6 +336,7 @@ impl Sampler {
         let mut state = self.reading.observation.without_counts();
         state.cluster = format!("{:x}", self.handle.identity.cluster_id);
         state.limits = self.flags.profile().limits();
+        state.profile_failover = self.flags.profile_failover();
         let is_short_of_files = self.max_connections < self.flags.max_connections.into();
         let limits = [
             ("--max-request-bytes", self.flags.max_request_bytes.into()),

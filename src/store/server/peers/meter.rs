@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use laconic_history::counts::Histogram;
 use laconic_history::{Link, ProbeMeter};
 use laconic_raft::Micros;
 
@@ -86,6 +87,11 @@ impl LinkMeter {
 
     pub fn on_receipt(&self, now: Micros) {
         locked(&self.outbound).probes.on_receipt(now);
+    }
+
+    /// The times of the probes since the last call.
+    pub fn take_round_trips(&self) -> Histogram {
+        locked(&self.outbound).probes.take_times()
     }
 
     pub fn on_sent(&self, bytes: usize) {

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
+use laconic_history::counts::Histogram;
 use laconic_history::counts::member_name;
 use laconic_history::{Event, Link, Slice};
 use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
@@ -175,7 +176,7 @@ impl Peers {
         }
     }
 
-    /// Probes all links, because a request is overdue.
+    /// Probes all links, because a request is overdue or the cluster is being profiled.
     pub fn probe_all(&self) {
         (0..RANKS as u8).map(Member).for_each(|member| self.probe(member));
     }
@@ -194,6 +195,12 @@ impl Peers {
         let members = self.handle.view().state.members.clone();
         let is_current = |rank: u8| members.current().any(|(member, _)| member.0 == rank);
         all.filter(|(rank, _)| is_current(*rank) && *rank != self.handle.identity.me().0).collect()
+    }
+
+    /// The times of the probes to each rank, since the last call.
+    pub fn take_round_trips(&self) -> BTreeMap<u8, Histogram> {
+        let all = (0..).zip(&self.links).map(|(rank, link)| (rank, link.meter.take_round_trips()));
+        all.filter(|(_, times)| !times.is_empty()).collect()
     }
 
     fn set_slot(&self, rank: Member, slot: &Slot) {

@@ -1,6 +1,7 @@
 //! Tests with scripted faults. The judge checks every answer in them too.
 
 mod budgets;
+mod cell;
 mod costs;
 mod cut_off;
 mod distance;

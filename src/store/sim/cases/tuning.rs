@@ -5,9 +5,9 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 
+use super::cell::{Arrival, Cell, Spent};
 use super::script::seconds;
 use crate::cluster::Cluster;
-use crate::replay::{Arrival, Replay, Replayed};
 use crate::workload::put;
 
 const GOAL: Micros = Micros::from_seconds(3);
@@ -21,12 +21,12 @@ fn controlled() -> Settings {
     Settings::for_goals(GOAL, WAIT)
 }
 
-fn idle(round_trip: Micros, sync: Micros) -> Replay {
-    Replay { members: 3, round_trip, sync, arrivals: Vec::new(), span: seconds(120) }
+fn idle(round_trip: Micros, sync: Micros) -> Cell {
+    Cell { members: 3, round_trip, sync, arrivals: Vec::new(), span: seconds(120) }
 }
 
 /// Independent writes at the leader, `per_second` of them while `is_busy`.
-fn writes(cell: &Replay, span: Micros, per_second: f64, is_busy: fn(u64) -> bool) -> Replay {
+fn writes(cell: &Cell, span: Micros, per_second: f64, is_busy: fn(u64) -> bool) -> Cell {
     let mut random = RandomStream::new(1, "arrivals", 0);
     let mut at = Micros(0);
     let arrivals = std::iter::from_fn(|| {
@@ -35,20 +35,20 @@ fn writes(cell: &Replay, span: Micros, per_second: f64, is_busy: fn(u64) -> bool
         (at < span).then_some(Arrival { at, member: 0, write_bytes: Some(8) })
     });
     let arrivals = arrivals.filter(|arrival| is_busy(arrival.at.0)).collect();
-    Replay { arrivals, span: span + seconds(1), ..cell.clone() }
+    Cell { arrivals, span: span + seconds(1), ..cell.clone() }
 }
 
-fn steady(cell: &Replay) -> Replay {
+fn steady(cell: &Cell) -> Cell {
     writes(cell, seconds(10), 50.0, |_| true)
 }
 
 /// Twenty writes within 40 ms, once a second.
-fn bursty(cell: &Replay) -> Replay {
+fn bursty(cell: &Cell) -> Cell {
     writes(cell, seconds(10), 500.0, |at| at % 1_000_000 < 40_000)
 }
 
 /// The given writes, as a fixed wait would release them.
-fn held(load: &Replay, wait: Micros) -> Replay {
+fn held(load: &Cell, wait: Micros) -> Cell {
     let mut held = load.clone();
     let mut until = Micros(0);
     for arrival in &mut held.arrivals {
@@ -59,7 +59,7 @@ fn held(load: &Replay, wait: Micros) -> Replay {
 }
 
 /// The costs of the second of two equal periods.
-fn settled(load: &Replay, settings: Settings) -> (Replayed, Cluster) {
+fn settled(load: &Cell, settings: Settings) -> (Spent, Cluster) {
     let mut cluster = load.cluster(0, settings);
     load.run_on(&mut cluster);
     (load.run_on(&mut cluster), cluster)
@@ -77,12 +77,12 @@ fn failover(cluster: &mut Cluster) -> Micros {
     cluster.now.since(died_at)
 }
 
-fn failovers(cell: &Replay, settings: &Settings) -> impl Iterator<Item = Micros> {
+fn failovers(cell: &Cell, settings: &Settings) -> impl Iterator<Item = Micros> {
     (0..DEATHS).map(|seed| failover(&mut cell.cluster(seed, settings.clone())))
 }
 
 /// The longest pinned timeout, in steps of 50 ms, that meets the goal.
-fn best_pinned(cell: &Replay) -> Settings {
+fn best_pinned(cell: &Cell) -> Settings {
     let mut all = (10..55).rev().map(|steps| Settings::new(Micros::from_millis(50 * steps)));
     all.find(|settings| failovers(cell, settings).all(|took| took <= GOAL)).unwrap()
 }
@@ -211,7 +211,7 @@ fn r58_the_timeout_outlasts_the_pause_of_any_member_until_that_is_forgotten() {
 fn r59_fifty_independent_writes_a_second_share_their_syncs() {
     let load = writes(&idle(TRIPS[0], SYNCS[0]), seconds(20), 50.0, |_| true);
     let per_commit = |wait| {
-        let spent = load.run(Settings::for_goals(GOAL, wait)).unwrap();
+        let spent = settled(&load, Settings::for_goals(GOAL, wait)).0;
         spent.syncs as f64 / load.arrivals.len() as f64
     };
     assert!(per_commit(Micros(0)) > 1.9 && per_commit(WAIT) <= 0.8, "{}", per_commit(WAIT));

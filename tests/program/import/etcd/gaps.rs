@@ -216,7 +216,7 @@ fn tls_messages_are_classified_by_length() {
     assert!(right * 10 > all * 9, "{right} of {all}: {expected:?} {found:?}");
 }
 
-/// etcd's tuning guide: a heartbeat interval of about the round trip, an election timeout of ten.
+/// A timeout must have room for two votes, each of which takes a round trip.
 #[test]
 fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
     let delayed = |us: u64| {
@@ -229,8 +229,11 @@ fn timers_are_advised_only_where_the_network_is_too_slow_for_them() {
         packets.sort_by_key(|(at, _)| *at);
         imported(&[&pcap(&packets, ETHERNET, false, false)]).0
     };
-    let told = delayed(265_000).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(told.contains("--heartbeat-interval=270 --election-timeout=2700"), "{told}");
-    assert!(told.contains("bytes and about") && told.contains("not after 1 to 2 s"), "{told}");
-    assert!(!delayed(90_000).contains("--election-timeout="));
+    let told = delayed(665_000).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(told.contains("--heartbeat-interval=140 --election-timeout=1400"), "{told}");
+    assert!(
+        told.contains("messages a second") && told.contains("a failover takes about"),
+        "{told}"
+    );
+    assert!(!delayed(265_000).contains("--election-timeout="));
 }

@@ -1,18 +1,20 @@
 //! Finds the members of a running etcd, their pages of metrics, and a snapshot.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
 use laconic_client::connection::{Access, Cause, Connection, Error, NotFound, Origin, Silence};
 use laconic_client::{Client, Credentials, connection, status};
 use laconic_common::{Failure, Url};
-use laconic_history::Side;
 use laconic_history::counts::member_name;
+use laconic_history::{Side, TimerFlags};
 use laconic_mvcc::api::{
     Member, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
 };
 use tokio::task::JoinSet;
 
+use crate::lifetime::timer_flags;
 use crate::metrics::Metrics;
 use crate::snapshot::{Snapshot, check_room};
 
@@ -188,6 +190,20 @@ impl Cluster {
             }
         }
         Err(failures.join("; "))
+    }
+
+    /// The timers on the command line of each member that shows it, by the member's ID.
+    pub(super) async fn timer_flags(self) -> BTreeMap<u64, TimerFlags> {
+        let mut tasks = JoinSet::new();
+        for member in &self.members {
+            let Some(url) = self.url_of(member) else { continue };
+            let (access, id) = (self.access.clone(), member.id);
+            tasks.spawn(async move {
+                let page = within(PAGE_TIMEOUT, access.page(&url, "/debug/vars")).await.ok()?;
+                Some((id, timer_flags(&page)?))
+            });
+        }
+        tasks.join_all().await.into_iter().flatten().collect()
     }
 
     /// Takes a snapshot into a temporary file, from a follower if one was given.

@@ -8,6 +8,7 @@
 //! | Status | each second | it has the alarms, which Alarm would read through the log |
 //! | Range of the key `health` | twice a second | it only counts that key, as `/health` does |
 //! | GET /metrics | every 2 s | |
+//! | GET /debug/vars | once | it has the command line, with the timers |
 //!
 //! `probes` makes the calls to one member, `member` turns the answers and the `figures` of its
 //! metrics into slices, and `sampler` does that for all.

@@ -8,7 +8,7 @@ use laconic_client::connection::{self, Origin};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, Peer, member_name};
 use laconic_history::{
-    Absent, Etcd, Evidence, MemberHistory, Packed, Period, Side, Totals, unix_now,
+    Absent, Etcd, Evidence, MemberHistory, Packed, Period, Side, TimerFlags, Totals, unix_now,
 };
 use laconic_raft::Micros;
 use tokio::task::JoinSet;
@@ -19,6 +19,7 @@ use super::divergence::{Comparison, Position};
 use super::links;
 use super::member::{Round, Sampled};
 use super::probes::{Probes, Recent, Target};
+use crate::lifetime::lifetime;
 use crate::metrics::Metrics;
 use crate::pages::totals;
 use crate::roster::{Roster, member_of_alarm};
@@ -41,6 +42,8 @@ struct State {
     comparison: Comparison,
     /// What each rank had counted before the first slice.
     totals: BTreeMap<u8, Totals>,
+    /// The timers on the members' command lines, by their IDs.
+    timer_flags: BTreeMap<u64, TimerFlags>,
     /// The time that the slices cover.
     sampled: Period,
     /// The highest committed index at its end.
@@ -88,9 +91,17 @@ async fn refresh_members(state: &Mutex<State>, start: Instant) {
     }
 }
 
+async fn read_timer_flags(shared: Weak<Mutex<State>>) -> Option<()> {
+    let cluster = locked(&*shared.upgrade()?).cluster.clone();
+    let flags = cluster.timer_flags().await;
+    locked(&*shared.upgrade()?).timer_flags = flags;
+    Some(())
+}
+
 async fn run(shared: Weak<Mutex<State>>) -> Option<()> {
     let start = Instant::now();
     locked(&*shared.upgrade()?).follow_members(start);
+    tokio::spawn(read_timer_flags(shared.clone()));
     sleep(WARM_UP).await;
     // The time of day can jump, so only the start is taken from it.
     let (began, began_at) = (Instant::now(), unix_now());
@@ -271,7 +282,12 @@ impl State {
         });
         let compacted =
             pages().filter_map(|page| page.count("etcd_debugging_mvcc_compact_revision"));
+        let lifetimes = self.members.iter().filter_map(|member| {
+            let flags = self.timer_flags.get(&member.peer.id).copied();
+            Some((member.rank, lifetime(member.page.as_ref()?, self.sampled.until, flags)))
+        });
         Etcd {
+            lifetimes: lifetimes.collect(),
             sampled: Some(self.sampled),
             measured: self
                 .members
@@ -369,6 +385,7 @@ impl Sampler {
             members: Vec::new(),
             comparison: Comparison::default(),
             totals: BTreeMap::new(),
+            timer_flags: BTreeMap::new(),
             sampled: Period::default(),
             committed: 0,
             had_moved_leader: false,

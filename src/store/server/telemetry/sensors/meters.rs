@@ -1,11 +1,13 @@
 //! What a member's threads measure for its history. The sampler reads it once a second.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use laconic_common::tls::der::Life;
+use laconic_history::counts::Histogram;
 use laconic_history::{
     Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
 };
@@ -44,6 +46,10 @@ pub struct Meters {
     node: Mutex<NodeFigures>,
     /// When the oldest waiting request arrived.
     oldest_request_at: AtomicU64,
+    /// Until when the member probes its links for a profiler.
+    profiled_until: AtomicU64,
+    /// The times of those probes, by rank.
+    round_trips: Mutex<BTreeMap<u8, Histogram>>,
     /// The member's own certificates, by their files.
     certificates: Mutex<Vec<(String, Life)>>,
     /// The Unix time at which the member last sent a whole backup.
@@ -65,6 +71,8 @@ impl Meters {
             locks: Locks::default(),
             node: Mutex::new(figures),
             oldest_request_at: AtomicU64::new(Micros::NEVER.0),
+            profiled_until: AtomicU64::new(0),
+            round_trips: Mutex::default(),
             certificates: Mutex::default(),
             last_backup: Mutex::default(),
             news: Mutex::new((String::new(), Instant::now())),
@@ -93,6 +101,31 @@ impl Meters {
     /// How long the oldest request has waited.
     pub fn longest_wait(&self, now: Micros) -> Micros {
         now.since(Micros(self.oldest_request_at.load(Ordering::Relaxed)))
+    }
+
+    pub fn profile_until(&self, end: Micros) {
+        self.profiled_until.store(end.0, Ordering::Relaxed);
+    }
+
+    /// Whether a profiler wants the round trips of all links.
+    pub fn is_profiled(&self, now: Micros) -> bool {
+        now.0 < self.profiled_until.load(Ordering::Relaxed)
+    }
+
+    /// Keeps the times of some probes for a profiler. At other times, a member probes only while
+    /// something is slow, so those probes would misrepresent its links.
+    pub fn add_round_trips(&self, now: Micros, recent: &BTreeMap<u8, Histogram>) {
+        if !self.is_profiled(now) {
+            return;
+        }
+        let mut all = locked(&self.round_trips);
+        for (rank, times) in recent {
+            all.entry(*rank).or_default().merge(times);
+        }
+    }
+
+    pub fn round_trips(&self) -> BTreeMap<u8, Histogram> {
+        locked(&self.round_trips).clone()
     }
 
     /// The syncs and the apply jobs since the last call.

@@ -1,0 +1,219 @@
+//! The top of the page: the verdict, three figures, one picture and the price.
+
+use laconic_budget::Chart;
+use laconic_budget::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
+use laconic_budget::waterfall::{Step, StepGroup, Total, Waterfall};
+use laconic_doctor::Status;
+use laconic_history::counts::part;
+use laconic_raft::{Cause, Micros};
+use laconic_timers::{Prediction, TimerAdvice, Timers, Verdict, rough};
+use laconic_util::words::{capital, number, spaced};
+
+use crate::etcd_timers;
+use crate::findings::Finding;
+use crate::replays::{Figures, Replays};
+use crate::report::{Cost, Report};
+
+/// The first sentence of the doctor's verdict, if clients have suffered.
+pub fn harm(report: &Report) -> Option<&str> {
+    let verdict = &report.diagnosis.verdict;
+    let first = verdict.words.split_inclusive(". ").next()?.trim_end();
+    (verdict.status == Status::Hurt).then_some(first)
+}
+
+/// The verdict in one or two sentences: whether clients suffer, and what is left to gain.
+pub fn headline(report: &Report) -> String {
+    let gain = match (&report.etcd, &report.replays) {
+        (Some(costs), _) => costs.timers.as_ref().map(TimerAdvice::action),
+        (None, Some(replays)) => Some(replays.gain(report.findings.len())),
+        (None, None) => None,
+    };
+    Vec::from_iter(harm(report).map(str::to_owned).into_iter().chain(gain)).join(" ")
+}
+
+fn figure(title: &str, value: String, beside: String) -> BigFigure {
+    BigFigure { title: title.to_owned(), value, beside, tooltip: String::new() }
+}
+
+/// A cost `before` a change, and `after` it if there is one.
+fn tile(title: &str, before: f64, after: Option<f64>, words: fn(f64) -> String) -> PriceTile {
+    PriceTile {
+        title: title.to_owned(),
+        before: words(before),
+        after: after.map(words),
+        tone: after.map_or(Tone::Neutral, |after| Tone::of_cost(before, after)),
+    }
+}
+
+fn rate(per_second: f64) -> String {
+    number(per_second, if per_second < 100.0 { 1 } else { 0 })
+}
+
+fn figures(report: &Report) -> Vec<BigFigure> {
+    let of_cost = |title: &str, Cost { spent, minimum, .. }: Cost| {
+        let beside = match minimum {
+            0 => "the minimum is 0".to_owned(),
+            _ => format!("{} × the minimum at this latency", number(part(spent, minimum), 1)),
+        };
+        figure(title, rate(spent as f64 / report.seconds), beside)
+    };
+
+    let latency = &report.latency;
+    let goal = rough(report.settings.latency_goal.0 as f64);
+    let beside = match latency.p50_us {
+        Some(median) => format!("the median is {}, and the goal {goal}", rough(median)),
+        None => "no request was timed".to_owned(),
+    };
+    vec![
+        of_cost("Messages a second", report.costs.messages),
+        of_cost("Syncs a second", report.costs.syncs),
+        figure("p99 of a request", latency.p99_us.map_or("-".to_owned(), rough), beside),
+    ]
+}
+
+/// The cause of the messages that `finding` saves.
+fn saved_cause(finding: &Finding, start: &Total) -> &'static str {
+    let largest = start.by_cause.iter().max_by(|one, other| one.1.total_cmp(&other.1));
+    match finding.name {
+        "polling" => Cause::Confirm.name(),
+        "batching" | "unchanged_values" | "far_leader" => Cause::Replicate.name(),
+        _ => largest.map_or(Cause::Heartbeat.name(), |(cause, _)| cause),
+    }
+}
+
+/// The messages of the period, and what each finding or else the what-if would make of them.
+pub fn waterfall(report: &Report) -> Option<Chart> {
+    let of_cause = |cause: &Cause| {
+        let rows = report.messages.iter().filter(|row| row.cause == cause.name());
+        (cause.name(), rows.map(|row| row.messages).sum::<u64>() as f64)
+    };
+    let start =
+        Total { name: "Observed".to_owned(), by_cause: Cause::ALL.iter().map(of_cause).collect() };
+    let all = start.messages();
+    if all == 0.0 {
+        return None;
+    }
+
+    let mut steps = Vec::new();
+    let mut left = all;
+    let what_if =
+        report.replays.as_ref().and_then(|it| Some((it.what_if.as_ref()?, &it.unchanged)));
+    if let Some((what_if, unchanged)) = what_if {
+        let added = what_if.figures.messages_per_second - unchanged.messages_per_second;
+        let change = (added * report.seconds).max(-all);
+        let (name, detail) = ("The changes".to_owned(), what_if.changes.join(", "));
+        steps.push(Step { name, detail, change, cause: Cause::Replicate.name() });
+        left += change;
+    }
+    for finding in report.findings.iter().filter(|it| it.saved_messages >= 1.0 && what_if.is_none())
+    {
+        // The replays build on each other, but any other saving was estimated for all messages.
+        let share = if finding.verified.is_some() { 1.0 } else { left / all };
+        let saved = (finding.saved_messages * share).min(left);
+        steps.push(Step {
+            name: capital(&spaced(finding.name)),
+            detail: finding.change.clone(),
+            change: -saved,
+            cause: saved_cause(finding, &start),
+        });
+        left -= saved;
+    }
+
+    let name = if what_if.is_some() { "What if" } else { "With the advice" };
+    let end = Total { name: name.to_owned(), by_cause: vec![("all causes", left)] };
+    let waterfall = Waterfall {
+        title: format!(
+            "The messages in {} s, and what would change them",
+            number(report.seconds, 1)
+        ),
+        start,
+        end: (!steps.is_empty()).then_some(end),
+        groups: vec![StepGroup { heading: None, steps }],
+        minimum: Some((
+            "Minimum at today's latency".to_owned(),
+            report.costs.messages.minimum as f64,
+        )),
+    };
+    Some(waterfall.chart())
+}
+
+fn prices(replays: &Replays) -> Vec<PriceTile> {
+    let (before, after) = (&replays.unchanged, replays.after().map(|(_, figures)| figures));
+    let of_time = |title: &str, time: fn(&Figures) -> Option<Micros>| {
+        let us = |figures: &Figures| time(figures).map(|it| it.0 as f64);
+        Some(tile(title, us(before)?, after.and_then(us), rough))
+    };
+
+    let syncs = after.map(|figures| figures.syncs_per_second);
+    let tiles = [
+        of_time("median request", |it| it.p50_us),
+        of_time("p99 of a request", |it| it.p99_us),
+        of_time("failover after a silent leader", |it| it.failover_us),
+        Some(tile("log syncs a second", before.syncs_per_second, syncs, rate)),
+    ];
+    tiles.into_iter().flatten().collect()
+}
+
+fn of_laconic(report: &Report, replays: &Replays) -> FirstScreen {
+    let has_change = replays.after().is_some();
+    FirstScreen {
+        verdict: headline(report),
+        tone: if has_change || !report.findings.is_empty() { Tone::Fair } else { Tone::Good },
+        figures: figures(report),
+        picture: waterfall(report),
+        price_title: if has_change { "The price, before and after" } else { "In a replay" }
+            .to_owned(),
+        prices: prices(replays),
+        notes: replays.accuracy.words().into_iter().collect(),
+    }
+}
+
+fn of_etcd(report: &Report, advice: &TimerAdvice) -> FirstScreen {
+    let present = advice.present;
+    let advised = (advice.verdict == Verdict::Lengthen).then_some(advice.advised);
+    let us = |time: Micros| time.0 as f64;
+    let pair = |title, value: fn(&Prediction) -> f64, words: fn(f64) -> String| {
+        let beside =
+            advised.map(|after| format!("{} with the advised timers", words(value(&after))));
+        figure(
+            title,
+            words(value(&present)),
+            beside.unwrap_or("with the present timers".to_owned()),
+        )
+    };
+    let of_timers = |title, time: fn(Timers) -> Micros| {
+        tile(title, us(time(present.timers)), advised.map(|after| us(time(after.timers))), rough)
+    };
+
+    FirstScreen {
+        verdict: headline(report),
+        tone: if advice.verdict == Verdict::Keep { Tone::Good } else { Tone::Fair },
+        figures: vec![
+            pair("Needless elections a day", |it| it.elections_per_day, TimerAdvice::rate_words),
+            pair("Failover", |it| it.failover.0 as f64, rough),
+            pair("Idle messages a second", |it| it.idle_messages_per_second, rate),
+        ],
+        picture: etcd_timers::chart(advice),
+        price_title: if advised.is_some() {
+            "The price, before and after"
+        } else {
+            "These timers set"
+        }
+        .to_owned(),
+        prices: vec![
+            tile("failover", us(present.failover), advised.map(|it| us(it.failover)), rough),
+            of_timers("shortest lease", Timers::shortest_lease),
+            of_timers("timeout of a request", Timers::request_timeout),
+        ],
+        notes: [Some(advice.certainty()), advice.doubt()].into_iter().flatten().collect(),
+    }
+}
+
+/// The first screen of `report`; `None` if it has neither replays nor advice on etcd's timers.
+pub fn first_screen(report: &Report) -> Option<FirstScreen> {
+    let screen = match &report.etcd {
+        Some(costs) => of_etcd(report, costs.timers.as_ref()?),
+        None => of_laconic(report, report.replays.as_ref()?),
+    };
+    Some(if harm(report).is_some() { FirstScreen { tone: Tone::Bad, ..screen } } else { screen })
+}

@@ -1,0 +1,104 @@
+//! Runs all replays of one report.
+
+use laconic_history::counts::Observation;
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use super::choice::{Basis, BatchWaitPoint, FailoverPoint, Search};
+use super::figures::Figures;
+use super::measure::{Accuracy, Measure};
+use super::observed::Observed;
+use super::what_if::{self, Change, WhatIf};
+use crate::findings::Finding;
+
+/// What the user wants to know beyond the usual.
+#[derive(Clone, Debug, Default)]
+pub struct Question {
+    /// Whether the advice may double the goals for latency and failover.
+    pub accepts_price: bool,
+    /// How the cluster of a what-if differs from the observed one.
+    pub changes: Vec<Change>,
+}
+
+/// What the replays have shown.
+#[derive(Clone, Debug, Serialize)]
+pub struct Replays {
+    /// What the cluster has really done.
+    pub observed: Figures,
+    /// The replay of the unchanged cluster.
+    pub unchanged: Figures,
+    /// How far that replay is from the observation.
+    pub accuracy: Accuracy,
+    /// The replay with all advised changes; `None` if there are none.
+    pub advised: Option<Figures>,
+    /// The latency goal that the advised settings meet.
+    #[serde(rename = "latency_goal_us")]
+    pub latency_goal: Micros,
+    /// The replays with each batch wait. It is empty if there were too few writes.
+    pub batch_wait_curve: Vec<BatchWaitPoint>,
+    /// The idle cluster with each failover goal. It is empty if the cluster survives no failure.
+    pub failover_curve: Vec<FailoverPoint>,
+    /// The answer to [`Question::changes`].
+    pub what_if: Option<WhatIf>,
+}
+
+/// Why a report has no replays.
+#[derive(Clone, Debug)]
+pub enum ReplayError {
+    /// The changes do not fit the cluster.
+    BadChange(String),
+    /// The simulator cannot run the cluster.
+    Failed(String),
+}
+
+impl Question {
+    /// Checks the changes against the members in `all`.
+    ///
+    /// # Errors
+    /// The change that does not fit, and why.
+    pub fn check(&self, all: &[Observation]) -> Result<(), String> {
+        let Some(observed) = Observed::of(all, Micros(0)) else { return Ok(()) };
+        what_if::changed(&observed.replay, &self.changes).map(|_| ())
+    }
+}
+
+impl Replays {
+    /// Replays the requests in `all`. The findings are about the settings.
+    ///
+    /// # Errors
+    /// If a change does not fit the cluster, or a replay fails.
+    pub(crate) fn of(
+        all: &[Observation],
+        basis: &Basis,
+        question: &Question,
+    ) -> Result<(Replays, Vec<Finding>), ReplayError> {
+        let Some(observed) = Observed::of(all, basis.settings.latency_goal) else {
+            return Err(ReplayError::Failed("no member knows the cluster's voters".to_owned()));
+        };
+        let changed = what_if::changed(&observed.replay, &question.changes);
+        let changed = changed.map_err(ReplayError::BadChange)?;
+
+        let replayed = observed.replay.run().map_err(ReplayError::Failed)?;
+        let (measure, accuracy) = Measure::compare(&observed, &replayed);
+        let unchanged = measure.with_failover(&observed.replay, &replayed);
+        let what_if = (!question.changes.is_empty())
+            .then(|| WhatIf::of(&changed, &question.changes, &observed, measure))
+            .transpose()
+            .map_err(ReplayError::Failed)?;
+
+        let search =
+            Search { observed: &observed, basis, accepts_price: question.accepts_price, measure };
+        let choice = search.choose(replayed).map_err(ReplayError::Failed)?;
+        let replays = Replays {
+            observed: observed.figures,
+            unchanged,
+            accuracy,
+            advised: choice.figures,
+            latency_goal: choice.latency_goal,
+            batch_wait_curve: choice.batch_wait_curve,
+            failover_curve: choice.failover_curve,
+            what_if,
+        };
+        Ok((replays, choice.findings))
+    }
+}

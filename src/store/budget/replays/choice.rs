@@ -1,0 +1,456 @@
+//! Chooses the timers, the leader and the batch wait, in that order. Each step starts from the
+//! result of the one before, so their savings add up.
+
+use laconic_history::counts::part;
+use laconic_mvcc::control::Goals;
+use laconic_mvcc::measure::Purpose;
+use laconic_raft::Micros;
+use laconic_store_sim::{Replay, Replayed, Request};
+use laconic_timers::rough;
+use laconic_util::words::{count, number, percent};
+use serde::Serialize;
+
+use super::figures::{Figures, quantile};
+use super::measure::Measure;
+use super::observed::{Observed, with_goals};
+use crate::findings::{Finding, Verified, WORTHWHILE};
+use crate::price::Settings;
+
+/// The batch waits and the failover goals that are tried, in milliseconds.
+const BATCH_WAITS_MS: [u64; 7] = [0, 5, 10, 20, 30, 50, 100];
+const FAILOVER_GOALS_MS: [u64; 6] = [500, 1_000, 2_000, 3_000, 6_000, 10_000];
+/// Saving fewer syncs a second is not worth any delay.
+const MIN_SAVED_SYNCS: f64 = 20.0;
+/// A longer wait must save this share of the present syncs more than a shorter one.
+const MIN_FURTHER_SAVING: f64 = 0.05;
+/// Fewer requests say too little about how they arrive.
+const MIN_REQUESTS: usize = 50;
+/// More writes a second than this, one after the other, are from clients that write all they can.
+const FAST_WRITES: f64 = 200.0;
+/// One election takes fewer messages than this.
+const MIN_STORM_MESSAGES: u64 = 30;
+/// A cluster fails its clients if this share of their requests times out.
+const FAILING_SHARE: f64 = 0.01;
+/// Another leader must shorten the median by this share and by this time.
+const MIN_LEADER_GAIN: (f64, Micros) = (0.25, Micros::from_millis(5));
+/// The p99 of two equal replays can differ by this factor.
+const P99_NOISE: f64 = 1.1;
+
+/// The replay with one batch wait.
+#[derive(Clone, Debug, Serialize)]
+pub struct BatchWaitPoint {
+    /// That wait.
+    pub batch_wait_us: Micros,
+    /// What the cluster does with it.
+    #[serde(flatten)]
+    pub figures: Figures,
+}
+
+/// The idle cluster with one failover goal.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct FailoverPoint {
+    /// That goal.
+    pub failover_goal_us: Micros,
+    /// The heartbeat interval that the leader chooses for it.
+    pub heartbeat_us: Micros,
+    /// The heartbeats and their answers.
+    pub idle_messages_per_second: f64,
+    /// The longest time until a silent leader is replaced.
+    pub failover_us: Micros,
+}
+
+/// The advised settings.
+pub struct Choice {
+    pub findings: Vec<Finding>,
+    /// What the cluster does with all of them; `None` if there are none.
+    pub figures: Option<Figures>,
+    pub latency_goal: Micros,
+    pub batch_wait_curve: Vec<BatchWaitPoint>,
+    pub failover_curve: Vec<FailoverPoint>,
+}
+
+/// A replay and its result.
+#[derive(Clone)]
+struct Trial {
+    replay: Replay,
+    result: Replayed,
+}
+
+impl Trial {
+    fn of(replay: Replay) -> Result<Trial, String> {
+        Ok(Trial { result: replay.run()?, replay })
+    }
+
+    /// Runs `replays` side by side.
+    fn all(replays: impl Iterator<Item = Replay>) -> Result<Vec<Trial>, String> {
+        std::thread::scope(|scope| {
+            let threads = Vec::from_iter(replays.map(|it| scope.spawn(|| Trial::of(it))));
+            threads.into_iter().map(|it| it.join().expect("a replay catches its panics")).collect()
+        })
+    }
+
+    const fn goals(&self) -> Goals {
+        self.replay.settings.goals
+    }
+
+    fn with_goals(&self, goals: Goals) -> Replay {
+        with_goals(&self.replay, goals, self.replay.settings.tuning.election_timeout_min())
+    }
+
+    fn rate(&self, count: fn(&Replayed) -> u64) -> f64 {
+        count(&self.result) as f64 / self.result.length.as_seconds()
+    }
+
+    fn messages(&self) -> f64 {
+        self.rate(|it| it.messages)
+    }
+
+    fn syncs(&self) -> f64 {
+        self.rate(|it| it.syncs)
+    }
+
+    fn latency(&self, share: f64) -> Micros {
+        quantile(&self.result.latencies, share).unwrap_or_default()
+    }
+
+    fn write_p99(&self) -> Micros {
+        quantile(&self.result.write_latencies, 0.99).unwrap_or_default()
+    }
+}
+
+fn shown(length: Micros) -> String {
+    rough(length.0 as f64)
+}
+
+/// The step from `before` to `after` in a few words.
+fn change_words(before: &Trial, after: &Trial) -> String {
+    let (old, new) = (before.goals(), after.goals());
+    if before.replay.leader != after.replay.leader {
+        format!("make {} the leader", after.replay.machines[after.replay.leader].name)
+    } else if old.batch_wait != new.batch_wait {
+        format!("--batch-wait={}ms", new.batch_wait.0 / 1_000)
+    } else {
+        let goal = shown(new.failover.unwrap_or_default());
+        format!("let the leader choose the timers, for a failover within {goal}")
+    }
+}
+
+/// The figures of a report that its findings refer to.
+pub struct Basis {
+    pub settings: Settings,
+    pub seconds: f64,
+    pub messages: u64,
+    pub syncs: u64,
+    /// The share of the requests whose time has run out.
+    pub timeout_share: f64,
+}
+
+/// What the choice is based on.
+pub struct Search<'a> {
+    pub observed: &'a Observed,
+    pub basis: &'a Basis,
+    pub accepts_price: bool,
+    pub measure: Measure,
+}
+
+/// A change, and the cluster after it.
+type Step = Option<(Finding, Trial)>;
+
+impl Search<'_> {
+    /// Chooses the settings. `unchanged` is the result with the present ones.
+    pub fn choose(&self, unchanged: Replayed) -> Result<Choice, String> {
+        let mut present = Trial { replay: self.observed.replay.clone(), result: unchanged };
+        let mut findings = Vec::new();
+        let mut take = |step: Step, present: &mut Trial| {
+            if let Some((finding, next)) = step {
+                findings.push(finding);
+                *present = next;
+            }
+        };
+
+        take(self.timers(&present)?, &mut present);
+        take(self.leader(&present)?, &mut present);
+        let waits = self.batch_waits(&present)?;
+        let mut latency_goal = self.basis.settings.latency_goal;
+        if let Some((step, goal)) = self.batching(&present, &waits) {
+            latency_goal = goal;
+            take(Some(step), &mut present);
+        }
+
+        let point = |trial: &Trial| BatchWaitPoint {
+            batch_wait_us: trial.goals().batch_wait,
+            figures: self.measure.figures(&trial.replay, &trial.result),
+        };
+        Ok(Choice {
+            figures: (!findings.is_empty())
+                .then(|| self.measure.with_failover(&present.replay, &present.result)),
+            findings,
+            latency_goal,
+            batch_wait_curve: waits.iter().map(point).collect(),
+            failover_curve: failover_curve(&present),
+        })
+    }
+
+    /// The finding for the step from `before` to `after`. Its counts are for the report's period.
+    fn finding(&self, name: &'static str, words: String, before: &Trial, after: &Trial) -> Finding {
+        let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.basis.seconds);
+        let (messages, syncs) = (both(Trial::messages), both(Trial::syncs));
+        let mean_us = |trial: &Trial| {
+            let times = &trial.result.latencies;
+            let mean = times.iter().map(|it| it.0).sum::<u64>().checked_div(times.len() as u64);
+            let promised = mean.filter(|_| self.measure.promises_latency);
+            promised.map_or(0, |mean| mean + self.measure.handling.0)
+        };
+
+        // A replay that overstates the costs must not promise to save more than was spent.
+        let saved = |[before, after]: [f64; 2], spent: u64| {
+            (before - after).max(0.0) * (spent as f64 / before).min(1.0)
+        };
+        Finding {
+            change: change_words(before, after),
+            saved_messages: saved(messages, self.basis.messages),
+            saved_syncs: saved(syncs, self.basis.syncs),
+            goals: (after.goals() != before.goals()).then_some(after.goals()),
+            verified: Some(Verified {
+                messages: messages.map(|count| count.round() as u64),
+                syncs: syncs.map(|count| count.round() as u64),
+                latency_us: [before, after].map(mean_us),
+            }),
+            ..Finding::new(name, words)
+        }
+    }
+
+    /// The messages for elections, if they outnumber those for requests while all voters run.
+    fn election_storm(&self) -> Option<u64> {
+        let totals = &self.observed.totals;
+        let elections = totals.messages(&[Purpose::Election]);
+        let for_requests = totals.messages(&[Purpose::Write, Purpose::Confirm]);
+        (elections > for_requests.max(MIN_STORM_MESSAGES) && !totals.lacks_voter)
+            .then_some(elections)
+    }
+
+    /// Lets the leader choose the timers, for the operator's goal or else for the default one.
+    fn timers(&self, present: &Trial) -> Result<Step, String> {
+        let goals = present.goals();
+        let stated = self.observed.stated_failover.unwrap_or(Goals::FAILOVER);
+        let with_goal =
+            |goal| present.with_goals(Goals { failover: Some(goal), heartbeat: None, ..goals });
+        let saves = |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - WORTHWHILE);
+
+        let is_pinned = goals.failover.is_none() || goals.heartbeat.is_some();
+        let mut best = if is_pinned { Trial::of(with_goal(stated))? } else { present.clone() };
+        if self.accepts_price {
+            let looser = Trial::of(with_goal((stated + stated).min(Goals::MAX_FAILOVER)))?;
+            best = if saves(&best, &looser) { looser } else { best };
+        }
+
+        // A cluster whose timeout is already longer than the goal would not gain by that goal.
+        let is_short = goals.failover.is_none()
+            && self.basis.settings.election_timeout < best.result.heartbeat;
+        let storm = self.election_storm().filter(|_| is_short);
+        if best.result.failed > present.result.failed || (storm.is_none() && !saves(present, &best))
+        {
+            return Ok(None);
+        }
+
+        let (heartbeat, interval) =
+            (shown(self.basis.settings.heartbeat), shown(best.result.heartbeat));
+        let mut words = match storm {
+            Some(messages) => format!(
+                "The cluster keeps holding elections, which took {} messages. --election-timeout \
+                 pins the timeout to only {}. Remove that flag and --heartbeat-interval from all \
+                 members, so that the leader chooses timers that suit these links and disks.",
+                count(messages),
+                shown(self.basis.settings.election_timeout),
+            ),
+            None if is_pinned => format!(
+                "Flags pin the heartbeat interval to {heartbeat}. Without --heartbeat-interval and \
+                 --election-timeout it would be {interval}."
+            ),
+            None => format!("The heartbeat interval is {heartbeat}, and could be {interval}."),
+        };
+        if let Some(goal) = best.goals().failover.filter(|goal| *goal != stated) {
+            words += &format!(
+                " That needs --failover-goal={}ms, twice the present goal.",
+                goal.0 / 1_000
+            );
+        }
+        if let Some(failover) = best.replay.failover() {
+            words += &format!(" A silent leader would be replaced within {}.", shown(failover));
+        }
+
+        let name = if is_pinned { "pinned_timers" } else { "failover_goal" };
+        Ok(Some((self.finding(name, words, present, &best), best)))
+    }
+
+    /// Moves the lead to the member that serves the clients fastest, unless the slowest ones lose.
+    fn leader(&self, present: &Trial) -> Result<Step, String> {
+        let (share, least) = MIN_LEADER_GAIN;
+        let links = present.replay.round_trips.values();
+        let has_far_link = links.map(|trips| trips.median()).any(|trip| trip >= least);
+        let is_known = self.observed.has_all_links && !self.observed.totals.lacks_voter;
+        if !has_far_link || !is_known || present.replay.arrivals.len() < MIN_REQUESTS {
+            return Ok(None);
+        }
+
+        let old = present.replay.leader;
+        let others = (0..present.replay.machines.len()).filter(|place| *place != old);
+        let trials = Trial::all(others.map(|leader| Replay { leader, ..present.replay.clone() }))?;
+        let median = present.latency(0.5);
+        let is_better = |trial: &Trial| {
+            let gain = median.since(trial.latency(0.5));
+            let is_no_worse =
+                trial.latency(0.99).0 as f64 <= present.latency(0.99).0 as f64 * P99_NOISE;
+            gain >= least && part(gain.0, median.0) >= share && is_no_worse
+        };
+        let Some(best) = trials.into_iter().filter(is_better).min_by_key(|it| it.latency(0.5))
+        else {
+            return Ok(None);
+        };
+
+        let new = best.replay.leader;
+        let [from, to] = [old, new].map(|place| &present.replay.machines[place].name);
+        let words = format!(
+            "The leader {from} is badly placed for these clients, links and disks. With {to} as \
+             the leader, the median request would be about {} faster. Send `etcdctl move-leader \
+             {:x}` to {from}.",
+            shown(median.since(best.latency(0.5))),
+            self.observed.ids[new],
+        );
+        Ok(Some((self.finding("far_leader", words, present, &best), best)))
+    }
+
+    /// The replays with each batch wait, if the requests say enough about that.
+    fn batch_waits(&self, present: &Trial) -> Result<Vec<Trial>, String> {
+        let goals = present.goals();
+        let arrivals = present.replay.arrivals.iter();
+        let writes = arrivals.filter(|it| matches!(it.request, Request::Write { .. })).count();
+        // Under a budget, the leader chooses the wait itself.
+        if writes < MIN_REQUESTS || !self.observed.has_arrivals || !goals.budget.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let waits = BATCH_WAITS_MS.map(Micros::from_millis).into_iter();
+        let others = waits.filter(|wait| *wait != goals.batch_wait);
+        let mut trials =
+            Trial::all(others.map(|batch_wait| present.with_goals(Goals { batch_wait, ..goals })))?;
+        trials.push(present.clone());
+        trials.sort_by_key(|trial| trial.goals().batch_wait);
+        Ok(trials)
+    }
+
+    /// The mean time of an observed write, if its clients do not wait for each other's answers. A
+    /// replay sends each request at its observed time, which only such clients would do.
+    fn time_of_independent_write(&self) -> Option<f64> {
+        let totals = &self.observed.totals;
+        let spent = &totals.spent;
+        let writes = totals.operations.values().filter(|row| row.commits > 0 && row.reads == 0);
+        let busy_us: u64 = writes.map(|row| row.busy_us).sum();
+
+        // Independent writes overlap as often as one is in progress. A lone client's never do, and
+        // clients that keep the leader busy would only be slowed down.
+        let busy = busy_us as f64 / 1e6 / totals.seconds;
+        let is_saturated = busy > 0.5 && spent.commits as f64 > FAST_WRITES * totals.seconds;
+        let are_independent =
+            spent.overlaps >= 3 && part(spent.overlaps, spent.commits) >= busy.min(1.0) / 5.0;
+        (are_independent && !is_saturated).then(|| part(busy_us.max(1), spent.commits))
+    }
+
+    /// The cheapest of `waits` with which the writes meet `goal`.
+    fn cheapest<'a>(&self, present: &Trial, waits: &'a [Trial], goal: Micros) -> Option<&'a Trial> {
+        // Whatever the replay does not explain of the observed p99 would remain.
+        let observed = self.observed.figures.p99_us.unwrap_or_default();
+        let unexplained = observed.since(present.latency(0.99)).max(self.measure.handling);
+        // The server would raise its goal to make room for a longer wait.
+        let meets_goal = |trial: &&Trial| {
+            let least_goal = Goals::least_latency_goal(trial.goals().batch_wait);
+            least_goal <= goal && trial.write_p99() + unexplained <= goal
+        };
+
+        let margin = MIN_FURTHER_SAVING * waits.first()?.syncs();
+        let fitting = waits.iter().filter(meets_goal);
+        fitting.reduce(|best, next| if next.syncs() + margin < best.syncs() { next } else { best })
+    }
+
+    /// The step to another batch wait, and the latency goal that this wait meets.
+    fn batching(&self, present: &Trial, waits: &[Trial]) -> Option<((Finding, Trial), Micros)> {
+        let stated = self.basis.settings.latency_goal;
+        if present.goals().batch_wait > Micros(0) {
+            return self.shorter_wait(present, waits);
+        }
+
+        let each_us = self.time_of_independent_write()?;
+        let within_goal = self.cheapest(present, waits, stated);
+        let doubled = self.cheapest(present, waits, stated + stated).filter(|_| self.accepts_price);
+        let wait_of = |trial: Option<&Trial>| trial.map(|it| it.goals().batch_wait);
+        let (best, goal) = if wait_of(doubled) > wait_of(within_goal) {
+            (doubled?, stated + stated)
+        } else {
+            (within_goal?, stated)
+        };
+        let saved = present.syncs() - best.syncs();
+        if saved < MIN_SAVED_SYNCS.max(WORTHWHILE * present.syncs()) {
+            return None;
+        }
+
+        let wait = best.goals().batch_wait;
+        let within = if goal == stated { "the" } else { "twice the" };
+        let words = format!(
+            "Few writes share a sync. With --batch-wait={}ms the members would sync {} less, \
+             within {within} latency goal of {}. A write would wait up to {}, unless its client is \
+             alone. A client that writes one after the other beside the others would go from {} to \
+             {} writes a second.",
+            wait.0 / 1_000,
+            percent(saved / present.syncs()),
+            shown(stated),
+            shown(wait),
+            number(1e6 / each_us, 0),
+            number(1e6 / (each_us + wait.0 as f64), 0),
+        );
+        Some(((self.finding("batching", words, present, best), best.clone()), goal))
+    }
+
+    /// Shortens the operator's own batch wait, but only if that wait hurts the clients.
+    fn shorter_wait(&self, present: &Trial, waits: &[Trial]) -> Option<((Finding, Trial), Micros)> {
+        let (wait, stated) = (present.goals().batch_wait, self.basis.settings.latency_goal);
+        // The server raises its goal for a long wait, but the clients keep their deadlines.
+        let is_failing = self.basis.timeout_share >= FAILING_SHARE;
+        let is_raised = stated == Goals::least_latency_goal(wait);
+        let goal = if is_failing && is_raised { stated.min(Goals::LATENCY) } else { stated };
+        if present.write_p99() <= goal {
+            return None;
+        }
+
+        let best = self.cheapest(present, waits, goal).filter(|it| it.goals().batch_wait < wait)?;
+        let words = format!(
+            "Writes wait up to {} for each other, so they miss a latency goal of {}. With \
+             --batch-wait={}ms they would meet it.",
+            shown(wait),
+            shown(goal),
+            best.goals().batch_wait.0 / 1_000,
+        );
+        Some(((self.finding("batching", words, present, best), best.clone()), goal))
+    }
+}
+
+/// What each failover goal costs the cluster of `present` while it is idle.
+fn failover_curve(present: &Trial) -> Vec<FailoverPoint> {
+    let mut goals = Vec::from(FAILOVER_GOALS_MS.map(Micros::from_millis));
+    goals.extend(present.goals().failover);
+    goals.sort_unstable();
+    goals.dedup();
+
+    let point = |goal: Micros| {
+        let free = Goals { failover: Some(goal), ..Goals::default() };
+        let idle = Replay { arrivals: Vec::new(), span: goal, ..present.with_goals(free) };
+        let failover_us = idle.failover()?;
+        let trial = Trial::of(idle).ok()?;
+        Some(FailoverPoint {
+            failover_goal_us: goal,
+            heartbeat_us: trial.result.heartbeat,
+            idle_messages_per_second: trial.messages(),
+            failover_us,
+        })
+    };
+    goals.into_iter().filter_map(point).collect()
+}

@@ -1,0 +1,209 @@
+//! The results of the replays as sentences and tables.
+
+use laconic_raft::Micros;
+use laconic_timers::rough;
+use laconic_util::blocks::{Block, heading, table};
+use laconic_util::words::{number, percent, size};
+
+use super::answer::Replays;
+use super::figures::Figures;
+use super::measure::Accuracy;
+use super::what_if::WhatIf;
+
+const SECONDS_PER_DAY: f64 = 86_400.0;
+/// A smaller saving is within the error of a replay.
+const NOTABLE: f64 = 0.1;
+
+fn or_dash(length: Option<Micros>) -> String {
+    match length {
+        None => "-".to_owned(),
+        Some(Micros(0)) => "0".to_owned(),
+        Some(length) => rough(length.0 as f64),
+    }
+}
+
+fn daily(bytes_per_second: f64) -> String {
+    size((bytes_per_second * SECONDS_PER_DAY) as u64)
+}
+
+impl Figures {
+    fn row(&self, name: &str) -> Vec<String> {
+        vec![
+            name.to_owned(),
+            number(self.messages_per_second, 1),
+            number(self.syncs_per_second, 1),
+            daily(self.bytes_per_second),
+            or_dash(self.p50_us),
+            or_dash(self.p99_us),
+            or_dash(self.failover_us),
+        ]
+    }
+}
+
+impl Accuracy {
+    /// How far the replay is from the observation, and what follows from that.
+    pub(crate) fn words(&self) -> Option<String> {
+        let errors = [
+            (self.messages, "messages"),
+            (self.syncs, "syncs"),
+            (self.p50, "the median"),
+            (self.p99, "the p99"),
+        ];
+        let known = errors.into_iter().filter_map(|(error, name)| {
+            Some(format!("{:+} % in {name}", (error? * 100.0).round() as i64))
+        });
+        let known = Vec::from_iter(known);
+
+        let mut sentences = Vec::new();
+        if !known.is_empty() {
+            sentences
+                .push(format!("A replay of the unchanged cluster is off by {}.", known.join(", ")));
+        }
+        if !self.has_arrivals {
+            sentences.push("Only the rates of the requests are known, not their times.".to_owned());
+        }
+        if !self.has_true_latency {
+            let rough = if self.has_true_counts { "" } else { ", and its counts are rough" };
+            sentences.push(format!(
+                "That is too far, as on a machine without spare CPU, so it promises no \
+                 latency{rough}."
+            ));
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+}
+
+impl Replays {
+    /// What the what-if or else the advice does, in one sentence. The report has that many
+    /// `findings`.
+    pub(crate) fn gain(&self, findings: usize) -> String {
+        if let Some(WhatIf { changes, figures, .. }) = &self.what_if {
+            return format!(
+                "With {}, the cluster would send {} messages and make {} syncs a second.",
+                changes.join(", "),
+                number(figures.messages_per_second, 0),
+                number(figures.syncs_per_second, 0),
+            );
+        }
+        let Some(advised) = &self.advised else {
+            return match findings {
+                0 => "The settings suit this load, and no change is advised.".to_owned(),
+                _ => "The settings suit this load, but there is other advice.".to_owned(),
+            };
+        };
+
+        let before = &self.unchanged;
+        let medians = before.p50_us.zip(advised.p50_us).unwrap_or_default();
+        let costs = [
+            (before.messages_per_second, advised.messages_per_second, "the messages"),
+            (before.syncs_per_second, advised.syncs_per_second, "the syncs"),
+            (medians.0.0 as f64, medians.1.0 as f64, "the median time"),
+        ];
+        let savings =
+            costs.into_iter().filter(|(before, after, _)| *after < before * (1.0 - NOTABLE));
+        let savings = savings
+            .map(|(before, after, name)| format!("{} of {name}", percent(1.0 - after / before)));
+        match Vec::from_iter(savings).join(" and ") {
+            savings if savings.is_empty() => {
+                "Other settings would serve the clients better.".to_owned()
+            }
+            savings if medians.1.0 as f64 > medians.0.0 as f64 * (1.0 + NOTABLE) => {
+                let delay = rough(medians.1.since(medians.0).0 as f64);
+                format!("The advised changes would save {savings}, and add {delay} to the median.")
+            }
+            savings => format!("The advised changes would save {savings}."),
+        }
+    }
+
+    /// The replay to set beside the unchanged one, with its name.
+    pub(crate) fn after(&self) -> Option<(&'static str, &Figures)> {
+        match &self.what_if {
+            Some(what_if) => Some(("what if", &what_if.figures)),
+            None => Some(("advised", self.advised.as_ref()?)),
+        }
+    }
+}
+
+/// The cluster as observed, as replayed, and after the what-if or else after the advice.
+pub fn price(replays: &Replays) -> Vec<Block> {
+    let title = match (&replays.what_if, &replays.advised) {
+        (Some(what_if), _) => format!("What if {}?", what_if.changes.join(", ")),
+        (None, Some(_)) => "The price, before and after".to_owned(),
+        (None, None) => "The replay".to_owned(),
+    };
+    let mut rows = vec![replays.observed.row("observed"), replays.unchanged.row("replayed")];
+    rows.extend(replays.after().map(|(name, figures)| figures.row(name)));
+    let head = ["cluster", "messages/s", "log syncs/s", "sent/day", "median", "p99", "failover"];
+
+    let mut words = replays.accuracy.words().unwrap_or_default();
+    if let Some((_, after)) = replays.after().filter(|(_, it)| it.failed_share > 0.0) {
+        words +=
+            &format!(" After the change, {} of the requests fail.", percent(after.failed_share));
+    }
+    let mut blocks = vec![heading(&title), table(&head, 1, rows)];
+    blocks.extend((!words.is_empty()).then_some(Block::Paragraph(words)));
+    if let Some(what_if) = &replays.what_if {
+        let spots = what_if.blind_spots.iter().map(|spot| (*spot).to_owned());
+        blocks.extend([heading("What the replay cannot predict"), Block::List(spots.collect())]);
+    }
+    blocks
+}
+
+/// The bytes on each link, before and after.
+pub fn links(replays: &Replays) -> Vec<Block> {
+    let columns =
+        Vec::from_iter([("replayed", &replays.unchanged)].into_iter().chain(replays.after()));
+    let mut pairs = Vec::new();
+    for link in columns.iter().flat_map(|(_, figures)| &figures.links) {
+        // Followers send each other nothing while they have a leader.
+        if link.bytes_per_second > 0.0 && !pairs.contains(&(&link.from, &link.to)) {
+            pairs.push((&link.from, &link.to));
+        }
+    }
+    if pairs.is_empty() {
+        return Vec::new();
+    }
+
+    let row = |(from, to): (&String, &String)| {
+        let cells = columns.iter().map(|(_, figures)| {
+            let link = figures.links.iter().find(|link| link.from == *from && link.to == *to);
+            link.map_or("-".to_owned(), |link| daily(link.bytes_per_second))
+        });
+        [from.clone(), to.clone()].into_iter().chain(cells).collect()
+    };
+    let head = Vec::from_iter(["from", "to"].into_iter().chain(columns.iter().map(|it| it.0)));
+    vec![heading("Bytes a day by link"), table(&head, 2, pairs.into_iter().map(row).collect())]
+}
+
+/// The curves as tables.
+pub fn curves(replays: &Replays) -> Vec<Block> {
+    let mut blocks = Vec::new();
+    if !replays.batch_wait_curve.is_empty() {
+        let rows = replays.batch_wait_curve.iter().map(|point| {
+            let Figures { messages_per_second, syncs_per_second, p50_us, p99_us, .. } =
+                point.figures;
+            let rates = [messages_per_second, syncs_per_second].map(|rate| number(rate, 1));
+            [
+                [or_dash(Some(point.batch_wait_us))].as_slice(),
+                &rates,
+                &[p50_us, p99_us].map(or_dash),
+            ]
+            .concat()
+        });
+        let head = ["batch wait", "messages/s", "log syncs/s", "median", "p99"];
+        blocks.extend([heading("Replays with each batch wait"), table(&head, 0, rows.collect())]);
+    }
+
+    if !replays.failover_curve.is_empty() {
+        let rows = replays.failover_curve.iter().map(|point| {
+            let times = [point.failover_goal_us, point.heartbeat_us, point.failover_us];
+            let mut row = Vec::from(times.map(|length| or_dash(Some(length))));
+            row.push(number(point.idle_messages_per_second, 1));
+            row
+        });
+        let head = ["failover goal", "heartbeat interval", "failover", "idle messages/s"];
+        blocks
+            .extend([heading("Replays with each failover goal"), table(&head, 0, rows.collect())]);
+    }
+    blocks
+}

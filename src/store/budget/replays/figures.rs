@@ -1,0 +1,73 @@
+//! What a cluster does, observed or replayed.
+
+use laconic_history::counts::{Histogram, Observation, part};
+use laconic_raft::Micros;
+use serde::Serialize;
+
+use crate::totals::Totals;
+
+/// The traffic from one member to another.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct LinkBytes {
+    /// The sender's name.
+    pub from: String,
+    /// The receiver's name.
+    pub to: String,
+    /// The bytes of the messages, without the headers of TCP and TLS.
+    pub bytes_per_second: f64,
+}
+
+/// What a cluster spends, and how fast it is.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Figures {
+    /// The messages between the members.
+    pub messages_per_second: f64,
+    /// The syncs of their logs.
+    pub syncs_per_second: f64,
+    /// The bytes of the messages.
+    pub bytes_per_second: f64,
+    /// The same for each link. Only a replay has them.
+    pub links: Vec<LinkBytes>,
+    /// The median time of the writes and the confirmed reads; `None` if there are none, or if no
+    /// latency can be promised.
+    pub p50_us: Option<Micros>,
+    /// Their 99th percentile.
+    pub p99_us: Option<Micros>,
+    /// The share of the requests that fail.
+    pub failed_share: f64,
+    /// The longest time until a silent leader is replaced; `None` if it was not replayed, or if no
+    /// other leader is elected.
+    pub failover_us: Option<Micros>,
+}
+
+/// The time that `share` of the `sorted` times do not exceed.
+pub fn quantile(sorted: &[Micros], share: f64) -> Option<Micros> {
+    let place = (sorted.len() as f64 * share).ceil() as usize;
+    sorted.get(place.saturating_sub(1)).copied()
+}
+
+impl Figures {
+    /// What the members in `all` have counted. `totals` has their sums.
+    pub(super) fn observed(all: &[Observation], totals: &Totals) -> Figures {
+        let mut latencies = Histogram::default();
+        all.iter().for_each(|one| latencies.merge(&one.latencies.clone().into()));
+
+        // The other requests need no other member, so they are taken to be the fastest ones.
+        let tally = &totals.tally;
+        let replayed = part(tally.commits.saturating_add(tally.reads), latencies.count()).min(1.0);
+        let quantile = |share: f64| {
+            latencies.quantile(1.0 - replayed * (1.0 - share)).filter(|_| replayed > 0.0)
+        };
+
+        let rate = |count: u64| count as f64 / totals.seconds;
+        Figures {
+            messages_per_second: rate(totals.sent.iter().map(|row| row.messages).sum()),
+            syncs_per_second: rate(totals.spent.log_syncs),
+            bytes_per_second: rate(totals.sent.iter().map(|row| row.bytes).sum()),
+            p50_us: quantile(0.5),
+            p99_us: quantile(0.99),
+            failed_share: part(tally.failed, tally.requests),
+            ..Figures::default()
+        }
+    }
+}

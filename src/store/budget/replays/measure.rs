@@ -1,0 +1,120 @@
+//! Compares a replay with the observation, which decides what the other replays may promise.
+
+use laconic_history::counts::part;
+use laconic_raft::Micros;
+use laconic_store_sim::{Replay, Replayed};
+use serde::Serialize;
+
+use super::figures::{Figures, LinkBytes, quantile};
+use super::observed::Observed;
+
+/// A replay is true if its counts are within this share of the observed ones.
+const COUNT_ERROR: f64 = 0.2;
+/// The edges of a period can add or hide this many messages or syncs.
+const EDGE_COUNT: f64 = 12.0;
+/// Its median must be within this factor or this time, and so must its p99.
+const MEDIAN_ERROR: (f64, Micros) = (1.25, Micros::from_millis(1));
+const P99_ERROR: (f64, Micros) = (2.0, Micros::from_millis(5));
+
+/// How far the replay of the unchanged cluster is from the observation. Each error is the replayed
+/// figure divided by the observed one, less 1. It is `None` if nothing was observed.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Accuracy {
+    /// The error of the messages.
+    pub messages: Option<f64>,
+    /// The error of the syncs.
+    pub syncs: Option<f64>,
+    /// The error of the median.
+    pub p50: Option<f64>,
+    /// The error of the 99th percentile.
+    pub p99: Option<f64>,
+    /// Whether the errors of the messages and the syncs are small.
+    pub has_true_counts: bool,
+    /// Whether all errors are small. Otherwise no replay states a latency.
+    pub has_true_latency: bool,
+    /// Whether the times of the requests are known. A history has only their rates.
+    pub has_arrivals: bool,
+}
+
+/// Turns replays into figures.
+#[derive(Clone, Copy, Debug)]
+pub struct Measure {
+    /// What each request takes besides its time in the replay.
+    pub handling: Micros,
+    pub promises_latency: bool,
+}
+
+fn error(observed: f64, replayed: f64) -> Option<f64> {
+    (observed > 0.0).then(|| replayed / observed - 1.0)
+}
+
+/// Whether two times differ by at most this factor or this time.
+fn is_near(times: Option<(Micros, Micros)>, (factor, slack): (f64, Micros)) -> bool {
+    times.is_none_or(|(one, other)| {
+        let (short, long) = (one.min(other), one.max(other));
+        long <= short + slack || long.0 as f64 <= short.0 as f64 * factor
+    })
+}
+
+impl Measure {
+    /// Compares a cluster with the replay of it, which decides what other replays may promise.
+    pub fn compare(observed: &Observed, replayed: &Replayed) -> (Measure, Accuracy) {
+        let measure = Measure { handling: observed.handling, promises_latency: true };
+        let (real, ours) = (&observed.figures, measure.figures(&observed.replay, replayed));
+
+        let counts = [
+            (real.messages_per_second, ours.messages_per_second),
+            (real.syncs_per_second, ours.syncs_per_second),
+        ];
+        let edge = EDGE_COUNT / observed.totals.seconds;
+        let has_true_counts =
+            counts.iter().all(|(real, ours)| (real - ours).abs() <= edge.max(COUNT_ERROR * real));
+
+        let (medians, tails) = (real.p50_us.zip(ours.p50_us), real.p99_us.zip(ours.p99_us));
+        let has_true_latency =
+            has_true_counts && is_near(medians, MEDIAN_ERROR) && is_near(tails, P99_ERROR);
+
+        let of_times = |(real, ours): (Micros, Micros)| error(real.0 as f64, ours.0 as f64);
+        let [messages, syncs] = counts.map(|(real, ours)| error(real, ours));
+        let accuracy = Accuracy {
+            messages,
+            syncs,
+            p50: medians.and_then(of_times),
+            p99: tails.and_then(of_times),
+            has_true_counts,
+            has_true_latency,
+            has_arrivals: observed.has_arrivals,
+        };
+        (Measure { promises_latency: has_true_latency, ..measure }, accuracy)
+    }
+
+    /// The time that `share` of the requests with these `sorted` times take, if it is promised.
+    pub fn latency(self, sorted: &[Micros], share: f64) -> Option<Micros> {
+        quantile(sorted, share).filter(|_| self.promises_latency).map(|time| time + self.handling)
+    }
+
+    /// The figures of `replayed`, which is the result of `replay`, without the failover.
+    pub fn figures(self, replay: &Replay, replayed: &Replayed) -> Figures {
+        let rate = |count: u64| count as f64 / replayed.length.as_seconds();
+        let link = |(&(from, to), bytes): (&(usize, usize), &u64)| LinkBytes {
+            from: replay.machines[from].name.clone(),
+            to: replay.machines[to].name.clone(),
+            bytes_per_second: rate(*bytes),
+        };
+        Figures {
+            messages_per_second: rate(replayed.messages),
+            syncs_per_second: rate(replayed.syncs),
+            bytes_per_second: rate(replayed.bytes.values().sum()),
+            links: replayed.bytes.iter().map(link).collect(),
+            p50_us: self.latency(&replayed.latencies, 0.5),
+            p99_us: self.latency(&replayed.latencies, 0.99),
+            failed_share: part(replayed.failed, replayed.latencies.len() as u64),
+            failover_us: None,
+        }
+    }
+
+    /// The same with the failover, which needs replays of its own.
+    pub fn with_failover(self, replay: &Replay, replayed: &Replayed) -> Figures {
+        Figures { failover_us: replay.failover(), ..self.figures(replay, replayed) }
+    }
+}

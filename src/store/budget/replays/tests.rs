@@ -1,0 +1,228 @@
+//! Replays of made-up observations. `benches/serve/what_if.py` compares replays with real clusters.
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_history::counts::table::Row;
+use laconic_history::counts::{Observation, Peer, Sent, Tally};
+use laconic_history::{Evidence, Period};
+use laconic_mvcc::control::Goals;
+use laconic_mvcc::measure::Purpose;
+use laconic_raft::Micros;
+
+use super::observed::Observed;
+use super::{Figures, Question, ReplayError, Replays};
+use crate::{Report, advised_profile};
+
+const LENGTH: Micros = Micros::from_seconds(3);
+const WRITES: u64 = 150;
+
+const fn ms(millis: u64) -> Micros {
+    Micros::from_millis(millis)
+}
+
+/// Three members with syncs of 2 ms, of which m0 leads. A link's round trip in milliseconds is the
+/// larger one of its members' `distances`. The member `busy` gets 50 independent writes a second.
+fn cluster(distances: [u64; 3], busy: usize) -> Vec<Observation> {
+    let peer = |rank: u8| {
+        (rank, Peer { id: 0xa0 + u64::from(rank), name: format!("m{rank}"), ..Peer::default() })
+    };
+    let member = |rank: u8| {
+        let mut one = Observation {
+            rank,
+            until: LENGTH,
+            members: (0..3).map(peer).collect(),
+            is_leader: rank == 0,
+            goals: Goals { failover: Some(Goals::FAILOVER), ..Goals::default() },
+            timeout: ms(2_400),
+            heartbeat: ms(1_700),
+            ..Observation::default()
+        };
+        one.sync_times.add(ms(2));
+        for other in (0..3).filter(|other| *other != rank) {
+            let trip = distances[usize::from(rank)].max(distances[usize::from(other)]);
+            let probes = one.round_trips.entry(other).or_default();
+            (0..10).for_each(|_| probes.add(ms(trip)));
+        }
+        one
+    };
+    let mut all = Vec::from_iter((0..3).map(member));
+
+    let mut random = RandomStream::new(1, "arrivals", 0);
+    let tally =
+        Tally { requests: WRITES, commits: WRITES, busy_us: WRITES * 4_000, ..Tally::default() };
+    let row = Row { serial: 0, tally };
+    all[busy].arrivals = (0..WRITES).map(|_| (Micros(random.below(LENGTH.0)), Some(100))).collect();
+    all[busy].total = tally;
+    all[busy].operations.insert("put".to_owned(), row);
+    all[busy].prefixes.insert("/nodes/".to_owned(), row);
+    all[0].spent.commits = WRITES;
+    all[0].spent.overlaps = WRITES / 5;
+    all
+}
+
+fn sent(purpose: Purpose, messages: u64) -> Sent {
+    Sent { purpose, kind: "append".into(), cause: String::new(), messages, bytes: 0 }
+}
+
+/// Gives the members the counts and latencies of their own replay, so that a report trusts that.
+fn with_true_counts(mut all: Vec<Observation>) -> Vec<Observation> {
+    let replayed = Observed::of(&all, Goals::LATENCY).unwrap().replay.run().unwrap();
+    let in_period = |count: u64| count * LENGTH.0 / replayed.length.0;
+    all[0].sent.push(sent(Purpose::Write, in_period(replayed.messages)));
+    all[0].spent.log_syncs = in_period(replayed.syncs);
+    all[0].spent.syncs = in_period(replayed.syncs);
+
+    let step = replayed.latencies.len().div_ceil(WRITES as usize).max(1);
+    for took in replayed.latencies.iter().step_by(step) {
+        *all[0].latencies.entry(took.0.next_multiple_of(256)).or_default() += 1;
+    }
+    all
+}
+
+fn asked(all: &[Observation], question: &Question) -> Result<Report, ReplayError> {
+    let mut evidence = Evidence::default();
+    evidence.add_observations(all);
+    let mut report = Report::new(all, &evidence, Period::ALWAYS);
+    report.replay(all, &evidence, question).map(|()| report)
+}
+
+fn report(all: &[Observation]) -> Report {
+    asked(all, &Question::default()).unwrap()
+}
+
+fn names(report: &Report) -> Vec<&str> {
+    report.findings.iter().map(|finding| finding.name).collect()
+}
+
+fn what_if(all: &[Observation], changes: &str) -> Result<Figures, String> {
+    let changes = changes.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>()?;
+    let replay =
+        super::what_if::changed(&Observed::of(all, Goals::LATENCY).unwrap().replay, &changes)?;
+    let measure = super::measure::Measure { handling: Micros(0), promises_latency: true };
+    Ok(measure.figures(&replay, &replay.run()?))
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_batch_wait_stays_within_the_latency_goal_unless_its_price_is_accepted() {
+    let all = with_true_counts(cluster([1, 1, 1], 0));
+    let strict = report(&all);
+    let Replays { advised, batch_wait_curve, .. } = strict.replays.clone().unwrap();
+    assert_eq!((names(&strict), strict.advised_goals().batch_wait), (vec!["batching"], ms(30)));
+    assert!(advised.unwrap().p99_us.unwrap() <= Goals::LATENCY);
+    assert!(
+        batch_wait_curve
+            .is_sorted_by(|a, b| a.figures.syncs_per_second > b.figures.syncs_per_second)
+    );
+    assert!(advised_profile(&strict).contains("latency_goal_ms = 100\n"));
+
+    let loose = asked(&all, &Question { accepts_price: true, ..Question::default() }).unwrap();
+    assert_eq!(loose.advised_goals().batch_wait, ms(50));
+    assert!(advised_profile(&loose).contains("latency_goal_ms = 200 # was 100 ms"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_clients_that_are_already_too_slow_get_no_batch_wait() {
+    assert_eq!(names(&report(&with_true_counts(cluster([96, 96, 96], 0)))), [""; 0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_replay_that_is_far_from_the_observation_promises_no_latency() {
+    let mut all = with_true_counts(cluster([1, 1, 1], 0));
+    all[0].latencies = [(150_000, WRITES)].into();
+
+    let report = report(&all);
+    let Replays { accuracy, unchanged, .. } = report.replays.clone().unwrap();
+    assert!(accuracy.has_true_counts && !accuracy.has_true_latency);
+    assert_eq!((unchanged.p50_us, names(&report)), (None, vec![]));
+    assert!(accuracy.words().unwrap().contains("promises no latency"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_only_a_leader_that_is_far_from_its_clients_is_moved() {
+    let far = report(&with_true_counts(cluster([80, 2, 2], 1)));
+    assert!(far.findings[0].words.contains("`etcdctl move-leader a1` to m0"), "{:?}", far.findings);
+    assert!(!names(&report(&with_true_counts(cluster([40, 40, 40], 0)))).contains(&"far_leader"));
+}
+
+#[test]
+fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
+    let mut all = cluster([80, 80, 80], 0);
+    for one in &mut all {
+        one.goals = Goals { failover: None, heartbeat: Some(ms(10)), ..Goals::default() };
+        (one.timeout, one.heartbeat, one.profile_failover) = (ms(50), ms(10), Some(ms(2_000)));
+        one.sent.push(sent(Purpose::Election, 500));
+        one.arrivals.clear();
+        one.total = Tally::default();
+    }
+
+    let report = report(&all);
+    assert!(report.findings[0].words.contains("keeps holding elections"), "{:?}", report.findings);
+    assert_eq!(report.advised_goals(), Goals { failover: Some(ms(2_000)), ..Goals::default() });
+    assert!(report.replays.unwrap().advised.unwrap().failover_us.unwrap() <= ms(2_000));
+}
+
+#[test]
+fn watchers_at_followers_cost_a_notice_for_each_write_under_their_prefix() {
+    let messages = |prefix: &str| {
+        let mut all = cluster([1, 1, 1], 0);
+        let tally = Tally { events: 3, ..Tally::default() };
+        let empty = Row { serial: 0, tally: Tally::default() };
+        all[0].prefixes.entry(prefix.to_owned()).or_insert(empty);
+        for follower in &mut all[1..] {
+            follower.total = tally;
+            follower.prefixes.insert(prefix.to_owned(), Row { serial: 0, tally });
+        }
+        what_if(&all, "load=1").unwrap().messages_per_second
+    };
+    assert!(messages("/nodes/") > messages("/other/") + 60.0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_each_change_moves_the_figure_that_it_should() {
+    let all = cluster([10, 10, 10], 0);
+    let changed = |changes| what_if(&all, changes).unwrap();
+    let median_ms = |changes| changed(changes).p50_us.unwrap().0 / 1_000;
+    let before = changed("load=1");
+
+    assert!((1.7..2.1).contains(&(changed("load=2x").syncs_per_second / before.syncs_per_second)));
+    // Over short links, only a quorum stores each write at once.
+    let [three, five] = ["round-trip=1ms", "round-trip=1ms members=5"].map(changed);
+    assert!((1.4..1.6).contains(&(five.syncs_per_second / three.syncs_per_second)));
+    assert_eq!(changed("members=1").messages_per_second, 0.0);
+    assert_eq!([median_ms("round-trip=40ms"), median_ms("m0.round_trip=40ms")], [42, 42]);
+    // A quorum does without one distant follower.
+    assert_eq!(median_ms("m2.round-trip=80ms"), median_ms("load=1"));
+    assert!(median_ms("sync=20ms") >= 29);
+}
+
+#[test]
+fn a_change_that_cannot_be_built_is_refused() {
+    let all = cluster([1, 1, 1], 0);
+    for (changes, cause) in [
+        ("members=0", "from 1 to 9"),
+        ("sync=25", "with its unit"),
+        ("m7.sync=25ms", "the voters are m0, m1, m2"),
+        ("m1.load=2", "the keys are"),
+        ("heartbeat-interval=2s", "at most 65 %"),
+    ] {
+        assert!(what_if(&all, changes).unwrap_err().contains(cause), "{changes}");
+    }
+}
+
+#[test]
+fn an_observation_of_an_earlier_version_is_replayed_from_its_sums() {
+    let mut all = cluster([1, 1, 1], 0);
+    for one in &mut all {
+        (one.sync_times, one.round_trips) = Default::default();
+        (one.spent.log_syncs, one.spent.log_sync_us) = (10, 50_000);
+        one.arrivals.clear();
+    }
+    all[0].members.values_mut().skip(1).for_each(|peer| peer.round_trip = Some(ms(35)));
+
+    let median = what_if(&all, "load=1").unwrap().p50_us.unwrap();
+    assert!((ms(35)..ms(37)).contains(&median), "{median}");
+}

@@ -1,0 +1,235 @@
+//! Replays the observed requests on a cluster that does not exist yet.
+
+use std::str::FromStr;
+
+use laconic_mvcc::control::Goals;
+use laconic_raft::Micros;
+use laconic_store_sim::{Machine, Replay, Times};
+use serde::Serialize;
+
+use super::figures::Figures;
+use super::measure::Measure;
+use super::observed::{Observed, with_goals};
+
+const KEYS: &str = "members, load, leader, sync, round-trip, MEMBER.sync, MEMBER.round-trip, \
+                    batch-wait, failover-goal, election-timeout and heartbeat-interval";
+const MAX_MEMBERS: usize = 9;
+const LONGEST_DELAY: Micros = Micros::from_seconds(1);
+
+/// One difference between the observed cluster and that of a what-if, such as `m3.sync=25ms`.
+#[derive(Clone, Debug)]
+pub struct Change {
+    text: String,
+    edit: Edit,
+}
+
+#[derive(Clone, Debug)]
+enum Edit {
+    Members(usize),
+    /// The factor on the rate of requests.
+    Load(f64),
+    Leader(String),
+    /// The median time at the named member, or else at all of them.
+    Sync(Option<String>, Micros),
+    RoundTrip(Option<String>, Micros),
+    BatchWait(Micros),
+    FailoverGoal(Micros),
+    ElectionTimeout(Micros),
+    HeartbeatInterval(Micros),
+}
+
+/// The time in `value`, which must be from `least` to `most`.
+fn time_in(value: &str, least: Micros, most: Micros) -> Result<Micros, String> {
+    let time = humantime::parse_duration(value).ok().and_then(|it| it.as_micros().try_into().ok());
+    time.map(Micros).filter(|time| (least..=most).contains(time)).ok_or_else(|| {
+        let [least, most] = [least, most].map(|it| it.0 / 1_000);
+        format!("must be a time with its unit, from {least}ms to {most}ms")
+    })
+}
+
+impl FromStr for Change {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Change, String> {
+        let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE, such as members=5")?;
+        let (member, key) = key.rsplit_once('.').map_or((None, key), |it| (Some(it.0), it.1));
+        let member = member.map(str::to_owned);
+        let delay = || time_in(value, Micros(0), LONGEST_DELAY);
+        let timer = |least_ms| time_in(value, Micros::from_millis(least_ms), Goals::MAX_FAILOVER);
+
+        let edit = match (key.replace('_', "-").as_str(), &member) {
+            ("sync", _) => Edit::Sync(member, delay()?),
+            ("round-trip", _) => Edit::RoundTrip(member, delay()?),
+            ("members", None) => {
+                let count = value.parse().ok().filter(|count| (1..=MAX_MEMBERS).contains(count));
+                Edit::Members(count.ok_or(format!("must be from 1 to {MAX_MEMBERS}"))?)
+            }
+            ("load", None) => {
+                let factor = value.trim_end_matches('x').parse().ok();
+                let factor = factor.filter(|factor| (0.1..=100.0).contains(factor));
+                Edit::Load(factor.ok_or("must be a factor from 0.1 to 100")?)
+            }
+            ("leader", None) => Edit::Leader(value.to_owned()),
+            ("batch-wait", None) => Edit::BatchWait(delay()?),
+            ("failover-goal", None) => Edit::FailoverGoal(timer(200)?),
+            ("election-timeout", None) => Edit::ElectionTimeout(timer(50)?),
+            ("heartbeat-interval", None) => Edit::HeartbeatInterval(timer(5)?),
+            _ => return Err(format!("the keys are {KEYS}")),
+        };
+        Ok(Change { text: text.to_owned(), edit })
+    }
+}
+
+/// The place of the member with this `name`.
+fn place_of(replay: &Replay, name: &str) -> Result<usize, String> {
+    replay.machines.iter().position(|machine| machine.name == name).ok_or_else(|| {
+        let names = Vec::from_iter(replay.machines.iter().map(|machine| machine.name.as_str()));
+        format!("the voters are {}", names.join(", "))
+    })
+}
+
+/// Removes the last follower. Its clients go to the machine before it.
+fn remove_member(replay: &mut Replay) {
+    let last = replay.machines.len() - 1;
+    let gone = if replay.leader == last { last - 1 } else { last };
+    let moved = |place: usize| if place >= gone { place.saturating_sub(1) } else { place };
+
+    replay.machines.remove(gone);
+    replay.leader = moved(replay.leader);
+    replay.arrivals.iter_mut().for_each(|arrival| arrival.member = moved(arrival.member));
+    let links = std::mem::take(&mut replay.round_trips).into_iter();
+    let kept = links.filter(|((one, other), _)| *one != gone && *other != gone);
+    replay.round_trips = kept.map(|((one, other), it)| ((moved(one), moved(other)), it)).collect();
+}
+
+/// The middle one of `all`, by their medians.
+fn typical<'a>(all: impl Iterator<Item = &'a Times>) -> Option<Times> {
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|times| times.median());
+    all.get(all.len() / 2).copied().cloned()
+}
+
+/// Adds members with a typical disk and typical links, or removes followers.
+fn resize(replay: &mut Replay, count: usize) {
+    while replay.machines.len() > count {
+        remove_member(replay);
+    }
+
+    let syncs = typical(replay.machines.iter().map(|it| &it.syncs)).expect("a voter remains");
+    let trips = typical(replay.round_trips.values()).unwrap_or(Times::exactly(Micros(200)));
+    for (number, place) in (1..).zip(replay.machines.len()..count) {
+        replay.machines.push(Machine { name: format!("new{number}"), syncs: syncs.clone() });
+        replay.round_trips.extend((0..place).map(|other| ((other, place), trips.clone())));
+    }
+}
+
+impl Edit {
+    fn apply(&self, replay: &mut Replay) -> Result<(), String> {
+        let place =
+            |name: &Option<String>| name.as_deref().map(|it| place_of(replay, it)).transpose();
+        let mut goals = replay.settings.goals;
+        let mut timeout = replay.settings.tuning.election_timeout_min();
+
+        match self {
+            Edit::Members(count) => resize(replay, *count),
+            Edit::Leader(name) => replay.leader = place_of(replay, name)?,
+            Edit::Load(factor) => {
+                let faster = |time: Micros| Micros((time.0 as f64 / factor) as u64);
+                replay.span = faster(replay.span).max(Micros(1));
+                replay.arrivals.iter_mut().for_each(|arrival| arrival.at = faster(arrival.at));
+            }
+            Edit::Sync(name, median) => {
+                let only = place(name)?;
+                for (place, machine) in replay.machines.iter_mut().enumerate() {
+                    if only.is_none_or(|only| only == place) {
+                        machine.syncs = machine.syncs.with_median(*median);
+                    }
+                }
+            }
+            Edit::RoundTrip(name, median) => {
+                let only = place(name)?;
+                for ((one, other), trips) in &mut replay.round_trips {
+                    if only.is_none_or(|only| only == *one || only == *other) {
+                        *trips = trips.with_median(*median);
+                    }
+                }
+            }
+            Edit::BatchWait(wait) => goals.batch_wait = *wait,
+            Edit::FailoverGoal(goal) => (goals.failover, goals.heartbeat) = (Some(*goal), None),
+            Edit::ElectionTimeout(pinned) => (goals.failover, timeout) = (None, *pinned),
+            Edit::HeartbeatInterval(pinned) => goals.heartbeat = Some(*pinned),
+        }
+        *replay = with_goals(replay, goals, timeout);
+        Ok(())
+    }
+
+    /// What a replay with this edit cannot know.
+    const fn blind_spot(&self) -> Option<&'static str> {
+        match self {
+            Edit::Members(_) => Some(
+                "A new member has the typical disk and links of the present ones, and no clients.",
+            ),
+            Edit::Load(_) => Some("The bandwidth of links and disks has no limit."),
+            Edit::RoundTrip(..) => Some("The times lack the way from a client to its member."),
+            _ => None,
+        }
+    }
+}
+
+/// The cluster of `replay` after `changes`, in their order.
+pub fn changed(replay: &Replay, changes: &[Change]) -> Result<Replay, String> {
+    let mut replay = replay.clone();
+    for change in changes {
+        change.edit.apply(&mut replay).map_err(|cause| format!("{}: {cause}", change.text))?;
+    }
+
+    match changes.last() {
+        Some(last) if !replay.settings.has_room_for_heartbeats() => Err(format!(
+            "{}: the heartbeat interval must be at most 65 % of the election timeout, or 43 % of \
+             the failover goal",
+            last.text
+        )),
+        _ => Ok(replay),
+    }
+}
+
+/// What a cluster that does not exist yet would do.
+#[derive(Clone, Debug, Serialize)]
+pub struct WhatIf {
+    /// How it differs from the observed one.
+    pub changes: Vec<String>,
+    /// Its replay.
+    pub figures: Figures,
+    /// What that replay cannot predict.
+    pub blind_spots: Vec<&'static str>,
+}
+
+impl WhatIf {
+    /// Runs `replay`, which is the `observed` cluster after `changes`.
+    pub(super) fn of(
+        replay: &Replay,
+        changes: &[Change],
+        observed: &Observed,
+        measure: Measure,
+    ) -> Result<WhatIf, String> {
+        let mut blind_spots = vec![
+            "A replay has no CPU that could be saturated.",
+            "Its clients keep their pace, while those that wait for each answer would follow the \
+             latency.",
+        ];
+        if !observed.has_all_links {
+            blind_spots.push("Some links were not measured, and are estimated from the leader's.");
+        }
+        for spot in changes.iter().filter_map(|change| change.edit.blind_spot()) {
+            if !blind_spots.contains(&spot) {
+                blind_spots.push(spot);
+            }
+        }
+
+        Ok(WhatIf {
+            changes: changes.iter().map(|change| change.text.clone()).collect(),
+            figures: measure.with_failover(replay, &replay.run()?),
+            blind_spots,
+        })
+    }
+}

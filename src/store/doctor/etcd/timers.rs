@@ -1,0 +1,212 @@
+//! Hands etcd's measurements to the model that chooses its timers, and quotes that model's advice.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_history::{Etcd, Evidence, Lifetime, Period, TimerFlags, Work};
+use laconic_raft::Micros;
+use laconic_timers::{Conditions, Origin, Stalls, TimerAdvice, Timers, Verdict};
+
+use crate::context::Context;
+use crate::kind::Kind;
+use crate::suspect::Suspect;
+
+/// The first and the last bound of etcd's histograms of syncs and commits.
+const FIRST_BOUND_US: u64 = 1_000;
+const LAST_BOUND_US: u64 = 8_192_000;
+/// Shorter syncs are no stalls under any usual timeout.
+const MIN_STALL_US: u64 = 16_000;
+/// etcd smooths its round trips, and the first one includes a handshake. That has faded after this
+/// many samples, which take two and a half minutes.
+const SETTLED_SAMPLES: u64 = 10;
+/// The troubles that a longer timeout may relieve.
+const OF_TIMERS: [Kind; 8] = [
+    Kind::Unknown,
+    Kind::NoLeader,
+    Kind::DistantMember,
+    Kind::StalledDisk,
+    Kind::SlowLeaderDisk,
+    Kind::SlowFollowerDisk,
+    Kind::SlowDisk,
+    Kind::PausedProcess,
+];
+
+/// The long ones among the `jobs` that the member `name` has done in this `length` of time. The
+/// leader is one of that many `members`.
+fn stalls(
+    name: &str,
+    (jobs, counts_above): (&Work, &BTreeMap<u64, u64>),
+    length: Micros,
+    members: usize,
+) -> Vec<Stalls> {
+    let least_us = |(above, count): (&u64, &u64)| above.saturating_mul(*count);
+    let least_us = counts_above.iter().map(least_us).fold(0, u64::saturating_add);
+    let surplus_us = jobs.time_us.saturating_sub(least_us);
+
+    // A bucket is as wide as its lower bound. The first one is missing, and the last has no end.
+    let width_us = |above: u64| if above < LAST_BOUND_US { above } else { surplus_us };
+    let in_first =
+        jobs.count.saturating_sub(counts_above.values().copied().fold(0, u64::saturating_add));
+    let rooms = counts_above.iter().map(|(above, count)| width_us(*above).saturating_mul(*count));
+    let room_us = rooms.fold(in_first.saturating_mul(FIRST_BOUND_US), u64::saturating_add);
+
+    let of_bucket = |(&above, &count): (&u64, &u64)| {
+        // The sum of all jobs shows how far those of one bucket are above its lower bound: by at
+        // most the whole surplus, and by at least what the other buckets have no room for.
+        let own_room_us = width_us(above).saturating_mul(count);
+        let most_us = surplus_us.min(own_room_us);
+        let least_us = surplus_us.saturating_sub(room_us - own_room_us).min(most_us);
+        let mean_us = least_us.midpoint(most_us) / count.max(1);
+        // The longest one is taken to be half as far again.
+        let width = (mean_us.saturating_mul(3) / 2).min(most_us).min(width_us(above));
+        Stalls {
+            member: name.to_owned(),
+            count,
+            above: Micros(above),
+            up_to: Micros(above.saturating_add(width)),
+            per_day: Stalls::daily(count, length) / members as f64,
+        }
+    };
+    counts_above.range(MIN_STALL_US..).map(of_bucket).collect()
+}
+
+/// The longest round trip that the doctor's own reads show. A read takes the leader one round trip
+/// to a majority, and a follower one more to the leader.
+fn round_trip_of_reads(evidence: &Evidence, sampled: Period) -> Option<u64> {
+    let fastest_reads = evidence.members.iter().filter_map(|member| {
+        let slices = member.during(sampled).iter();
+        slices.filter_map(|slice| slice.latencies.keys().next().copied()).min()
+    });
+    let times = BTreeSet::from_iter(fastest_reads);
+    let (at_leader, slowest) = (*times.first()?, *times.last()?);
+    Some(at_leader.max(slowest - at_leader))
+}
+
+fn round_trip(evidence: &Evidence, etcd: &Etcd) -> Option<Micros> {
+    let of_reads = etcd.sampled.and_then(|sampled| round_trip_of_reads(evidence, sampled));
+    let min_samples = if of_reads.is_some() { SETTLED_SAMPLES } else { 1 };
+
+    let links = etcd.lifetimes.values().flat_map(|life| life.round_trips.values());
+    let of_metrics = links.filter(|it| it.count >= min_samples).map(Work::mean_us).max();
+    of_metrics.max(of_reads).filter(|trip| *trip > 0).map(Micros)
+}
+
+/// The timers of the member with the shortest timeout, because that one starts the elections.
+fn present_timers(etcd: &Etcd, stated: TimerFlags) -> (Timers, Origin) {
+    let timers_of = |read: Option<TimerFlags>| {
+        let flags = read.unwrap_or_default();
+        let timeout = stated.timeout.or(flags.timeout);
+        let origin = match (timeout, read) {
+            (Some(_), _) => Origin::Known,
+            (None, Some(_)) => Origin::NotOnCommandLine,
+            (None, None) => Origin::Assumed,
+        };
+
+        // A timer that is not known is the default, or the nearest value that etcd would accept.
+        let heartbeat = stated.heartbeat.or(flags.heartbeat);
+        let shortest = Micros(heartbeat.unwrap_or_default().0 * Timers::MIN_TICKS);
+        let timeout = timeout.unwrap_or(Timers::DEFAULT.timeout.max(shortest));
+        let usual = Timers::DEFAULT.heartbeat.min(Micros(timeout.0 / Timers::MIN_TICKS));
+        let fitting = heartbeat.filter(|_| shortest <= timeout);
+        (Timers { heartbeat: fitting.unwrap_or(usual), timeout }, origin)
+    };
+
+    let read = etcd.lifetimes.values().filter_map(|life| life.flags);
+    let all = read.map(|flags| timers_of(Some(flags)));
+    all.min_by_key(|(timers, _)| timers.timeout).unwrap_or_else(|| timers_of(None))
+}
+
+/// The timers that suit the etcd of `evidence`, if that has metrics. The user may have `stated` the
+/// present timers.
+pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvice> {
+    let etcd = evidence.etcd.as_ref()?;
+    let lives = || etcd.lifetimes.values().filter(|life| life.length > Micros(0));
+    let period = lives().map(|life| life.length).min()?;
+
+    let peers = evidence.authority().into_iter().flat_map(|it| it.state.members.values());
+    let listed = peers.filter(|peer| !peer.is_learner).count();
+    // A saved page lists no members, but has a round trip to each of the others.
+    let probed = lives().map(|life| life.round_trips.len() + 1).min().filter(|_| !evidence.is_live);
+
+    // A member also counts the elections after restarts of the others, and its own failed attempts.
+    let changes = lives().map(|life| life.leader_changes).min()?;
+    let transfers = lives().map(|life| life.transfers).fold(0, u64::saturating_add);
+    let has_pre_vote = |life: &Lifetime| {
+        life.flags.and_then(|flags| flags.has_pre_vote).unwrap_or(life.has_pre_vote_by_default)
+    };
+
+    let (mut long_syncs, mut long_commits) = (Vec::new(), Vec::new());
+    for (rank, life) in etcd.lifetimes.iter().filter(|(_, life)| life.length > Micros(0)) {
+        let long = |jobs| stalls(&evidence.name_of(*rank), jobs, life.length, lives().count());
+        long_syncs.extend(long((&life.syncs, &life.syncs_above)));
+        long_commits.extend(long((&life.commits, &life.commits_above)));
+    }
+
+    let (timers, origin) = present_timers(etcd, stated);
+    TimerAdvice::of(Conditions {
+        voters: listed.max(probed.unwrap_or(0)) as u64,
+        period,
+        round_trip: round_trip(evidence, etcd),
+        sync: lives().map(usual_sync).max()?,
+        stalls: long_syncs,
+        long_commits,
+        elections: changes.saturating_sub(transfers),
+        late_heartbeats: lives().map(|life| life.late_heartbeats).max(),
+        has_pre_vote: lives().all(has_pre_vote),
+        timers,
+        origin,
+    })
+}
+
+/// The middle of the bucket with the median sync. A few stalls would distort the mean.
+fn usual_sync(life: &Lifetime) -> Micros {
+    let mut slower = 0_u64;
+    for (above, count) in life.syncs_above.iter().rev() {
+        slower = slower.saturating_add(*count);
+        if slower > life.syncs.count / 2 {
+            return Micros((above.saturating_mul(3) / 2).min(life.syncs.mean_us()));
+        }
+    }
+    Micros(life.syncs.mean_us().min(FIRST_BOUND_US))
+}
+
+/// Whether the metrics show that the member `rank` is far from the others, while those are near
+/// each other. The doctor's own reads take only the leader's links, so they cannot show that.
+pub fn is_remote(context: &Context, etcd: &Etcd, rank: u8, round_trip_us: u64) -> bool {
+    let Some((_, peer)) = context.peers().find(|(other, _)| *other == rank) else { return false };
+    let others = etcd.lifetimes.iter().filter(|(other, _)| **other != rank);
+    let links = others.flat_map(|(_, life)| &life.round_trips);
+    let (to_it, among_others): (Vec<_>, Vec<_>) = links.partition(|(id, _)| **id == peer.id);
+
+    let shortest = |links: Vec<(_, &Work)>| links.iter().map(|(_, it)| it.mean_us()).min();
+    match (shortest(to_it), shortest(among_others)) {
+        (Some(far), Some(near)) => far.saturating_sub(near) >= round_trip_us / 2,
+        _ => false,
+    }
+}
+
+/// Adds the advice on timers to the `suspects` that it bears on.
+pub fn quote(context: &Context, suspects: &mut [Suspect]) {
+    let Some(advice) = timer_advice(context.evidence, TimerFlags::default()) else { return };
+    let more = format!("`laconic budget{}` gives the reasons.", context.endpoints_flag());
+    let step = format!("{} {more}", advice.action());
+
+    for suspect in suspects.iter_mut().filter(|suspect| OF_TIMERS.contains(&suspect.kind)) {
+        // Whoever sees a distance wonders about the timers, also if they are good.
+        if advice.verdict != Verdict::Keep || suspect.kind == Kind::DistantMember {
+            suspect.advice.then(step.as_str());
+        }
+    }
+}
+
+#[test]
+fn the_sum_of_a_histogram_narrows_its_buckets() {
+    let longest_ms = |fast: u64, above_ms: u64, each_ms: u64| {
+        let jobs = Work { count: fast + 10, time_us: fast * 500 + each_ms * 10_000, longest_us: 0 };
+        let counts_above = BTreeMap::from([(above_ms * 1_000, 10)]);
+        stalls("m1", (&jobs, &counts_above), Micros::from_seconds(60), 3)[0].up_to.0 / 1_000
+    };
+    assert_eq!(longest_ms(100, 2_048, 2_200), 2_276);
+    assert_eq!(longest_ms(100, 8_192, 20_000), 25_904);
+    // Among very many fast syncs, the sum says nothing.
+    assert_eq!(longest_ms(10_000_000, 2_048, 2_200), 3_584);
+}

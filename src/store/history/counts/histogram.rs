@@ -1,0 +1,86 @@
+//! How often each duration has occurred.
+
+use std::collections::BTreeMap;
+
+use laconic_raft::Micros;
+use serde::{Deserialize, Serialize};
+
+/// `time`, rounded up by at most an eighth.
+pub fn bucket(time: u64) -> u64 {
+    time.next_multiple_of(1 << time.max(8).ilog2().saturating_sub(3))
+}
+
+/// The number of durations in each bucket, by the bucket's upper end in microseconds. A bucket is
+/// at most an eighth as wide as that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Histogram(BTreeMap<u64, u64>);
+
+impl From<BTreeMap<u64, u64>> for Histogram {
+    fn from(buckets: BTreeMap<u64, u64>) -> Histogram {
+        Histogram(buckets)
+    }
+}
+
+impl Histogram {
+    /// Counts one duration.
+    pub fn add(&mut self, took: Micros) {
+        *self.0.entry(bucket(took.0)).or_default() += 1;
+    }
+
+    /// Adds the durations of `other`.
+    pub fn merge(&mut self, other: &Histogram) {
+        for (end, count) in &other.0 {
+            let own = self.0.entry(*end).or_default();
+            *own = own.saturating_add(*count);
+        }
+    }
+
+    /// Removes what this histogram had counted `before`.
+    pub fn subtract(&mut self, before: &Histogram) {
+        self.0.retain(|end, count| {
+            *count = count.saturating_sub(before.0.get(end).copied().unwrap_or(0));
+            *count > 0
+        });
+    }
+
+    /// How many durations it has counted.
+    pub fn count(&self) -> u64 {
+        self.0.values().copied().fold(0, u64::saturating_add)
+    }
+
+    /// Whether it has counted nothing.
+    pub fn is_empty(&self) -> bool {
+        self.count() == 0
+    }
+
+    /// The middle of the bucket that has the duration at this `share` of all, from 0 to 1.
+    pub fn quantile(&self, share: f64) -> Option<Micros> {
+        let wanted = (self.count() as f64 * share).max(1.0);
+
+        let mut seen = 0.0;
+        for (end, count) in &self.0 {
+            seen += *count as f64;
+            if seen >= wanted {
+                let width = 1 << (end.saturating_sub(1).max(8).ilog2() - 3);
+                return Some(Micros(end - width / 2));
+            }
+        }
+        None
+    }
+}
+
+#[test]
+fn a_quantile_is_within_a_sixteenth_and_ignores_what_came_before() {
+    let mut times = Histogram::default();
+    times.add(Micros::from_seconds(9));
+    let before = times.clone();
+    (1..=100).for_each(|millis| times.add(Micros::from_millis(millis)));
+    times.subtract(&before);
+
+    for (share, exact_us) in [(0.0, 1_000), (0.5, 50_000), (1.0, 100_000)] {
+        let found = times.quantile(share).unwrap();
+        assert!(found.0.abs_diff(exact_us) <= exact_us / 16, "{found} at {share}");
+    }
+    assert_eq!(Histogram::default().quantile(0.5), None);
+}

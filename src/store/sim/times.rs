@@ -1,0 +1,51 @@
+//! The measured times of a disk or a link, from which a replay draws.
+
+use std::sync::Arc;
+
+use laconic_campaign::random_stream::RandomStream;
+use laconic_history::counts::Histogram;
+use laconic_raft::Micros;
+
+/// This many quantiles keep a delay that comes once in a thousand times.
+const QUANTILES: u32 = 1_000;
+
+/// Times that are equally likely, in ascending order. There is at least one.
+#[derive(Clone, Debug)]
+pub struct Times(Arc<[Micros]>);
+
+impl Times {
+    /// A time that does not vary.
+    pub fn exactly(time: Micros) -> Times {
+        Times([time].into())
+    }
+
+    /// The times in `histogram`; `None` if it is empty.
+    pub fn of(histogram: &Histogram) -> Option<Times> {
+        let shares = (0..QUANTILES).map(|place| (f64::from(place) + 0.5) / f64::from(QUANTILES));
+        shares.map(|share| histogram.quantile(share)).collect::<Option<_>>().map(Times)
+    }
+
+    /// The usual time.
+    pub fn median(&self) -> Micros {
+        self.0[self.0.len() / 2]
+    }
+
+    /// These times with another `median`. A longer one adds to each time, because the old causes of
+    /// rare delays remain. A shorter one shrinks all times alike.
+    #[must_use]
+    pub fn with_median(&self, median: Micros) -> Times {
+        let old = self.median();
+        let moved = |time: &Micros| {
+            if median >= old {
+                *time + median.since(old)
+            } else {
+                Micros((time.0 as f64 * median.0 as f64 / old.0 as f64) as u64)
+            }
+        };
+        Times(self.0.iter().map(moved).collect())
+    }
+
+    pub(crate) fn draw(&self, random: &mut RandomStream) -> Micros {
+        *random.pick(&self.0).expect("there is at least one time")
+    }
+}
