@@ -1,0 +1,188 @@
+"""Follows the advice on timers with real members of etcd 3.7, in drawn conditions.
+
+docs/internals/tuning-served.md describes the method. The status is 1 if a condition misses a bound.
+"""
+
+import json
+import multiprocessing
+import random
+import signal
+import statistics
+import sys
+import time
+from dataclasses import dataclass
+from typing import Any
+
+from disks import frozen_at, lab_in_memory, mount_disk_on_disk
+from members import LACONIC, Lab, Member, found, isolate, leader_first, move_leader, run, stop
+from network import Network, links
+from steady import steady_load
+
+STALLS = 10
+"""How often the leader's disk stalls with each pair of timers."""
+CALM_SECONDS = 3
+DEATHS = 10
+DEFAULT_TIMEOUT_MS = 1_000
+STALL_RANGES = (
+    (0, 0),
+    (0, 0),
+    (0.3, 0.7),
+    (1.4, 2),
+    (1.4, 2),
+    (2, 3),
+    (2, 3),
+    (3, 5),
+    (3, 5),
+    (12, 14),
+)
+"""Each condition draws the seconds of its stalls from one of these."""
+
+
+@dataclass
+class Condition:
+    round_trip_ms: int
+    jitter_share: float
+    """That share of each delay varies by half in both directions."""
+    stall_seconds: float
+    stalled_call: str
+    """`sync` or `write`. Only the first shows in etcd's histogram of syncs."""
+
+
+def conditions(seed: int) -> list[Condition]:
+    draw = random.Random(seed)
+    return [
+        Condition(
+            round_trip_ms=draw.choice([2, 10, 40, 80, 150, 300]),
+            jitter_share=draw.choice([0, 0.5, 1]),
+            stall_seconds=round(draw.uniform(*lengths), 1),
+            stalled_call="write" if place % 3 == 1 else "sync",
+        )
+        for place, lengths in enumerate(STALL_RANGES)
+    ]
+
+
+class Trial:
+    """A cluster in one condition."""
+
+    def __init__(self, lab: Lab, condition: Condition) -> None:
+        self.condition, self.network = condition, Network(lab, "etcd")
+        self.members = self.network.members
+        self.below = {member: mount_disk_on_disk(member) for member in self.members}
+
+        round_trip = condition.round_trip_ms / 1_000
+        self.network.delay = round_trip / 2 * condition.jitter_share
+        self.network.spread(round_trip * (1 - condition.jitter_share))
+        found(self.members)
+
+    def restart(self, timeout_ms: int) -> None:
+        stop(*self.members)
+        for member in self.members:
+            member.start(
+                f"--heartbeat-interval={timeout_ms // 10}", f"--election-timeout={timeout_ms}"
+            )
+        for member in self.members:
+            member.wait_until_ready()
+
+    def leader_and_term(self) -> tuple[Member, int]:
+        leader = leader_first(self.members)[0]
+        return leader, leader.client.call("Status").raftTerm
+
+    def needless_elections(self) -> int:
+        """How many of the leader's stalls, and of the calm times between them, end its term."""
+        elections, is_of_write = 0, self.condition.stalled_call == "write"
+        with steady_load(self.members, puts=5):
+            for _ in range(STALLS):
+                # Followers draw their timeouts once in a term. Without new terms, one lucky draw
+                # would hide all further stalls.
+                successor = random.choice(leader_first(self.members)[1:])
+                move_leader(self.members, successor)
+                time.sleep(1)
+
+                leader, term = self.leader_and_term()
+                if self.condition.stall_seconds:
+                    with frozen_at(leader.folder if is_of_write else self.below[leader]):
+                        time.sleep(self.condition.stall_seconds)
+                time.sleep(CALM_SECONDS)
+                elections += self.leader_and_term()[1] > term
+        return elections
+
+    def advice(self) -> Any:
+        words = "budget", f"--endpoints={self.members[0].url}", "--for=4s", "--format=json"
+        output = run(LACONIC, *words, status=None)
+        return json.loads(output.splitlines()[0])[0]["timers"]
+
+    def failover_seconds(self) -> float:
+        """Cuts the idle leader off, until another one has committed its first entry."""
+        time.sleep(random.uniform(1, 2))
+        leader, *others = leader_first(self.members)
+        committed = leader.client.call("Status").raftIndex
+
+        self.network.cut, cut_at = links(leader, *others), time.monotonic()
+        while all(other.client.call("Status").raftIndex <= committed for other in others):
+            assert time.monotonic() < cut_at + 120, "no leader is elected"
+            time.sleep(0.03)
+        took = time.monotonic() - cut_at
+
+        self.network.cut = set()
+        # TCP has backed off for about as long as the cut has lasted.
+        time.sleep(took + 1)
+        leader.wait_until_ready()
+        return took
+
+
+def measure(condition: Condition) -> tuple[str, bool]:
+    """The row of the table, and whether it is within the bounds."""
+    isolate()
+    # A pool ends its workers with this signal, and they must thaw their disks first.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with lab_in_memory() as lab:
+        trial = Trial(lab, condition)
+        before = trial.needless_elections()
+        advice = trial.advice()
+        timeout_ms = advice["advised"]["election_timeout_us"] // 1_000
+
+        after = with_half = None
+        if timeout_ms > DEFAULT_TIMEOUT_MS:
+            # If half the timeout does not suffice, the advised one is less than twice too long.
+            if timeout_ms // 2 > DEFAULT_TIMEOUT_MS:
+                trial.restart(timeout_ms // 2)
+                with_half = trial.needless_elections()
+            trial.restart(timeout_ms)
+            after = trial.needless_elections()
+        failover = statistics.mean(trial.failover_seconds() for _ in range(DEATHS))
+
+    predicted = advice["advised"]["failover_us"] / 1e6
+    helps = advice["verdict"] != "no_timeout_helps"
+    ends_elections = not helps or 10 * (before if after is None else after) <= before
+    is_short = after is None or 10 * (before if with_half is None else with_half) > before
+    is_right = ends_elections and is_short and abs(predicted / failover - 1) <= 0.25
+
+    stall = (
+        f"{condition.stall_seconds} s, {condition.stalled_call}"
+        if condition.stall_seconds
+        else "none"
+    )
+    counts = ["-" if count is None else count for count in (before, after, with_half)]
+    cells = [condition.round_trip_ms, f"{condition.jitter_share * 50:.0f} %", stall]
+    cells += [timeout_ms if helps else "none helps", *counts, f"{predicted:.2f}", f"{failover:.2f}"]
+    return "| " + " | ".join(map(str, cells)) + " |", is_right
+
+
+def main(seed: str = "1") -> int:
+    print(
+        "| round trip, ms | jitter | stalls | advised timeout, ms | elections: default | advised "
+        "| half of that | failover, s: predicted | real |"
+    )
+    print("| --- " * 9 + "|")
+
+    # The members mostly sleep, so all conditions run at once, each in its own namespaces.
+    drawn, are_right = conditions(int(seed)), True
+    with multiprocessing.get_context("spawn").Pool(len(drawn), maxtasksperchild=1) as pool:
+        for row, is_right in pool.imap(measure, drawn):
+            print(row + ("" if is_right else " misses a bound"), flush=True)
+            are_right &= is_right
+    return 0 if are_right else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
