@@ -117,11 +117,12 @@ slow() {
     # The filter matches anywhere in a name, so no other ignored test may have "slow_" in its name.
     {
         optimised_tests "${slow_unit_tests[@]}" -- --ignored slow_
-        optimised_tests "${slow_suites[@]}" -- --ignored slow_ --skip budget::measured::
+        optimised_tests "${slow_suites[@]}" -- --ignored slow_ --skip budget::measured:: \
+            --skip budget::conditions::
     } | tee "$runs/slow.log"
 
     local marked passed
-    marked=$(git grep -hF '#[ignore = "slow"]' -- '*.rs' ':!*/budget/measured.rs' | wc -l)
+    marked=$(git grep -hF '#[ignore = "slow"]' -- '*.rs' ':!*/budget/'{measured,conditions}.rs | wc -l)
     # The harness of wrong_replicas marks its slow test by name, and has no such attribute.
     passed=$(grep '^test .*slow_.* ok$' "$runs/slow.log" | grep -cv slow_early_ok)
     [ "$passed" = "$marked" ] || fail "$passed of $marked slow tests ran: list their executables above"

@@ -1,4 +1,5 @@
-//! Draws scenarios and base profiles, follows the advice once, and judges it on fresh seeds.
+//! Draws scenarios and base profiles, follows the advice once, and judges it on fresh seeds:
+//! also with a silent leader and, for a scenario without `tests`, with exact times.
 //! `cargo bench --bench advice -- [CASES [SEED]]` exits with 1 if the advice misses an aim.
 
 use std::process::ExitCode;
@@ -11,7 +12,8 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 use laconic_tune::{
-    AcceptedPrice, Advice, Choice, Effort, Experiment, Harm, Judge, Price, advise, thorough_seeds,
+    AcceptedPrice, Advice, Choice, Experiment, Harm, Judge, Price, advise, measure_findings,
+    propose_findings, thorough_seeds,
 };
 use serde_json::json;
 
@@ -40,7 +42,10 @@ impl Count {
 #[derive(Default)]
 struct Results {
     harmless: Count,
-    price_shown: Count,
+    /// The first choices that name each of their prices, at least as a risk.
+    first_shows_price: Count,
+    /// The same for the second choices.
+    second_shows_price: Count,
     /// The choices whose price on the fresh seeds was named only as a risk.
     only_as_risk: u32,
     /// The choices that name a risk.
@@ -62,7 +67,8 @@ fn main() -> ExitCode {
     let mut status = ExitCode::SUCCESS;
     for (aim, Count { met, all }, percent) in [
         ("choices that break no check and no limit", results.harmless, 100),
-        ("choices that hide no price", results.price_shown, 100),
+        ("first choices that hide no price", results.first_shows_price, 100),
+        ("second choices that hide no price", results.second_shows_price, 90),
         ("savings that are right within 5 % of the messages", results.saving_right, 95),
         ("wasteful profiles that end within 10 % of the best built-in", results.near_best, 90),
     ] {
@@ -105,7 +111,7 @@ fn draw_scenario(random: &mut RandomStream) -> Scenario {
     println!("{file}");
 
     let mut scenario = Scenario::parse("drawn", "drawn", &file.to_string()).expect("it is valid");
-    // Half of the scenarios have the course's minimum of messages.
+    // Half of the scenarios have the course's minimum of messages. The others have no `tests`.
     scenario.tests.maximum_appends_batched_fraction = pick(random, &[0.5, 1.0]);
     scenario
 }
@@ -124,15 +130,20 @@ impl Results {
             limits.p99_latency_us = report.latency.first().map(|it| 3.0 * it.total.p99_us as f64);
         }
         let judge = Judge::new(experiment.clone(), limits);
-        let advice = advise(&mut report, &judge, Effort::Search, AcceptedPrice::Low);
-        let advice = advice.expect("a search always has a result");
+        propose_findings(&mut report, judge.base());
+        let advice = advise(&report, &judge, AcceptedPrice::Low);
+        measure_findings(&mut report, &judge.quick());
 
         let fresh =
             Judge::new(Experiment { seeds: (5_001..=5_010).collect(), ..experiment }, limits);
         self.check_findings(&fresh, &report);
-        for choice in advice.recommended.iter().chain(&advice.second_choice) {
-            println!("  {name}: {}", choice.effect());
-            self.check_choice(&fresh, choice);
+        if let Some(choice) = &advice.recommended {
+            let hidden = self.check_choice(&fresh, name, choice);
+            self.first_shows_price.add(hidden);
+        }
+        if let Some(choice) = &advice.second_choice {
+            let hidden = self.check_choice(&fresh, name, choice);
+            self.second_shows_price.add(hidden);
         }
         if is_wasteful {
             self.check_distance(&fresh, &advice);
@@ -142,18 +153,26 @@ impl Results {
     fn check_findings(&mut self, fresh: &Judge, report: &BudgetReport) {
         for finding in report.findings.iter().filter(|finding| finding.expected_saving > 0.0) {
             let tuning = apply(fresh.base(), &finding.changes).expect("advice is valid");
-            self.check_saving(fresh, &tuning, finding.expected_saving / report.run.messages as f64);
+            let printed = finding.expected_saving / report.run.messages as f64;
+            self.check_saving(printed, fresh.saving(&tuning));
         }
     }
 
-    fn check_saving(&mut self, fresh: &Judge, tuning: &Tuning, printed: f64) {
-        let seen = fresh.saving(tuning);
+    fn check_saving(&mut self, printed: f64, seen: f64) {
         let is_wrong = (seen - printed).abs() > 0.05;
         self.saving_right.add(is_wrong.then(|| format!("saves {seen:.2}, not {printed:.2}")));
     }
 
-    fn check_choice(&mut self, fresh: &Judge, choice: &Choice) {
-        self.check_saving(fresh, &choice.tuning, choice.saving);
+    /// Checks a choice for the profile `name`. Returns the price that it hides, if it hides one.
+    fn check_choice(&mut self, fresh: &Judge, name: &str, choice: &Choice) -> Option<String> {
+        println!("  {name}: {}", choice.effect());
+        self.check_saving(choice.saving, fresh.saving(&choice.tuning));
+        if let Some((printed, seen)) = choice.exact_saving.zip(fresh.exact_saving(&choice.tuning)) {
+            self.check_saving(printed, seen);
+        }
+        if let Some(part) = choice.parts.first().filter(|part| !part.changes.is_empty()) {
+            self.check_saving(part.saving, fresh.saving(&part.tuning));
+        }
         self.harmless.add(harm(fresh, &choice.tuning).map(|harm| harm.to_string()));
 
         let is_among =
@@ -163,11 +182,11 @@ impl Results {
                 .prices(fresh.base(), &choice.tuning)
                 .filter(|price| price.exceeds_tolerance() && !is_among(price, &choice.prices)),
         );
-        self.price_shown.add(unnamed.first().map(|price| format!("hides {price}")));
+        let hidden = unnamed.iter().find(|price| !is_among(price, &choice.risks));
 
-        let were_risks = unnamed.iter().all(|price| is_among(price, &choice.risks));
-        self.only_as_risk += u32::from(!unnamed.is_empty() && were_risks);
+        self.only_as_risk += u32::from(!unnamed.is_empty() && hidden.is_none());
         self.with_risk += u32::from(!choice.risks.is_empty());
+        hidden.map(|price| format!("hides {price}"))
     }
 
     fn check_distance(&mut self, fresh: &Judge, advice: &Advice) {

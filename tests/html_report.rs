@@ -67,7 +67,7 @@ impl Runs {
 
     /// The output of `laconic budget` for the runs, in a format.
     fn told(&self, format: &str) -> String {
-        let mut arguments = vec!["budget", "--full", "--format", format];
+        let mut arguments = vec!["budget", "--full", "--seeds", "0", "--format", format];
         arguments.extend(self.paths.iter().map(|path| path.to_str().unwrap()));
         laconic(&arguments).1
     }
@@ -100,8 +100,9 @@ fn the_page_carries_what_json_carries_and_is_small() {
     let runs = Runs::of(&["simple-2", "crash-4"]);
     assert_eq!(embedded(&runs.told("html")), runs.reports());
     let alone = Runs { paths: runs.paths[..1].to_vec(), ..runs };
-    let page = alone.told("html");
-    assert_eq!(embedded(&page), alone.reports());
+    assert_eq!(embedded(&alone.told("html")), alone.reports());
+    let run = alone.paths[0].to_str().unwrap();
+    let page = laconic(&["budget", run, "--seeds", "1", "--format", "html"]).1;
     assert!(page.len() < MAX_BYTES, "{} bytes", page.len());
 }
 
@@ -114,8 +115,10 @@ fn a_difference_is_a_page_of_both_runs() {
     assert_eq!((status, embedded(&page)), (Some(0), runs.reports()));
     let (_, rest) = page.split_once("id=\"difference\">").unwrap();
     let (difference, _) = rest.split_once("</script>").unwrap();
-    let [difference, wanted]: [Value; 2] =
+    let [difference, mut wanted]: [Value; 2] =
         [difference, &told("json").1].map(|text| serde_json::from_str(text).unwrap());
+    // The page has the settings as a table.
+    assert_eq!(wanted.as_object_mut().unwrap().remove("settings"), Some(json!([])));
     assert_eq!(difference, wanted);
     let file = runs.folder.path().join("diff.html");
     let output = file.to_str().unwrap();

@@ -205,7 +205,7 @@ fn a_run_that_was_kept_is_shown_as_it_was() {
     assert_eq!(shown["report"], told[0]);
 
     // The reruns of `laconic budget` change only the findings.
-    let measured = laconic(&["budget", &run, "--format", "json"]).output().unwrap();
+    let measured = laconic(&["budget", &run, "--format", "json", "--seeds", "1"]).output().unwrap();
     let measured: Value = serde_json::from_slice(&measured.stdout).unwrap();
     for (key, value) in shown["report"].as_object().unwrap() {
         assert!(key == "findings" || *value == measured[0][key], "{key}");

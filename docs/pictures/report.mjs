@@ -12,7 +12,7 @@ const browser = await chromium.launch({
   executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
   args: ['--no-sandbox', '--disable-gpu', '--disable-background-networking'],
 });
-const page = await browser.newPage({ viewport: { width: 1240, height: 890 }, colorScheme: 'light' });
+const page = await browser.newPage({ viewport: { width: 1366, height: 768 }, colorScheme: 'light' });
 await page.goto(pathToFileURL(path.resolve(file)).href + address);
 await page.waitForTimeout(1500);
 if (section) {

@@ -6,6 +6,7 @@ mod runs;
 #[cfg(feature = "serve")]
 mod served;
 mod show;
+mod throughput;
 
 use std::path::{Path, PathBuf};
 
@@ -21,8 +22,9 @@ use show::{chart_of, show, status};
 
 pub use arguments::BudgetArguments;
 pub(super) use arguments::{DiffFormat, DifferenceForm};
-pub(super) use experiments::{Plan, SEEDS};
+pub(super) use experiments::{Plan, Results};
 pub(super) use runs::{analyse, experiment_of};
+pub(super) use throughput::Throughput;
 
 /// Analyses the runs.
 pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {

@@ -1,15 +1,18 @@
 //! `--set KEY=VALUE`: other values for settings and for keys of a scenario, without a file.
 
-use laconic_budget::{turn, written};
+use laconic_basis::tuning_file::in_unit_of;
+use laconic_budget::{Adjusted, adjust, written};
 use laconic_raft::Tuning;
-use laconic_sim::scenario::{Scenario, Warning};
+use laconic_records::KnobChange;
+use laconic_sim::scenario::{ExtendedScenario, Warning};
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file::{printable, shell_word};
-use laconic_util::words::value;
+use laconic_util::words::{knob_value, value};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::failure::Failure;
+use super::output::complain;
 
 /// The key of `run.json` that has the overrides of a run.
 pub const OVERRIDES: &str = "set";
@@ -45,15 +48,25 @@ impl Overrides {
         self.settings.is_empty() && self.scenario.is_empty()
     }
 
-    /// `tuning` with the new settings.
-    pub fn tuning(&self, tuning: &Tuning) -> Result<Tuning, Failure> {
-        let settings = self.settings.iter().map(|(name, value)| (name.as_str(), value));
-        turn(tuning, settings).map_err(|rule| Failure::input(format!("--set: {rule}")))
+    /// The `tuning` of the profile `name` with the new settings. Says which other timers it moves.
+    pub fn tuning(&self, name: &str, tuning: &Tuning) -> Result<Tuning, Failure> {
+        let adjusted = adjust(tuning, &self.settings);
+        let Adjusted { tuning, moved } =
+            adjusted.map_err(|rule| Failure::input(format!("--set: {rule}")))?;
+
+        let in_words = |KnobChange { name, before, after }: &KnobChange| {
+            format!("{name} {} → {}", knob_value(name, before), knob_value(name, after))
+        };
+        if !moved.is_empty() {
+            let moved = Vec::from_iter(moved.iter().map(in_words)).join(", ");
+            complain(format!("--set also moved dependent timers of {name}: {moved}"));
+        }
+        Ok(tuning)
     }
 
     /// Loads the scenario `name` with the new keys. A dot leads into an object.
-    pub fn load_scenario(&self, name: &str) -> Result<(Scenario, Vec<Warning>), Failure> {
-        let (scenario, mut warnings) = Scenario::load_noting(name).map_err(Failure::input)?;
+    pub fn load_scenario(&self, name: &str) -> Result<(ExtendedScenario, Vec<Warning>), Failure> {
+        let (scenario, mut warnings) = ExtendedScenario::load(name).map_err(Failure::input)?;
         if self.scenario.is_empty() {
             return Ok((scenario, warnings));
         }
@@ -65,19 +78,20 @@ impl Overrides {
                 let object = place.as_object_mut().ok_or_else(|| unknown(key, &scenario))?;
                 place = object.entry(part).or_insert(json!({}));
             }
-            *place = value.clone();
+            *place = in_unit_of_key(key, value);
         }
 
         // Without this, the error would be about a key that the user has never written.
         let is_cap_set = self.scenario.iter().any(|(key, _)| key == "max_packets");
-        if !is_cap_set && file["requests"].as_u64() > Some(scenario.max_packets) {
+        let max_packets = scenario.scenario.max_packets;
+        if !is_cap_set && file["requests"].as_u64() > Some(max_packets) {
             return Err(Failure::input(format!(
-                "--set: requests: the run would stop after {} messages; also set max_packets",
-                scenario.max_packets
+                "--set: requests: the run would stop after {max_packets} messages; also set \
+                 max_packets"
             )));
         }
 
-        let parsed = Scenario::parse_noting(&scenario.name, "--set", &file.to_string());
+        let parsed = ExtendedScenario::parse(&scenario.scenario.name, "--set", &file.to_string());
         let (changed, more) = parsed.map_err(Failure::input)?;
         // Only the file's unknown keys are not reported again for the changed scenario.
         warnings.retain(|warning| matches!(warning, Warning::UnknownKey { .. }));
@@ -101,18 +115,46 @@ impl Overrides {
     }
 }
 
-fn unknown(key: &str, scenario: &Scenario) -> Failure {
-    let keys = |object: &Value| {
-        Vec::from_iter(object.as_object().into_iter().flat_map(|it| it.keys().cloned()))
+/// The `value` for the scenario's `key`. A time such as `40ms` becomes a number in the key's unit.
+fn in_unit_of_key(key: &str, value: &Value) -> Value {
+    let unit_us = match key {
+        "lifetime" | "start_wait" | "end_wait" => 1e6,
+        _ if key.ends_with("_ms") => 1e3,
+        _ => return value.clone(),
     };
-    let file = scenario.to_json();
+    let us = value.as_str().and_then(|text| in_unit_of("us", text));
+    us.map_or(value.clone(), |us| json!(us as f64 / unit_us))
+}
+
+fn unknown(key: &str, scenario: &ExtendedScenario) -> Failure {
+    let file = scenario.scenario.to_json();
     let mut known = [keys(&json!(Tuning::default())), keys(&file)].concat();
     known.extend(keys(&file["network"]).iter().map(|inner| format!("network.{inner}")));
+    known.extend(["clients", "network.links"].map(str::to_owned));
 
-    let mut hint = did_you_mean(key, known.iter().map(String::as_str));
+    let mut hint = hint_for(key, &known);
     if hint.is_empty() {
         hint =
             "; the delay is network.one_way_ms, the loss drops, and the size replicas".to_owned();
     }
     Failure::input(format!("--set: no setting or scenario key is called {key}{hint}"))
+}
+
+/// The keys of a JSON object.
+pub fn keys(object: &Value) -> Vec<String> {
+    object.as_object().into_iter().flat_map(|object| object.keys().cloned()).collect()
+}
+
+/// Which of the `known` names a user may mean by `key`, as the end of a sentence. The name
+/// `heartbeat` alone stands for the timer.
+pub fn hint_for(key: &str, known: &[String]) -> String {
+    let stem = format!("{}_", key.replace('-', "_"));
+    let is_timer = |name: &&str| name.starts_with(&stem) && name.ends_with("_us");
+    let names = || known.iter().map(String::as_str);
+    let timers = Vec::from_iter(names().filter(is_timer));
+    if timers.is_empty() || timers.contains(&format!("{stem}us").as_str()) {
+        did_you_mean(key, names())
+    } else {
+        format!(", did you mean {}?", timers.join(" or "))
+    }
 }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use laconic_instruments::recorder::{Postmortem, ReadBox, examine, read_box};
 use laconic_raft::Member;
+use laconic_records::ClientRequest;
 use laconic_records::archive::{RecordFileError, RunFiles, read_records};
 use serde::Serialize;
 
@@ -18,6 +19,7 @@ use super::endpoints::Endpoints;
 use super::failure::{ExitStatus, Failure};
 use super::names::names_in;
 use super::output::{complain, print};
+use super::saved_run::SavedRun;
 use from_records::{Recovered, collect};
 
 /// Explain the last failure of a simulated run or a served cluster
@@ -98,7 +100,33 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
         postmortem.failure.kind = "none";
     }
     print(&text_of(&postmortem, &names, arguments.json))?;
+    if !arguments.json {
+        print(&unreceived_requests(folder, &postmortem))?;
+    }
     Ok(if evidence.complete { ExitStatus::Good } else { ExitStatus::BadInput })
+}
+
+/// A sentence about the requests that were on their way at the failure, and were never answered.
+/// No replica has a record of them, so only the clients of a saved run know them.
+fn unreceived_requests(folder: &Path, postmortem: &Postmortem) -> String {
+    /// A request that is older than this has had the time to arrive.
+    const TRANSIT_US: u64 = 100_000;
+
+    let failed_at_us = postmortem.failure.at_us;
+    let shortly_before = failed_at_us.saturating_sub(TRANSIT_US)..=failed_at_us;
+    let is_held = |id: String| postmortem.requests.iter().any(|held| held.request == id);
+    let is_lost = |request: &&ClientRequest| {
+        request.answer.is_none()
+            && shortly_before.contains(&request.invoked_at_us)
+            && !is_held(format!("{:016x}", request.request))
+    };
+
+    let requests = SavedRun::open(folder).ok().and_then(|run| run.requests().ok());
+    match requests.iter().flatten().filter(is_lost).count() {
+        0 => String::new(),
+        1 => "1 request was still on its way, and never got an answer.\n".to_owned(),
+        lost => format!("{lost} requests were still on their way, and never got an answer.\n"),
+    }
 }
 
 fn text_of(postmortem: &Postmortem, names: &BTreeMap<u8, String>, json: bool) -> String {

@@ -3,22 +3,21 @@
 mod arguments;
 mod campaign;
 mod engines;
+mod printed;
 mod programs;
 mod size;
 
 use std::hash::{BuildHasher, RandomState};
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use laconic_budget::{self as budget, BudgetReport};
 use laconic_sim::folder::{self, Scratch};
-use laconic_sim::report::RunReport;
-use laconic_sim::scenario::COURSE;
-use laconic_util::blocks::{Block, heading};
-use laconic_util::terminal;
+use laconic_sim::scenario::{COURSE, ExtendedScenario};
 use laconic_util::text_file::shell_word;
 
+use super::budget::Results;
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_files, claim, complain, open, print, print_styled, write};
+use super::output::{check_files, claim, complain, open, print, write};
 use super::overrides::Overrides;
 use super::trace::{DrawingOptions, draw_run};
 use arguments::Job;
@@ -117,26 +116,6 @@ fn run_one(
     print_result(arguments, engine, job, done)
 }
 
-/// The end of a run's output. Without measured `advice`, it only names the findings.
-fn summary(report: &BudgetReport, advice: Vec<Block>) -> Vec<Block> {
-    if report.program.is_some() || !advice.is_empty() {
-        return [budget::summary(report), advice].concat();
-    }
-
-    let mut blocks = budget::summary(&BudgetReport { findings: Vec::new(), ..report.clone() });
-    let found = report.findings.iter().filter(|finding| !finding.changes.is_empty());
-    let titles = Vec::from_iter(found.map(|finding| format!("{}.", finding.title)));
-    if !titles.is_empty() {
-        let words = "`laconic budget` and `--report` measure which changes help, and their price.";
-        blocks.extend([
-            heading("Possible savings"),
-            Block::List(titles),
-            Block::Paragraph(words.to_owned()),
-        ]);
-    }
-    blocks
-}
-
 /// Reports a single run.
 fn print_result(
     arguments: &SimArguments,
@@ -144,10 +123,10 @@ fn print_result(
     job: &Job,
     mut done: Done,
 ) -> Result<ExitStatus, Failure> {
-    let mut advice = Vec::new();
+    let mut results = Results::default();
     if let (Some(path), Some(report)) = (&arguments.report, &mut done.budget) {
         let (page, measured) = engine.page(job, &done.outcome, report)?;
-        advice = measured;
+        results = measured;
         write(path, &page)?;
         if arguments.open {
             open(path);
@@ -156,9 +135,10 @@ fn print_result(
     if arguments.json {
         print(&done.json_line())?;
     } else {
-        print(&RunReport(&done.outcome).to_string())?;
-        if let Some(report) = &done.budget {
-            print_styled(&terminal::text(&summary(report, advice)))?;
+        if arguments.full || !std::io::stdout().is_terminal() {
+            printed::print_whole(&done, &results)?;
+        } else {
+            printed::print_short(&done, &results)?;
         }
         print(&written(arguments))?;
     }
@@ -206,14 +186,16 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
     let drawn = RandomState::new().hash_one("seed") >> 32;
     let overrides = Overrides::new(&arguments.set);
     for name in names {
-        let (scenario, warnings) = overrides.load_scenario(name)?;
+        let (ExtendedScenario { scenario, extensions }, warnings) =
+            overrides.load_scenario(name)?;
         if let Some(warning) = warnings.first().filter(|_| arguments.strict) {
             return Err(Failure::input(warning));
         }
         for warning in &warnings {
             complain(format!("{warning} ({})", warning.remedy()));
         }
-        if let Some(key) = scenario.virtual_key().filter(|_| arguments.real) {
+        let virtual_key = scenario.virtual_key().or(extensions.virtual_key());
+        if let Some(key) = virtual_key.filter(|_| arguments.real) {
             let words = "only in virtual time: leave out --real, or the key";
             return Err(Failure::input(format!("{name}: {key}: {words}")));
         }
@@ -233,7 +215,12 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
                 }
             };
             let out = arguments.out.as_ref().map(folder);
-            jobs.push(Job { scenario: scenario.clone(), seed, out });
+            jobs.push(Job {
+                scenario: scenario.clone(),
+                extensions: extensions.clone(),
+                seed,
+                out,
+            });
         }
     }
     Ok(jobs)

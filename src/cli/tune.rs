@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use laconic_basis::tuning_file;
+use laconic_sim::scenario::{ExtendedScenario, Scenario};
 use laconic_tune::{
     AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,
     TuneError, Verdict, Weights, budget_table, conclude, document, files_of_a_search, finalists,
@@ -18,6 +19,7 @@ use laconic_util::text_file::shell_word;
 use super::compare::load_scenarios;
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, check_folder, print, print_styled, progress_bar, write};
+use super::overrides::Overrides;
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 
@@ -151,7 +153,7 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     let variable = |name: &str| std::env::var(name).ok();
     let shard = shard_of(arguments.shard, variable).map_err(Failure::input)?;
     let search = Search {
-        scenarios: load_scenarios(&arguments.scenarios)?,
+        scenarios: searchable_scenarios(&arguments.scenarios)?,
         profile: arguments.profile.clone(),
         base: tuning_file::load(&arguments.profile).map_err(Failure::input)?.tuning,
         precise: arguments.precise,
@@ -168,6 +170,18 @@ pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
         Shard { of: 1, .. } => ending.conclude(&search, None, force),
         shard => search_shard(&search, shard, ending, force),
     })
+}
+
+/// Loads the scenarios of a search, whose journal cannot hold all keys of a scenario.
+fn searchable_scenarios(names: &[String]) -> Result<Vec<Scenario>, Failure> {
+    let searchable = |ExtendedScenario { scenario, extensions }| match extensions.first_key() {
+        None => Ok(scenario),
+        Some(key) => {
+            let words = "tune lacks this key; save a run, and give it to laconic budget";
+            Err(Failure::input(format!("{}: {key}: {words}", scenario.name)))
+        }
+    };
+    load_scenarios(names, &Overrides::default())?.into_iter().map(searchable).collect()
 }
 
 /// Searches one shard and saves its finalists for the merge.

@@ -3,19 +3,20 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use laconic_budget::{diff, turn, written};
+use laconic_basis::run_info::RunInfo;
+use laconic_budget::{diff, written};
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;
-use laconic_tune::{ForkError, Forked, fork};
+use laconic_tune::{ForkError, Forked, fork_extended};
 use laconic_util::blocks::Block;
-use laconic_util::nearest::did_you_mean;
 use laconic_util::terminal::text;
 use serde_json::{Value, json};
 
 use super::budget::{DiffFormat, DifferenceForm, check_beside_runs, experiment_of};
 use super::failure::{ExitStatus, Failure};
 use super::output::print_styled;
+use super::overrides::{Overrides, hint_for, keys};
 use super::trace::parse_moment;
 
 /// Replay a simulated run with other settings from a given time on
@@ -75,10 +76,10 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
         let end = facts.ended_at.as_seconds();
         return Err(Failure::input(format!("--at {at:.3}: {folder} ended at {end:.3} s")));
     }
-    let tuning = turned(&experiment.tuning, &arguments.set)?;
+    let tuning = turned(&facts.profile, &facts.tuning, &arguments.set)?;
     let retuning = Retuning { at: arguments.at, tuning };
     let mut kept = RunRecords::open(&arguments.run).map_err(Failure::input)?;
-    let forked = fork(&experiment, facts.seed, &retuning, kept.by_ref());
+    let forked = fork_extended(&experiment, facts.seed, &retuning, kept.by_ref());
     let forked = forked.map_err(|error| match (error, kept.problems().first()) {
         // Report unreadable records as damage, not as a difference.
         (ForkError::Differs { .. }, Some(problem)) => {
@@ -95,6 +96,7 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let from = format!("from {} s on {}", arguments.at.as_seconds(), describe_knobs(arguments));
     with.report.run.profile = format!("{}, {from}", facts.profile);
     with.report.run.command = format!("{}, {from}", facts.command());
+    with.report.run.knobs = RunInfo { tuning: retuning.tuning, ..facts }.changed_knobs();
     let reports = [without.report, with.report];
     let mut difference = diff(&reports[0], &reports[1]);
     difference.forked_at_us = Some(arguments.at.0);
@@ -105,18 +107,14 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     Ok(if fails { ExitStatus::CheckFailed } else { ExitStatus::Good })
 }
 
-/// `tuning` with the knobs that are set.
-fn turned(tuning: &Tuning, set: &[(String, Value)]) -> Result<Tuning, Failure> {
-    let known = json!(tuning);
-    let names = || known.as_object().into_iter().flat_map(|knobs| knobs.keys().map(String::as_str));
-    for (name, _) in set {
-        if known.get(name).is_none() {
-            let hint = did_you_mean(name, names());
-            return Err(Failure::input(format!("--set: no setting is called {name}{hint}")));
-        }
+/// The `tuning` of `profile` with the knobs that are set.
+fn turned(profile: &str, tuning: &Tuning, set: &[(String, Value)]) -> Result<Tuning, Failure> {
+    let overrides = Overrides::new(set);
+    if let Some((name, _)) = overrides.scenario.first() {
+        let hint = hint_for(name, &keys(&json!(tuning)));
+        return Err(Failure::input(format!("--set: no setting is called {name}{hint}")));
     }
-    let knobs = set.iter().map(|(name, value)| (name.as_str(), value));
-    turn(tuning, knobs).map_err(|rule| Failure::input(format!("--set: {rule}")))
+    overrides.tuning(profile, tuning)
 }
 
 /// The knobs that are set, in words.

@@ -162,6 +162,7 @@ fn a_run_does_not_differ_from_itself_and_one_knob_is_named_first() {
     for (tuning, cause) in turned {
         let other = analysed(&scenario, &tuning, false, 1).report;
         let words = &diff(&plain, &other).words[0];
-        assert!(words.starts_with(&format!("Messages: {cause} ")), "{words}");
+        let (all, by_cause) = words.split_once("; ").unwrap();
+        assert!(all.starts_with("Messages: all ") && by_cause.starts_with(cause), "{words}");
     }
 }

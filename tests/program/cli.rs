@@ -227,7 +227,7 @@ fn text_files_may_begin_with_a_byte_order_mark_and_devices_are_refused() {
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     let run = fs::read_to_string(workdir.path().join("run/run.json")).unwrap();
     workdir.write("run/run.json", "\u{feff}".to_owned() + &run);
-    assert_eq!(workdir.run("budget run").status, 0);
+    assert_eq!(workdir.run("budget run --seeds 0").status, 0);
     workdir.run("sim /dev/zero").assert_refused(2, &["/dev/zero: ", "more than 64 MB"]);
     workdir.run("sim simple-1 --profile /dev/zero").assert_refused(2, &["/dev/zero: more than"]);
     workdir
@@ -281,7 +281,7 @@ fn written_files_are_named_with_how_to_open_them() {
     let several = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many").out;
     let wanted = "Written: many, 2 folders (next: laconic budget FOLDER)";
     assert_eq!(several.lines().last(), Some(wanted));
-    assert_eq!(workdir.run("budget run -o b.txt").out, "Written: b.txt\n");
+    assert_eq!(workdir.run("budget run -o b.txt --seeds 0").out, "Written: b.txt\n");
 }
 
 #[test]

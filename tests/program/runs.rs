@@ -62,7 +62,7 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         [("simple-2 --seed 1", false), ("crash-1 --seed 7 --precise --profile quiet", true)]
     {
         workdir.run(&format!("sim {words} --out run --force"));
-        let report = &read("budget run --format json")[0];
+        let report = &read("budget run --format json --seeds 0")[0];
         let run = &report["run"];
         assert_eq!(run["command"], format!("laconic sim {words}"));
         let again = read(&format!(
@@ -78,7 +78,7 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
         assert_eq!(changed.iter().any(|knob| knob["knob"] == "quiet"), knobs, "{changed:?}");
         // The start of a run is time without a leader too.
         assert!(run["leaderless_us"].as_u64() > Some(100_000), "{run}");
-        let told = workdir.run("budget run --full").out;
+        let told = workdir.run("budget run --full --seeds 0").out;
         let is_passed = run["verdict"]["passed"] == true;
         let verdict = if is_passed { ["Passed: ", "The course's tiers"] } else { ["Failed: "; 2] };
         assert!(verdict.iter().all(|words| told.contains(words)), "{told}");
@@ -94,7 +94,12 @@ fn slow_every_reader_takes_the_files_that_run_json_names() {
     let workdir = Workdir::new();
     assert_eq!(workdir.run("sim simple-2 --seed 1 --out run").status, 0);
     assert_eq!(workdir.run("sim large --seed 1 --out large").status, 0);
-    let readers = ["records run", "budget run", "budget run --format json", "trace run -o t.json"];
+    let readers = [
+        "records run",
+        "budget run --seeds 0",
+        "budget run --format json --seeds 0",
+        "trace run -o t.json",
+    ];
     let told = || readers.map(|words| workdir.run(words)).map(|done| (done.status, done.out));
     let trace = || fs::read(workdir.path().join("t.json")).unwrap();
     let (before, drawn) = (told(), trace());
@@ -205,7 +210,9 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
     for name in ["run.html", "run.json", "run/history.jsonl"] {
         assert!(fs::metadata(workdir.path().join(name)).unwrap().len() > 0, "{name}");
     }
-    for words in ["budget run", "records run", "trace run -o again.json", "postmortem run"] {
+    for words in
+        ["budget run --seeds 0", "records run", "trace run -o again.json", "postmortem run"]
+    {
         let read = workdir.run(words);
         assert_eq!((read.status, read.err.as_str()), (0, ""), "{words}: {read:?}");
     }
@@ -244,7 +251,7 @@ fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
     }
     let verified = workdir.run("budget run --verify --seeds 1 --full");
     assert!(verified.out.contains("Verified by rerun"), "{verified:?}");
-    let read = workdir.run("budget run");
+    let read = workdir.run("budget run --seeds 0");
     assert_eq!(read.status, 2, "{read:?}");
     assert!(read.err.contains("run.json: the run was killed"), "{read:?}");
     assert!(read.out.contains("Messages by type and cause"), "{read:?}");

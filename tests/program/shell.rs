@@ -63,7 +63,7 @@ fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
     let done = run("sim simple-1 --seed 1 --out run --report page.html --open", "bin");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     assert_eq!(opened(), "page.html\n");
-    let done = run("budget run --format html --output other.html --open", "bin");
+    let done = run("budget run --format html --output other.html --open --seeds 0", "bin");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     assert_eq!(opened(), "other.html\n");
 

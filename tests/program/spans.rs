@@ -127,7 +127,7 @@ fn check_times_in_budget(run: &Run) {
     let budget = |format| {
         let mut command = Command::new(PROGRAM);
         command
-            .args(["budget", "run", "--full", "--format", format])
+            .args(["budget", "run", "--seeds", "0", "--full", "--format", format])
             .current_dir(run.folder.path());
         String::from_utf8(command.output().unwrap().stdout).unwrap()
     };

@@ -359,7 +359,10 @@ fn an_impossible_fork_is_refused_in_one_line() {
         ("--at 12 --set linger=2000", "no setting is called linger, did you mean linger_us?"),
         ("--at 12 --set linger_us=x", "linger_us: invalid type: string"),
         ("--at 12 --set pre_vote=7", "pre_vote: invalid type: integer"),
-        ("--at 12 --set promise_us=9000000", "promise_us: must be at most"),
+        (
+            "--at 12 --set promise_us=9s --set election_timeout_min_us=1.3s",
+            "promise_us: must be at most",
+        ),
         ("--at 12 --set linger_us", "must be SETTING=VALUE"),
         ("--at 99 --set linger_us=0", "--at 99.000: run ended at "),
         ("--at x --set linger_us=0", "must be seconds from 0"),

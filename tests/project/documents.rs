@@ -70,7 +70,11 @@ fn the_page_on_scenarios_has_every_key_and_every_event() {
         .into_iter()
         .chain(table(page.split_once("## Keys of our own").unwrap().1, "key"));
     let listed: BTreeSet<String> = keys.map(|row| row[0].clone()).collect();
-    let scenario = Scenario { seed: Some(1), ..Scenario::load("crash-1").unwrap() }.to_json();
+    let mut scenario = Scenario { seed: Some(1), ..Scenario::load("crash-1").unwrap() }.to_json();
+    let extended = r#"{"lifetime": 5, "replicas": 3, "requests": 0, "clients": 1,
+        "network": {"links": [{"between": [0], "and": [1], "one_way_ms": 1}]}}"#;
+    let (extended, _) = laconic_sim::scenario::ExtendedScenario::parse("", "", extended).unwrap();
+    extended.extensions.add_to(&mut scenario);
     let mut known = BTreeSet::new();
     for (key, value) in scenario.as_object().unwrap() {
         let inner = value.as_object().filter(|_| key != "budget");

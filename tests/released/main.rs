@@ -156,13 +156,16 @@ fn assert_agrees(then: &Value, now: &Value, place: &str) {
 fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
     let runs = RELEASED.map(|commit| of(commit, "run").display().to_string());
     for (commit, run) in RELEASED.into_iter().zip(&runs) {
-        let report = told(&["budget", run, "--format", "json"]);
+        let report = told(&["budget", run, "--format", "json", "--seeds", "0"]);
         let mut report: Value = serde_json::from_str(&report).unwrap();
         let then = read_json(commit, "report.json");
         undo_advice_on_probes(&then[0]["findings"], &mut report[0]["findings"]);
         assert_agrees(&then, &report, "");
         for format in ["text", "markdown", "html"] {
-            assert!(told(&["budget", run, "--format", format]).len() > 1_000, "{format}");
+            assert!(
+                told(&["budget", run, "--format", format, "--seeds", "0"]).len() > 1_000,
+                "{format}"
+            );
         }
         assert!(told(&["budget", run, "--format", "svg", "--chart", "causes"]).starts_with("<svg"));
         let records = told(&["records", run]);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 
 use crate::cli::endpoints::{Endpoints, MetricsUrls, parse_period};
 use crate::cli::period::PeriodFlags;
@@ -11,7 +11,6 @@ use crate::cli::period::PeriodFlags;
 /// Report the messages of a simulated run or a served cluster, and what to change
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-#[command(group(ArgGroup::new("reruns").args(["verify", "save_profile"]).multiple(true)))]
 #[command(after_help = "\
 Examples for a run:
   laconic sim simple-2 --seed 1 --out run
@@ -56,19 +55,15 @@ pub struct BudgetArguments {
     /// Measure each suggested change on more seeds, and compare it with its estimate
     #[arg(long)]
     pub verify: bool,
-    /// Write the advice to this file, as a profile for `sim` and LACONIC_PROFILE, or for `serve`;
-    /// for a simulated run, search all settings first
+    /// Write the advice to this file, as a profile for `sim` and LACONIC_PROFILE, or for `serve`
     #[arg(long, value_name = "FILE.toml", conflicts_with = "model")]
     pub save_profile: Option<PathBuf>,
     /// Advise the second choice: fewer messages, but a worse latency or failover
     #[arg(long, conflicts_with = "model")]
     pub accept_price: bool,
-    /// Number of seeds to verify on, starting with the run's seed [default: 10, and up to 100 for
-    /// --save-profile]
-    #[arg(
-        long, value_name = "N", requires = "reruns",
-        value_parser = clap::value_parser!(u64).range(1..=10_000)
-    )]
+    /// Number of seeds for the reruns, starting with the run's seed; 0 skips the reruns and the
+    /// advice [default: 10 to 100, and 10 for the findings of --verify]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(0..=10_000))]
     pub seeds: Option<u64>,
     /// Replay an imported run's requests on Laconic replicas that behave like etcd
     #[arg(long, conflicts_with = "verify")]
@@ -153,7 +148,7 @@ pub struct DiffArguments {
 /// Output options for the difference between two runs.
 #[derive(Args)]
 pub struct DifferenceForm {
-    /// Output format; html shows both runs side by side [default: text, or html for -o FILE.html]
+    /// Output format; html has a chart of the change, and both reports [default: text, or html for -o FILE.html]
     #[arg(long, value_enum)]
     format: Option<DiffFormat>,
     /// Write to this file instead of standard output
@@ -189,7 +184,7 @@ fn is_page(path: &Path) -> bool {
 pub enum DiffFormat {
     /// For the terminal, 80 columns
     Text,
-    /// An object: words, causes, figures
+    /// An object: words, causes, figures, settings
     Json,
     /// For pages and pull requests
     Markdown,

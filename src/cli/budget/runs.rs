@@ -17,9 +17,9 @@ use laconic_raft::Micros;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Fact, SIMULATOR, Sink};
 use laconic_sim::course::Over;
-use laconic_sim::scenario::Scenario;
+use laconic_sim::scenario::ExtendedScenario;
 use laconic_tune::{
-    AcceptedPrice, Advice, Choice, Detail, Effort, Experiment, advised_profile, model,
+    AcceptedPrice, Advice, Choice, Detail, Experiment, ExtendedExperiment, advised_profile, model,
     rebuilt_scenario, thorough_seeds,
 };
 use laconic_util::blocks::Block;
@@ -28,8 +28,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::arguments::{BudgetArguments, Format};
-use super::experiments::{Plan, Results, SEEDS};
+use super::experiments::{Plan, Results, Verified};
 use super::show::Budget;
+use super::throughput::Throughput;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 use crate::cli::overrides::Overrides;
@@ -40,6 +41,7 @@ use crate::cli::trace::open_spans;
 pub struct RunBudget {
     pub report: BudgetReport,
     message_times: Vec<MessageTime>,
+    throughput: Option<Throughput>,
     results: Results,
     folder: PathBuf,
     run: SavedRun,
@@ -52,7 +54,10 @@ impl RunBudget {
         let mut problems = Vec::new();
         let (run, info) = read_facts(folder, &mut problems)?;
         let report = report_of(folder, &run, info.clone(), problems)?;
+        let clients = run.json()["scenario"]["clients"].as_u64();
+        let requests = clients.and_then(|_| run.requests().ok());
         Ok(RunBudget {
+            throughput: requests.and_then(|requests| Throughput::of(clients, &requests)),
             report,
             message_times: Vec::new(),
             results: Results::default(),
@@ -75,24 +80,31 @@ impl RunBudget {
 
     /// Measures the advice. A plain report of a run that cannot be repeated keeps its estimates.
     fn measure(&mut self, arguments: &BudgetArguments) -> Result<(), Failure> {
-        let (effort, experiment) = if arguments.save_profile.is_some() {
-            (Effort::Search, self.experiment("--save-profile", arguments)?)
-        } else if arguments.verify {
-            (Effort::Verify, self.experiment("--verify", arguments)?)
-        } else if arguments.format() != Format::Svg
-            && let Ok(experiment) = self.experiment("the report", arguments)
-        {
-            (Effort::Report, experiment)
-        } else {
-            return Ok(());
+        // These flags are of no use without reruns.
+        let flags =
+            [(arguments.save_profile.is_some(), "--save-profile"), (arguments.verify, "--verify")];
+        let demanded = flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag));
+        let subject = match (demanded, self.experiment(demanded.unwrap_or_default(), arguments)) {
+            (None, Err(_)) => return Ok(()),
+            (None, _) if arguments.format() == Format::Svg => return Ok(()),
+            (_, subject) => subject?,
         };
-        if effort != Effort::Report {
-            self.warn_if_run_differs(&experiment)?;
+        if demanded.is_some() {
+            self.warn_if_run_differs(&subject)?;
         }
 
-        let accepted = if arguments.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low };
-        let plan = Plan { effort, accepted, has_curves: arguments.format() == Format::Html };
-        self.results = plan.run(&mut self.report, experiment, self.info.profile_limits());
+        let verified = match (demanded, arguments.seeds) {
+            (None, _) => Verified::Not,
+            (_, Some(_)) if arguments.verify => Verified::OnAllSeeds,
+            _ => Verified::OnUsualSeeds,
+        };
+        let plan = Plan {
+            searches: arguments.runs.len() == 1 || demanded.is_some() || arguments.accept_price,
+            accepted: if arguments.accept_price { AcceptedPrice::Any } else { AcceptedPrice::Low },
+            verified,
+            is_page: arguments.format() == Format::Html,
+        };
+        self.results = plan.run(&mut self.report, subject, self.info.profile_limits());
 
         let Some(advice) = &mut self.results.advice else { return Ok(()) };
         if is_external(&self.report.run) {
@@ -105,8 +117,15 @@ impl RunBudget {
     }
 
     /// The run as an experiment. An error names the `user` that needs it.
-    fn experiment(&self, user: &str, arguments: &BudgetArguments) -> Result<Experiment, Failure> {
+    fn experiment(
+        &self,
+        user: &str,
+        arguments: &BudgetArguments,
+    ) -> Result<ExtendedExperiment, Failure> {
         let refused = |words| Err(Failure::input_at(&self.folder, format!("{user} {words}")));
+        if arguments.seeds == Some(0) {
+            return refused("needs reruns, which --seeds 0 skips");
+        }
         if self.report.program.is_some() {
             return refused("cannot repeat a run of another program");
         }
@@ -116,21 +135,21 @@ impl RunBudget {
 
         let scenario = match &self.run {
             SavedRun::External(run) => {
-                rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?
+                rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?.into()
             }
             described => scenario_of(&self.folder, described, &self.info)?,
         };
-        let is_search = arguments.save_profile.is_some();
-        let enough = if is_search { thorough_seeds(&scenario) } else { SEEDS };
-        experiment_with(&self.folder, scenario, &self.info, arguments.seeds.unwrap_or(enough))
+        let seeds = arguments.seeds.unwrap_or_else(|| thorough_seeds(&scenario.scenario));
+        experiment_with(&self.folder, scenario, &self.info, seeds)
     }
 
-    fn warn_if_run_differs(&self, experiment: &Experiment) -> Result<(), Failure> {
+    fn warn_if_run_differs(&self, subject: &ExtendedExperiment) -> Result<(), Failure> {
         let run = &self.report.run;
         if run.engine != "virtual" {
             return Ok(());
         }
-        let again = experiment.measure(&experiment.tuning, run.seed);
+        let ExtendedExperiment { experiment, extensions } = subject;
+        let again = experiment.measure_extended(extensions, &experiment.tuning, None, run.seed);
         if again.map_err(Failure::environment)?.messages != run.messages {
             let words = "this version of the program does not repeat the run exactly; verifying \
                          its settings with the current replicas";
@@ -151,7 +170,7 @@ impl RunBudget {
     /// A sentence that says that the savings are estimates, if they are.
     fn caveat(&self) -> Option<Block> {
         let has_savings = self.report.findings.iter().any(|finding| finding.expected_saving > 0.0);
-        let words = "The savings are estimates, because this run cannot be repeated.";
+        let words = "The savings are estimates, because this run was not repeated.";
         (has_savings && self.results.advice.is_none()).then(|| Block::Paragraph(words.to_owned()))
     }
 
@@ -181,10 +200,16 @@ impl Budget for RunBudget {
             message_times: &'a [MessageTime],
             #[serde(skip_serializing_if = "Option::is_none")]
             advice: Option<&'a Advice>,
+            #[serde(flatten)]
+            throughput: Option<Throughput>,
         }
 
-        let advice = self.results.advice.as_ref();
-        let whole = Whole { report: &self.report, message_times: &self.message_times, advice };
+        let whole = Whole {
+            report: &self.report,
+            message_times: &self.message_times,
+            advice: self.results.advice.as_ref(),
+            throughput: self.throughput,
+        };
         if !is_external(&self.report.run) {
             return serde_json::to_string(&whole);
         }
@@ -194,14 +219,20 @@ impl Budget for RunBudget {
     }
 
     fn brief(&self, ending: &[Block]) -> Vec<Block> {
-        let mut blocks = self.results.document(Detail::Brief);
-        blocks.extend(self.caveat());
-        blocks.extend_from_slice(ending);
-        brief(&self.report, &blocks)
+        let advice = self.results.searched(Detail::Brief);
+        let ending = [Vec::from_iter(self.caveat()), ending.to_vec()].concat();
+        let throughput = self.throughput.map(Throughput::paragraph);
+        brief(&self.report, throughput.as_slice(), advice.as_deref(), &ending)
     }
 
     fn document(&self) -> Vec<Block> {
-        [document(&self.report), self.appendix(), self.results.document(Detail::Full)].concat()
+        let mut blocks = document(&self.report);
+        if let Some(throughput) = self.throughput {
+            blocks.extend([Block::Heading("Throughput".to_owned()), throughput.paragraph()]);
+        }
+        blocks.extend(self.appendix());
+        blocks.extend(self.results.advice.iter().flat_map(|advice| advice.document(Detail::Full)));
+        blocks
     }
 
     fn chart(&self, name: &str) -> Option<Chart> {
@@ -210,7 +241,9 @@ impl Budget for RunBudget {
 
     fn page(all: &[Self]) -> Result<String, Failure> {
         let reports = Vec::from_iter(all.iter().map(|one| one.report.clone()));
-        let additions = all.iter().map(|one| one.results.additions(&one.report, one.appendix()));
+        let additions = all
+            .iter()
+            .map(|one| one.results.additions(&one.report, one.throughput, one.appendix()));
         html_with(&reports, &Vec::from_iter(additions)).map_err(Failure::environment)
     }
 
@@ -224,10 +257,6 @@ impl Budget for RunBudget {
 
     fn advises_settings(&self) -> bool {
         self.recommended().is_some()
-    }
-
-    fn use_of_saving(&self) -> Option<&'static str> {
-        self.is_ours().then_some("search all settings, and save the best")
     }
 
     fn profile(&self) -> Result<String, Failure> {
@@ -264,7 +293,7 @@ fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
 }
 
 /// The run in `folder` as an experiment with `seeds` seeds, starting with the run's seed.
-pub fn experiment_of(folder: &Path, seeds: u64) -> Result<(Experiment, RunInfo), Failure> {
+pub fn experiment_of(folder: &Path, seeds: u64) -> Result<(ExtendedExperiment, RunInfo), Failure> {
     let (run, facts) = read_facts(folder, &mut Vec::new())?;
     if matches!(run, SavedRun::External(_)) {
         let words = "another simulator has done this run, so it cannot be repeated: its scenario \
@@ -275,25 +304,32 @@ pub fn experiment_of(folder: &Path, seeds: u64) -> Result<(Experiment, RunInfo),
     Ok((experiment_with(folder, scenario, &facts, seeds)?, facts))
 }
 
-fn scenario_of(folder: &Path, run: &SavedRun, facts: &RunInfo) -> Result<Scenario, Failure> {
+fn scenario_of(
+    folder: &Path,
+    run: &SavedRun,
+    facts: &RunInfo,
+) -> Result<ExtendedScenario, Failure> {
     let path = folder.join("run.json").display().to_string();
     let text = run.json()["scenario"].to_string();
-    Scenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)
+    let (scenario, _) =
+        ExtendedScenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)?;
+    Ok(scenario)
 }
 
 fn experiment_with(
     folder: &Path,
-    scenario: Scenario,
+    ExtendedScenario { scenario, extensions }: ExtendedScenario,
     facts: &RunInfo,
     seeds: u64,
-) -> Result<Experiment, Failure> {
+) -> Result<ExtendedExperiment, Failure> {
     facts.tuning.check().map_err(|violation| Failure::input_at(folder, violation))?;
-    Ok(Experiment {
+    let experiment = Experiment {
         scenario,
         tuning: facts.tuning.clone(),
         precise: facts.timing == "precise",
         seeds: (0..seeds).map(|place| facts.seed.wrapping_add(place)).collect(),
-    })
+    };
+    Ok(ExtendedExperiment { experiment, extensions })
 }
 
 /// The analysis of the run in `folder`.

@@ -6,16 +6,19 @@ use clap::Args;
 use laconic_basis::limits::Limits;
 use laconic_basis::tuning_file;
 use laconic_budget::page;
-use laconic_sim::scenario::{COURSE, Scenario};
+use laconic_sim::scenario::{COURSE, ExtendedScenario};
 use laconic_tune::{
-    ComparedProfile, Comparison, Experiment, Judge, Scorecard, compare, scorecard_table,
+    ComparedProfile, Comparison, Experiment, ExtendedExperiment, Judge, Scorecard,
+    compare_extended, scorecard_table,
 };
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{check_files, file_name, print, print_styled, write};
+use crate::cli::overrides::{Overrides, parse_override};
 use crate::cli::sim::parse_seed;
 
 /// Compare profiles on the same seeds, in virtual time
@@ -25,11 +28,12 @@ Examples:
   laconic compare profiles course quiet
   laconic compare profiles course mine.toml --scenario crash-4 --repeat 100
   laconic compare profiles course quiet --scenario all --repeat 5
+  laconic compare profiles course fast --set heartbeat_interval_us=100ms
   laconic compare profiles course quiet -o profiles.html
 
 Shows the median and the 10th and 90th percentiles over the seeds. Each profile
 is compared with the first one, seed by seed. A second table adds the idle
-messages, the latency with 2 % loss, and the failover after a crash.
+messages, the latency with 2 % loss, and both kinds of failover.
 
 JSON (--json): seed, repeat, profiles, rows (scenario, objective, profile, p10,
 median, p90, change_percent, less_on, more_on), variants (scenario, profile,
@@ -41,6 +45,9 @@ pub struct ProfilesArguments {
     /// Name of a scenario, a JSON file, or `all`; can be given several times
     #[arg(long, value_name = "SCENARIO", default_value = "simple-2")]
     scenario: Vec<String>,
+    /// Change a setting of all profiles, or a key of all scenarios; can be given several times
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
+    set: Vec<(String, Value)>,
     /// Runs of each profile in each scenario
     #[arg(
         long, value_name = "N", default_value_t = 20,
@@ -85,13 +92,16 @@ struct Compared {
 }
 
 impl Compared {
-    fn of(experiments: Vec<Experiment>, profiles: &[ComparedProfile]) -> Result<Compared, Failure> {
-        let comparison = compare(&experiments, profiles).map_err(Failure::environment)?;
+    fn of(
+        experiments: Vec<ExtendedExperiment>,
+        profiles: &[ComparedProfile],
+    ) -> Result<Compared, Failure> {
+        let comparison = compare_extended(&experiments, profiles).map_err(Failure::environment)?;
         let mut variants = Vec::new();
-        for mut experiment in experiments {
-            experiment.seeds.truncate(MAX_JUDGED_SEEDS);
-            let scenario = experiment.scenario.name.clone();
-            let judge = Judge::new(experiment, Limits::default());
+        for mut subject in experiments {
+            subject.experiment.seeds.truncate(MAX_JUDGED_SEEDS);
+            let scenario = subject.experiment.scenario.name.clone();
+            let judge = Judge::new(subject, Limits::default());
             variants.extend(profiles.iter().map(|profile| Judged {
                 scenario: scenario.clone(),
                 profile: profile.name.clone(),
@@ -121,19 +131,20 @@ impl Compared {
 pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
     let inputs = arguments.profiles.iter().chain(&arguments.scenario).map(PathBuf::from);
     check_files(arguments.output.as_deref().as_slice(), &inputs.collect::<Vec<_>>())?;
+    let overrides = Overrides::new(&arguments.set);
     let profiles = arguments.profiles.iter().map(|name| {
         let tuning = tuning_file::load(name).map_err(Failure::input)?.tuning;
+        let tuning = overrides.tuning(name, &tuning)?;
         Ok(ComparedProfile { name: file_name(Path::new(name)), tuning })
     });
     let profiles: Vec<ComparedProfile> = profiles.collect::<Result<_, Failure>>()?;
-    let scenarios = load_scenarios(&arguments.scenario)?;
+    let scenarios = load_scenarios(&arguments.scenario, &overrides)?;
     let seeds: Vec<u64> =
         (0..arguments.repeat).map(|place| arguments.seed.wrapping_add(place)).collect();
-    let experiments = scenarios.into_iter().map(|scenario| Experiment {
-        scenario,
-        tuning: profiles[0].tuning.clone(),
-        precise: arguments.precise,
-        seeds: seeds.clone(),
+    let experiments = scenarios.into_iter().map(|ExtendedScenario { scenario, extensions }| {
+        let (tuning, precise) = (profiles[0].tuning.clone(), arguments.precise);
+        let experiment = Experiment { scenario, tuning, precise, seeds: seeds.clone() };
+        ExtendedExperiment { experiment, extensions }
     });
     let comparison = Compared::of(experiments.collect(), &profiles)?;
     if arguments.json {
@@ -152,12 +163,15 @@ pub fn run(arguments: &ProfilesArguments) -> Result<ExitStatus, Failure> {
 }
 
 /// The scenarios of these names; `all` stands for the course's seventeen.
-pub(in crate::cli) fn load_scenarios(names: &[String]) -> Result<Vec<Scenario>, Failure> {
+pub(in crate::cli) fn load_scenarios(
+    names: &[String],
+    overrides: &Overrides,
+) -> Result<Vec<ExtendedScenario>, Failure> {
     let names = names.iter().flat_map(|name| match name.as_str() {
         "all" => COURSE.to_vec(),
         name => vec![name],
     });
-    names.map(|name| Scenario::load(name).map_err(Failure::input)).collect()
+    names.map(|name| overrides.load_scenario(name).map(|(scenario, _)| scenario)).collect()
 }
 
 /// The comparison as a picture or as a page, by the file's name.

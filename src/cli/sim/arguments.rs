@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use laconic_sim::scenario::Scenario;
+use laconic_sim::scenario::{Extensions, Scenario};
 use serde_json::Value;
 
 use crate::cli::overrides::parse_override;
@@ -40,7 +40,7 @@ mean_latency_s, median_latency_us, checks (name, passed, detail), benchmarks
 faults, remarks, and messages: table (kind, why, cause, count), total = counted
 + unread + lost, committed_puts, batches, batch_messages, resend_timeouts,
 elections, garbage; where a budget is stated, limits (name, stated_by, allowed,
-spent, exceeded).
+spent, exceeded); for a scenario with `clients`, clients and answers_per_second.
 
 Exit status: 0 success, 1 a check failed, 2 bad input or usage, 3 only a budget
 exceeded, 4 the environment failed (port, child, disk), 130 interrupted. With
@@ -85,7 +85,7 @@ pub struct SimArguments {
     #[arg(long, default_value = "course")]
     pub profile: String,
     /// Change a setting, or a key of the scenario such as replicas, drops or network.one_way_ms;
-    /// can be given several times
+    /// a time can have a unit, as in 100ms; can be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
     pub set: Vec<(String, Value)>,
     /// Save the run in this folder (one subfolder per run, if several); refuses to overwrite a run
@@ -121,6 +121,9 @@ pub struct SimArguments {
     /// create-blocks-from openmetrics`
     #[arg(long, value_name = "FILE.om", conflicts_with_all = ["real", "repeat"])]
     pub open_metrics: Option<PathBuf>,
+    /// Print all counts, checks and tables, also at a terminal
+    #[arg(long, conflicts_with = "json")]
+    pub full: bool,
     /// Print only the outcome, as JSON
     #[arg(long)]
     pub json: bool,
@@ -130,8 +133,10 @@ pub struct SimArguments {
 }
 
 /// One run to do.
+#[derive(Clone)]
 pub(super) struct Job {
     pub scenario: Scenario,
+    pub extensions: Extensions,
     pub seed: u64,
     pub out: Option<PathBuf>,
 }

@@ -20,9 +20,8 @@ use laconic_sim::folder::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::{COURSE, Scenario};
-use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_noting_faults};
-use laconic_tune::{Detail, Experiment, budget_table};
-use laconic_util::blocks::Block;
+use laconic_sim::virtual_time::{Keep, VirtualOptions, VirtualRun, run_extended};
+use laconic_tune::{Experiment, ExtendedExperiment, budget_table, thorough_seeds};
 use laconic_util::text_file::shell_word;
 use rustix::fs::{Access, access};
 use serde::Serialize;
@@ -30,7 +29,7 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 use super::arguments::{Job, SimArguments};
-use crate::cli::budget::{Plan, SEEDS, analyse};
+use crate::cli::budget::{Plan, Results, Throughput, analyse};
 use crate::cli::failure::Failure;
 use crate::cli::import::course::{LexiconFile, explain};
 use crate::cli::output::{complain, file_name, write};
@@ -65,9 +64,18 @@ pub struct Done {
     pub outcome: RunOutcome,
     /// Its budget, if it was asked for or limits are stated.
     pub budget: Option<BudgetReport>,
+    /// Its throughput, if its clients wait for their answers.
+    pub throughput: Option<Throughput>,
 }
 
 impl Done {
+    fn new(job: &Job, outcome: RunOutcome, budget: Option<BudgetReport>) -> Done {
+        let clients = job.extensions.clients;
+        let requests = clients.map(|_| folder::client_requests(&outcome.conclusion.history));
+        let throughput = requests.and_then(|requests| Throughput::of(clients, &requests));
+        Done { outcome, budget, throughput }
+    }
+
     /// Whether the user interrupted it.
     pub fn is_interrupted(&self) -> bool {
         self.outcome.conclusion.over.is_none()
@@ -87,17 +95,20 @@ impl Done {
 
     /// The run as one line of JSON: its outcome, and the stated limits, if there are any.
     pub fn json_line(&self) -> String {
-        /// The outcome's own keys, and one more if limits are stated.
+        /// The outcome's own keys, and those of stated limits and of closed-loop clients.
         #[derive(Serialize)]
         struct Line<'a> {
             #[serde(flatten)]
             outcome: &'a RunOutcome,
             #[serde(skip_serializing_if = "<[LimitRow]>::is_empty")]
             limits: &'a [LimitRow],
+            #[serde(flatten)]
+            throughput: Option<Throughput>,
         }
         let limits = self.budget.as_ref().map_or(&[][..], |report| &report.limits);
+        let line = Line { outcome: &self.outcome, limits, throughput: self.throughput };
         // Numbers, strings and lists of them always serialize.
-        serde_json::to_string(&Line { outcome: &self.outcome, limits }).unwrap_or_default() + "\n"
+        serde_json::to_string(&line).unwrap_or_default() + "\n"
     }
 }
 
@@ -106,7 +117,7 @@ impl Engine {
     pub fn new(arguments: &SimArguments, analyses: bool) -> Result<Engine, Failure> {
         let overrides = Overrides::new(&arguments.set);
         let mut profile = tuning_file::load(&arguments.profile).map_err(Failure::input)?;
-        profile.tuning = overrides.tuning(&profile.tuning)?;
+        profile.tuning = overrides.tuning(&arguments.profile, &profile.tuning)?;
         let needs_file = arguments.real && !overrides.settings.is_empty();
         let profile_file = needs_file.then(|| temporary_profile(&profile)).transpose()?;
         let path = profile_file.as_ref().map(|file| file.path().display().to_string());
@@ -169,7 +180,7 @@ impl Engine {
             // Another program is analysed from its saved datagrams, so it needs a folder.
             let scratch = Scratch::unused();
             let out = Some(scratch.path().to_owned());
-            return self.run(&Job { scenario: job.scenario.clone(), out, ..*job });
+            return self.run(&Job { out, ..job.clone() });
         }
         let limited = !self.profile.budget.is_empty() || !job.scenario.budget.is_empty();
         let analyses = (self.analyses || limited) && !self.setup.foreign;
@@ -178,7 +189,8 @@ impl Engine {
             budget: &self.profile.budget,
         };
         if let Some(out) = &job.out {
-            let run = folder::run_json_before(&job.scenario, tuned, &self.setup, job.seed);
+            let mut run = folder::run_json_before(&job.scenario, tuned, &self.setup, job.seed);
+            self.complete(&mut run, job, &[]);
             folder::begin(out, &run).map_err(Failure::environment)?;
         }
         let ((evidence, records), faults) = match &self.real {
@@ -187,37 +199,39 @@ impl Engine {
         };
         let outcome = judge(&job.scenario, self.setup.clone(), evidence);
         if job.out.is_none() && !analyses {
-            return Ok(Done { outcome, budget: None });
+            return Ok(Done::new(job, outcome, None));
         }
         let mut run = folder::run_json(&job.scenario, tuned, &outcome);
-        self.complete(&mut run, &job.scenario, &faults);
+        self.complete(&mut run, job, &faults);
         let requests = folder::client_requests(&outcome.conclusion.history);
         if let Some(out) = &job.out {
             folder::finish(out, &run, &requests).map_err(Failure::environment)?;
         }
         if let Some(out) = job.out.as_deref().filter(|_| self.setup.foreign) {
             explain(out, self.lexicon.as_ref(), &self.command(job))?;
-            return Ok(Done { outcome, budget: Some(analyse(out)?) });
+            return Ok(Done::new(job, outcome, Some(analyse(out)?)));
         }
         if !analyses {
-            return Ok(Done { outcome, budget: None });
+            return Ok(Done::new(job, outcome, None));
         }
         let facts = RunInfo::from_json(&run).map_err(Failure::environment)?;
         let mut analysis = Analysis::new(facts).with_faults(&faults);
         let problems = feed(&mut analysis, records, job.out.as_deref())?;
         let mut report = analysis.finish(&requests, problems);
         report.run.command = self.overrides.add_to(&report.run.command);
-        Ok(Done { outcome, budget: Some(report) })
+        Ok(Done::new(job, outcome, Some(report)))
     }
 
-    /// Adds the overrides and the applied `faults` to the content of `run.json`.
-    fn complete(&self, run: &mut Value, scenario: &Scenario, faults: &[AppliedFault]) {
+    /// Adds the scenario's other keys, the overrides and the applied `faults` to the content of
+    /// `run.json`.
+    fn complete(&self, run: &mut Value, job: &Job, faults: &[AppliedFault]) {
+        job.extensions.add_to(&mut run["scenario"]);
         if !faults.is_empty() {
             run[APPLIED_FAULTS] = json!(faults);
         }
         if !self.overrides.is_empty() {
             run[OVERRIDES] = json!(self.overrides);
-            run["own_scenario"] = json!(!self.is_built_in(scenario));
+            run["own_scenario"] = json!(!self.is_built_in(&job.scenario));
         }
     }
 
@@ -230,30 +244,35 @@ impl Engine {
     }
 
     /// Measures the advice and the curves for the `report` of `job`. Returns the report's page, and
-    /// the advice for the terminal.
+    /// what the reruns have shown.
     pub fn page(
         &self,
         job: &Job,
         outcome: &RunOutcome,
         report: &mut BudgetReport,
-    ) -> Result<(String, Vec<Block>), Failure> {
-        let mut additions = Vec::new();
-        let mut advice = Vec::new();
+    ) -> Result<(String, Results), Failure> {
+        let requests = folder::client_requests(&outcome.conclusion.history);
+        let mut results = Results::default();
+        let mut last = Vec::new();
+
         // After Ctrl-C, the user should not have to wait for reruns.
         if !self.setup.foreign && outcome.conclusion.over.is_some() {
+            let places = 0..thorough_seeds(&job.scenario);
             let experiment = Experiment {
                 scenario: job.scenario.clone(),
                 tuning: self.profile.tuning.clone(),
                 precise: self.setup.timing == "precise",
-                seeds: (0..SEEDS).map(|place| job.seed.wrapping_add(place)).collect(),
+                seeds: places.map(|place| job.seed.wrapping_add(place)).collect(),
             };
-            let results = Plan::PAGE.run(report, experiment, self.profile.budget);
-            let requests = folder::client_requests(&outcome.conclusion.history);
-            additions.push(results.additions(report, outages::document(report, &requests)));
-            advice = results.document(Detail::Brief);
+            let subject = ExtendedExperiment { experiment, extensions: job.extensions.clone() };
+            results = Plan::PAGE.run(report, subject, self.profile.budget);
+            last = outages::document(report, &requests);
         }
-        let page = html_with(std::slice::from_ref(report), &additions);
-        Ok((page.map_err(Failure::environment)?, advice))
+
+        let throughput = Throughput::of(job.extensions.clients, &requests);
+        let additions = results.additions(report, throughput, last);
+        let page = html_with(std::slice::from_ref(report), &[additions]);
+        Ok((page.map_err(Failure::environment)?, results))
     }
 
     /// The command line that repeats a run of another program.
@@ -284,9 +303,8 @@ impl Engine {
         };
         let (run, faults) = match &self.open_metrics {
             Some(path) => self.run_measured(job, &options, path)?,
-            None => {
-                run_noting_faults(&job.scenario, &options, &mut ()).map_err(Failure::environment)?
-            }
+            None => run_extended(&job.scenario, &job.extensions, &options, None, &mut ())
+                .map_err(Failure::environment)?,
         };
         Ok((RunMeasurements::of_virtual(run), faults))
     }
@@ -299,7 +317,7 @@ impl Engine {
     ) -> Result<(VirtualRun, Vec<AppliedFault>), Failure> {
         let began = ended_now(job.scenario.duration());
         let mut metrics = OpenMetrics::new(&job.scenario.name, self.profile.budget).begun_at(began);
-        let run = run_noting_faults(&job.scenario, options, &mut metrics);
+        let run = run_extended(&job.scenario, &job.extensions, options, None, &mut metrics);
         write(path, &metrics.render())?;
         run.map_err(Failure::environment)
     }
@@ -346,7 +364,7 @@ pub(in crate::cli) fn whole_real_run(
 
 fn run_real(job: &Job, options: &RealOptions) -> Result<Ended, Failure> {
     let options = RealOptions { seed: job.seed, out: job.out.clone(), ..options.clone() };
-    let run = real::run(&job.scenario, &options).map_err(real_failure)?;
+    let run = real::run_extended(&job.scenario, &job.extensions, &options).map_err(real_failure)?;
     let RealRun { conclusion, fold, balances, by_type, records, .. } = run;
     let by_type = if options.foreign { by_type } else { Vec::new() };
     Ok((RunMeasurements { conclusion, fold, balances, invariants: None, by_type }, records))

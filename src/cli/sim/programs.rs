@@ -111,7 +111,7 @@ fn run_one(
 ) -> Result<Done, Failure> {
     let arguments = SimArguments { replica: Some(program.path.clone()), ..arguments.clone() };
     let out = arguments.out.as_ref().map(|out| out.join(file));
-    Engine::new(&arguments, true)?.run(&Job { scenario: job.scenario.clone(), out, ..*job })
+    Engine::new(&arguments, true)?.run(&Job { out, ..job.clone() })
 }
 
 fn row(program: &Program, job: &Job, done: &Done) -> Vec<String> {

@@ -50,8 +50,9 @@ mod tests {
 
     fn jobs(name: &str, count: usize) -> Vec<Job> {
         let scenario = Scenario::load(name).unwrap();
-        let job = || Job { scenario: scenario.clone(), seed: 1, out: Some("run".into()) };
-        (0..count).map(|_| job()).collect()
+        let job =
+            Job { scenario, extensions: Default::default(), seed: 1, out: Some("run".into()) };
+        vec![job; count]
     }
 
     fn check_sizes(scenarios: &[&str]) {

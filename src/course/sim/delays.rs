@@ -2,6 +2,7 @@
 //! `laconic calibrate`, which writes the file that is embedded here.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_raft::Micros;
@@ -181,7 +182,10 @@ impl Delays {
     /// The embedded model.
     pub fn embedded() -> Delays {
         // The file is part of the program, and a test parses it.
-        serde_json::from_str(include_str!("delays.json")).unwrap_or_else(|_| Delays::none())
+        static PARSED: LazyLock<Delays> = LazyLock::new(|| {
+            serde_json::from_str(include_str!("delays.json")).unwrap_or_else(|_| Delays::none())
+        });
+        PARSED.clone()
     }
 
     /// The model in `file`, as `laconic calibrate` writes it.

@@ -10,10 +10,10 @@ use laconic_replica::Replica;
 use laconic_sim::delays::Delays;
 use laconic_sim::folder::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
-use laconic_sim::scenario::Scenario;
+use laconic_sim::scenario::{Extensions, Scenario};
 use laconic_sim::virtual_time;
 use laconic_sim::virtual_time::{
-    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_retuned_observed,
+    Keep, Observer, Retuning, VirtualOptions, VirtualRun, run_extended,
 };
 use rayon::prelude::*;
 
@@ -30,6 +30,21 @@ pub struct Experiment {
     pub precise: bool,
     /// The seeds.
     pub seeds: Vec<u64>,
+}
+
+/// An experiment, and the keys of its scenario that the released [`Scenario`] cannot hold.
+#[derive(Clone, Debug)]
+pub struct ExtendedExperiment {
+    /// What is repeated, and how.
+    pub experiment: Experiment,
+    /// The scenario's other keys.
+    pub extensions: Extensions,
+}
+
+impl From<Experiment> for ExtendedExperiment {
+    fn from(experiment: Experiment) -> ExtendedExperiment {
+        ExtendedExperiment { experiment, extensions: Extensions::default() }
+    }
 }
 
 /// Why an experiment failed.
@@ -100,9 +115,24 @@ impl Experiment {
         retuning: Option<&Retuning>,
         seed: u64,
     ) -> Result<RunFigures, ExperimentError> {
+        self.measure_extended(&Extensions::default(), tuning, retuning, seed)
+    }
+
+    /// As [`Experiment::measure_retuned`], with all keys of the scenario.
+    ///
+    /// # Errors
+    /// If the run cannot be done.
+    #[doc(hidden)]
+    pub fn measure_extended(
+        &self,
+        extensions: &Extensions,
+        tuning: &Tuning,
+        retuning: Option<&Retuning>,
+        seed: u64,
+    ) -> Result<RunFigures, ExperimentError> {
         let mut leaders = Leaders(Phases::new(self.scenario.replicas));
         let options = self.options(tuning, seed, Keep::Nothing);
-        let run = run_retuned_observed(&self.scenario, &options, retuning, &mut leaders)?;
+        let (run, _) = run_extended(&self.scenario, extensions, &options, retuning, &mut leaders)?;
         let (evidence, _) = RunMeasurements::of_virtual(run);
         let outcome = self.judge(evidence);
         let (_, leaderless) = leaders.0.finish(outcome.conclusion.ended_at);

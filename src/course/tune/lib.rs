@@ -35,15 +35,17 @@ mod select;
 mod verify;
 
 pub use advice::{
-    AcceptedPrice, Advice, Choice, Curve, Detail, Effort, advise, advised_profile, curves,
-    rebuilt_scenario,
+    AcceptedPrice, Advice, Choice, Curve, Detail, advise, advised_profile, curves, first_screen,
+    measure_findings, propose_findings, rebuilt_scenario, verification,
 };
-pub use compare::{ComparedProfile, ComparedRow, Comparison, compare, side_by_side};
+pub use compare::{
+    ComparedProfile, ComparedRow, Comparison, compare, compare_extended, side_by_side,
+};
 pub use error::TuneError;
-pub use experiment::{Examined, Experiment, ExperimentError, Rerun};
+pub use experiment::{Examined, Experiment, ExperimentError, ExtendedExperiment, Rerun};
 pub use figures::{Figures, OBJECTIVES, Objective, Quantiles, RunFigures, Weights};
 pub use files::{document, files_of_a_search, gather, leave_finalists, write_front};
-pub use fork::{ForkError, Forked, fork};
+pub use fork::{ForkError, Forked, fork, fork_extended};
 pub use found::{Finalist, Floors, Found, FrontMember, Verdict, conclude, finalists};
 #[doc(hidden)]
 pub use journal::SearchJournal as Journal;

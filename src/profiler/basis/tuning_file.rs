@@ -19,7 +19,7 @@ use toml::de::{DeTable, DeValue, Deserializer, ValueDeserializer};
 
 use crate::limits::Limits;
 use hint::hint;
-pub use hint::number_hint;
+pub use hint::{in_unit_of, number_hint};
 use keys::{BASE, BUDGET_TABLE};
 
 pub use explain::{ExplainedKnob, ExplainedProfile};

@@ -61,9 +61,9 @@ pub(super) fn expected_effect(report: &BudgetReport, finding: &Finding) -> Strin
     }
     let price = measured::price(finding);
     if measured::repairs(finding) {
-        return format!("Change {changes} to make the run pass.{price}");
+        return format!("On its own, {changes} makes the run pass.{price}");
     }
-    format!("Change {changes} to save a measured {saving} messages ({share}).{price}")
+    format!("On its own, {changes} saves a measured {saving} messages ({share}).{price}")
 }
 
 /// The part of the report with all findings.

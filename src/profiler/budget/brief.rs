@@ -51,7 +51,8 @@ pub fn fitted(report: impl Fn(Room) -> Vec<Block>, ending: &[Block]) -> Vec<Bloc
     let short_table = Room { rows: MIN_ROWS, ..without_legend };
     let fewer_items = (1..MAX_ITEMS).rev().map(|items| Room { items, ..short_table });
     let form = |room| [&report(room), ending].concat();
-    let mut forms = [whole].into_iter().chain(fewer_rows).chain(fewer_items).map(form);
+    let bare = (3..=MIN_ROWS).rev().map(|rows| Room { rows, items: 0, has_legend: false });
+    let mut forms = [whole].into_iter().chain(fewer_rows).chain(fewer_items).chain(bare).map(form);
     let fitting = forms.find(|blocks| text(blocks).lines().count() <= MAX_LINES);
     fitting.unwrap_or_else(|| form(Room { rows: 2, items: 0, has_legend: false }))
 }
@@ -92,23 +93,57 @@ pub fn message_table(mut all: Vec<MessageCount>, commits: u64, room: Room) -> Bl
     })
 }
 
-/// The short report of a run. Its `ending` says what to do next.
-pub fn brief(report: &BudgetReport, ending: &[Block]) -> Vec<Block> {
-    fitted(|room| within(report, room), ending)
+/// The short report of a run. `more_figures` follow its figures. If a search has given `advice`,
+/// the findings only explain it. The `ending` says what to do next.
+pub fn brief(
+    report: &BudgetReport,
+    more_figures: &[Block],
+    advice: Option<&[Block]>,
+    ending: &[Block],
+) -> Vec<Block> {
+    let form = |room| match advice {
+        Some(advice) => {
+            [counts(report, more_figures, room), explanations(report, room), advice.to_vec()]
+                .concat()
+        }
+        None => [counts(report, more_figures, room), what_to_change(report, room)].concat(),
+    };
+    fitted(form, ending)
 }
 
-fn within(report: &BudgetReport, room: Room) -> Vec<Block> {
+/// The few lines that `laconic sim` prints at a terminal: the verdict, the figures, the most
+/// frequent messages and the limits.
+pub fn shortest(report: &BudgetReport, more_figures: &[Block]) -> Vec<Block> {
+    counts(report, more_figures, Room { rows: 5, items: 3, has_legend: false })
+}
+
+/// The findings without their remedies.
+fn explanations(report: &BudgetReport, room: Room) -> Vec<Block> {
+    let explain = |finding: &Finding| match &finding.advice {
+        Some(advice) => format!("{}. {advice}", finding.title),
+        None if finding.changes.is_empty() => finding.summary.clone(),
+        None => format!("{}.", finding.title),
+    };
+    let found = Vec::from_iter(findings_with(report, FindingVerdict::Found).map(explain));
+    if found.is_empty() || room.items == 0 {
+        return Vec::new();
+    }
+    vec![heading("Findings"), Block::List(room.shorten(found))]
+}
+
+fn counts(report: &BudgetReport, more_figures: &[Block], room: Room) -> Vec<Block> {
     let shortened = |block| match block {
         Block::List(items) => Block::List(room.shorten(items)),
         other => other,
     };
     let mut blocks = Vec::from_iter(partial(report).into_iter().map(shortened));
-    blocks.extend(opening(report, &latency(report)));
+    blocks.extend(opening(report, Some(latency(report))));
     let problems = problems(&report.run);
     if !problems.is_empty() {
         blocks.push(Block::List(room.shorten(problems)));
     }
     blocks.push(figures(report));
+    blocks.extend_from_slice(more_figures);
     blocks.extend(external::unknown(report));
     // The gaps that are listed above explain why the counts do not match.
     if !report.books.faults.is_empty() && !has_gaps(&report.run) {
@@ -117,7 +152,6 @@ fn within(report: &BudgetReport, room: Room) -> Vec<Block> {
     blocks.extend(messages(report, room));
     blocks.extend(foreign::model(report));
     blocks.extend(limits(report));
-    blocks.extend(what_to_change(report, room));
     blocks
 }
 
@@ -173,7 +207,7 @@ fn what_to_change(report: &BudgetReport, room: Room) -> Vec<Block> {
 /// Why the report suggests nothing.
 fn no_change(report: &BudgetReport) -> String {
     if let Some(program) = &report.program {
-        return format!("Nothing: {}.", foreign::advice(program));
+        return format!("Nothing: {}.", foreign::advice(report, program));
     }
     if has_gaps(&report.run) {
         return "Advice needs the records and the last metrics of all replicas.".to_owned();

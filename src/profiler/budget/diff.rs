@@ -1,11 +1,12 @@
 //! What changed from one run to another, by cause. Sentences come first.
 
 use laconic_util::blocks::{Block, Table};
-use laconic_util::words::{failed_check, spaced, time};
+use laconic_util::words::{failed_check, knob_value, number, spaced, time};
 use serde::Serialize;
+use serde_json::Value;
 
 use super::external::{is_external, leaderless_us};
-use super::report::{BudgetReport, RunVerdict, SCHEMA};
+use super::report::{BudgetReport, ChangedKnob, RunVerdict, SCHEMA};
 
 /// The difference between two runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -112,7 +113,7 @@ fn words(
     if let Some(all) = causes.last() {
         let by_cause =
             if by_cause.is_empty() { "no cause changed".to_owned() } else { by_cause.join(", ") };
-        words.push(format!("Messages: {by_cause}; {}.", all.words()));
+        words.push(format!("Messages: {}; {by_cause}.", all.words()));
     }
     words.push(price(before, after));
     let (one, other) = (&before.run, &after.run);
@@ -166,32 +167,83 @@ impl Difference {
     pub fn document(&self) -> Vec<Block> {
         let mut blocks = vec![Block::Heading("What changed".to_owned())];
         blocks.extend(self.words.iter().cloned().map(Block::Paragraph));
-        blocks.push(table("cause", &self.causes, |_| 0));
-        blocks.push(table(
-            "figure",
-            &self.figures,
-            |row| if row.name.ends_with("µs") { 0 } else { 2 },
-        ));
+        let cells = |row| cells(row, |messages| number(messages, 0));
+        blocks.push(table("cause", self.causes.iter().map(cells).collect()));
+        blocks.push(Block::Heading("Figures".to_owned()));
+        blocks.push(table("figure", self.figures.iter().map(cells_of_figure).collect()));
         blocks
     }
 }
 
-fn table(
-    what: &'static str,
-    rows: &[DifferenceRow],
-    decimals: fn(&DifferenceRow) -> usize,
-) -> Block {
-    let rows = rows.iter().map(|row| {
-        let show = |value: f64| format!("{value:.*}", decimals(row));
-        let cell = |value: Option<f64>| value.map_or("-".to_owned(), show);
-        let both = row.before.is_some() && row.after.is_some();
-        let change = cell(Some(row.change()).filter(|_| both));
-        vec![spaced(&row.name), cell(row.before), cell(row.after), change]
-    });
-    Block::Table(Table {
-        head: vec![what, "before", "after", "change"],
-        rows: rows.collect(),
-        left: 1,
-        bars: None,
-    })
+fn cells_of_figure(row: &DifferenceRow) -> Vec<String> {
+    match row.name.strip_suffix(", µs") {
+        Some(name) => cells(&DifferenceRow { name: name.to_owned(), ..row.clone() }, time),
+        None => cells(row, |value| number(value, 2)),
+    }
+}
+
+fn cells(row: &DifferenceRow, show: fn(f64) -> String) -> Vec<String> {
+    let cell = |value: Option<f64>| value.map_or("-".to_owned(), show);
+    let change = match row.before.and(row.after).map(|_| row.change()) {
+        Some(change) if change > 0.0 => format!("+{}", show(change)),
+        Some(change) if change < 0.0 => format!("-{}", show(-change)),
+        Some(_) => "0".to_owned(),
+        None => "-".to_owned(),
+    };
+    vec![spaced(&row.name), cell(row.before), cell(row.after), change]
+}
+
+fn table(what: &'static str, rows: Vec<Vec<String>>) -> Block {
+    Block::Table(Table { head: vec![what, "before", "after", "change"], rows, left: 1, bars: None })
+}
+
+/// A setting that differs between two runs.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct SettingChange {
+    /// Its name in a profile.
+    pub setting: String,
+    /// Its value in the first run.
+    pub before: Value,
+    /// Its value in the second run.
+    pub after: Value,
+}
+
+impl SettingChange {
+    /// Both values with their units.
+    pub(super) fn shown(&self) -> [String; 2] {
+        [&self.before, &self.after].map(|value| knob_value(&self.setting, value))
+    }
+}
+
+/// The settings that differ between two runs of Laconic's replicas, by name.
+pub fn changed_settings(reports: &[BudgetReport; 2]) -> Vec<SettingChange> {
+    if reports.iter().any(|report| report.program.is_some()) {
+        return Vec::new();
+    }
+
+    // A report lists only the settings that differ from the profile `course`.
+    let value_in = |report: &BudgetReport, listed: &ChangedKnob| {
+        let own = report.run.knobs.iter().find(|it| it.knob == listed.knob);
+        own.map_or(&listed.course, |it| &it.run).clone()
+    };
+    let change = |listed: &ChangedKnob| {
+        let [before, after] = reports.each_ref().map(|report| value_in(report, listed));
+        SettingChange { setting: listed.knob.clone(), before, after }
+    };
+    let mut all = Vec::from_iter(reports.iter().flat_map(|it| &it.run.knobs).map(change));
+    all.retain(|change| change.before != change.after);
+    all.sort_by(|one, other| one.setting.cmp(&other.setting));
+    all.dedup();
+    all
+}
+
+/// The `changes` as a part of a document; empty if there are none.
+pub fn table_of_settings(changes: &[SettingChange]) -> Vec<Block> {
+    if changes.is_empty() {
+        return Vec::new();
+    }
+    let row = |it: &SettingChange| [it.setting.clone()].into_iter().chain(it.shown()).collect();
+    let rows = changes.iter().map(row).collect();
+    let table = Table { head: vec!["setting", "before", "after"], rows, left: 1, bars: None };
+    vec![Block::Heading("Settings that differ".to_owned()), Block::Table(table)]
 }

@@ -21,6 +21,10 @@ use super::tables::{decisions, delays, events, latency, links, messages, phases_
 /// of which the first is its heading.
 pub(super) type Part = (&'static str, &'static [&'static str], Vec<Block>);
 
+/// The minimum is proven for a run's own batch wait and election timeout. Other settings can get
+/// below it, so a ratio to the minimum always names this condition.
+pub(super) const CONDITION: &str = "at these timers";
+
 /// The whole report.
 pub fn document(report: &BudgetReport) -> Vec<Block> {
     parts(report, false).into_iter().flat_map(|(_, _, blocks)| blocks).collect()
@@ -83,15 +87,19 @@ pub(super) fn verdict(run: &RunSummary) -> String {
         Some(_) => "failed",
     };
 
-    let worst = run.verdict.iter().flat_map(|verdict| &verdict.tiers).max_by_key(|tier| tier.1);
-    match worst {
-        Some((name, 2)) if word == "passed" => {
-            format!("{word}, but the course gives partial credit for {}", graded(name))
-        }
-        Some((name, 3)) if word == "passed" => {
-            format!("{word}, but the course gives no credit for {}", graded(name))
-        }
+    match lost_credit(run) {
+        Some(loss) if word == "passed" => format!("{word}, but {loss}"),
         _ => word.to_owned(),
+    }
+}
+
+/// The worst tier of a run that has passed, as a clause, if that tier has no full credit.
+pub(super) fn lost_credit(run: &RunSummary) -> Option<String> {
+    let verdict = run.verdict.as_ref().filter(|verdict| verdict.passed && !verdict.interrupted)?;
+    match verdict.tiers.iter().max_by_key(|tier| tier.1)? {
+        (name, 2) => Some(format!("the course gives partial credit for {}", graded(name))),
+        (name, 3) => Some(format!("the course gives no credit for {}", graded(name))),
+        _ => None,
     }
 }
 
@@ -133,7 +141,10 @@ pub(super) fn cost(report: &BudgetReport) -> String {
 
     let mut words = format!("{} messages per commit", number(cost, 2));
     if let Some(ratio) = ratio {
-        words += &format!(", {} × the minimum", number(ratio, 2));
+        words += &format!(
+            ", {} × the minimum at this batch wait and election timeout",
+            number(ratio, 2)
+        );
     }
     words
 }
@@ -219,7 +230,7 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
         lines.push(format!("Settings: {}", knobs(run).join(", ")));
     }
 
-    let mut blocks = opening(report, &next_step(report));
+    let mut blocks = opening(report, next_step(report));
     blocks.extend([
         Block::Paragraph(format!("{}.", spent.join(", "))),
         figures(report),
@@ -229,22 +240,20 @@ fn headline(report: &BudgetReport) -> Vec<Block> {
     blocks
 }
 
-/// What the reader of the whole report should do next, as the end of a sentence.
-pub(super) fn next_step(report: &BudgetReport) -> String {
-    let savings = report.findings.iter().map(|finding| finding.expected_saving);
-    let most = savings.fold(0.0, f64::max);
-
+/// What the reader should do next, as the end of a sentence. `None` if reruns have measured the
+/// findings, because their advice then says that.
+pub(super) fn next_step(report: &BudgetReport) -> Option<String> {
     if let Some(program) = &report.program {
-        foreign::advice(program)
+        Some(foreign::advice(report, program))
     } else if external::has_gaps(&report.run) {
-        "advice needs all records".to_owned()
-    } else if report.findings.iter().any(measured::repairs) {
-        "the first finding says how to make it pass".to_owned()
-    } else if most > 0.0 {
-        let share = percent(most / report.run.messages as f64);
-        format!("the first finding says how to save {share}, and at what price")
+        Some("advice needs all records".to_owned())
+    } else if report.findings.iter().any(measured::is_measured) {
+        None
     } else {
-        "no setting was found that would save messages".to_owned()
+        let savings = report.findings.iter().map(|finding| finding.expected_saving);
+        let most = savings.reduce(f64::max).filter(|most| *most > 0.0)?;
+        let share = percent(most / report.run.messages as f64);
+        Some(format!("the first finding says how to save an estimated {share}"))
     }
 }
 
@@ -263,7 +272,7 @@ pub(super) fn is_simulated_here(run: &RunSummary) -> bool {
 }
 
 /// What ran, and how.
-fn setup(report: &BudgetReport) -> String {
+pub(super) fn setup(report: &BudgetReport) -> String {
     let run = &report.run;
     let replicas = run.replicas;
     if run.engine == "imported" {
@@ -287,13 +296,14 @@ fn setup(report: &BudgetReport) -> String {
 }
 
 /// The opening: the setup, the verdict and the cost. `more` ends the verdict's sentence.
-pub(super) fn opening(report: &BudgetReport, more: &str) -> Vec<Block> {
+pub(super) fn opening(report: &BudgetReport, more: Option<String>) -> Vec<Block> {
     let run = &report.run;
+    let more = more.map(|more| format!("; {more}")).unwrap_or_default();
     let mut blocks = vec![
         heading(&format!("Message budget of {}", title(run))),
         Block::Paragraph(setup(report)),
         Block::Paragraph(format!(
-            "{}: {} answered, {}; {more}.",
+            "{}: {} answered, {}{more}.",
             capital(&verdict(run)),
             counted(run.puts + run.reads, "request", "requests"),
             cost(report)

@@ -249,7 +249,7 @@ fn rivals(run: &RunData) -> [Labelled; 3] {
         ),
         (
             "textbook",
-            "textbook Raft".to_owned(),
+            "textbook Raft, without its reads".to_owned(),
             textbook as f64,
             "The leader sends each command to every follower, and a heartbeat every 150 ms. Each \
              message gets a reply."

@@ -2,7 +2,7 @@
 //! of the messages, and the price.
 
 use super::charts::Chart;
-use super::page::{escaped, text, with_code};
+use super::markup::{escaped, text, with_code};
 
 /// Whether a statement is good news.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum Tone {
 }
 
 /// What a page shows first, in this order.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FirstScreen {
     /// One sentence.
     pub verdict: String,

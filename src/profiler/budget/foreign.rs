@@ -12,6 +12,10 @@ use super::report::{BudgetReport, EventRow, Finding, FindingVerdict, Model, Mode
 pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     let symptoms = program.symptoms.iter().map(finding);
     report.findings.splice(0..0, symptoms);
+    if !is_complete(&report) {
+        // The findings were made from all messages, and their savings would be absurd shares.
+        report.findings.clear();
+    }
     if report.run.engine == "imported" {
         // The course's minimum does not apply to an imported run.
         report.references.retain(|reference| reference.name != "floor_simulator");
@@ -19,6 +23,7 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     // A floor assumes timers, which are only estimated here.
     drop_impossible_floors(&mut report);
     report.run.messages += program.others();
+    count_per_commit(&mut report, program.others());
     report.run.bytes += program.others_bytes.values().sum::<u64>();
     report.run.knobs.clear();
     report.run.command.clone_from(&program.command);
@@ -37,6 +42,21 @@ pub fn report(mut report: BudgetReport, program: Program) -> BudgetReport {
     }));
     report.program = Some(program);
     report
+}
+
+/// Whether the records have the messages that were counted, or nearly all of them.
+fn is_complete(report: &BudgetReport) -> bool {
+    report.books.sent * 10 >= report.books.counted * 9
+}
+
+/// Adds the messages that are not part of Raft to the messages per commit.
+fn count_per_commit(report: &mut BudgetReport, others: u64) {
+    let per_commit = others as f64 / report.run.puts.max(1) as f64;
+    let figure = &mut report.figures[0];
+    if let Some(value) = &mut figure.value {
+        *value += per_commit;
+        figure.ratio = figure.ratio.and(figure.floor).map(|floor| *value / floor);
+    }
 }
 
 fn finding(symptom: &Symptom) -> Finding {
@@ -89,8 +109,9 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
 }
 
 /// What a reader is to do next, as the end of a sentence.
-pub(super) fn advice(program: &Program) -> String {
+pub(super) fn advice(report: &BudgetReport, program: &Program) -> String {
     match program.symptoms.len() {
+        _ if !is_complete(report) => "advice needs all records".to_owned(),
         0 if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
         0 => "no problems were found".to_owned(),
         _ => "the first finding says what to fix first".to_owned(),

@@ -7,12 +7,15 @@ use serde::Serialize;
 
 use super::advice::{OVERLAP, WITHOUT_SAVING, findings_with, savings_overlap, sentences};
 use super::charts::{self, Chart, chart};
-use super::diff::Difference;
+use super::diff::{Difference, changed_settings, table_of_settings};
 use super::document::{
-    cost, floor_means, is_simulated_here, judged, knobs, next_step, opening, partial, parts, spent,
-    title, verdict,
+    is_simulated_here, judged, knobs, lost_credit, next_step, opening, partial, parts, setup,
+    spent, title, verdict,
 };
-use super::page::{elements, escaped, text};
+use super::first_screen::FirstScreen;
+use super::markup::{escaped, text, with_code};
+use super::overview::{self, big_figure};
+use super::page::elements;
 use super::report::{BudgetReport, Figure, FindingVerdict, SCHEMA};
 
 pub use super::document::problems;
@@ -45,11 +48,13 @@ pub fn html(reports: &[BudgetReport]) -> Result<String, serde_json::Error> {
 /// What a page shows besides a report. An empty part is left out.
 #[derive(Debug, Default)]
 pub struct Additions {
-    /// The heading and the text of the first screen.
-    pub first: Vec<Block>,
-    /// The charts of the first screen.
-    pub charts: Vec<Chart>,
-    /// The section that follows the first screen.
+    /// Replaces the first screen that the report alone would get.
+    pub first: Option<FirstScreen>,
+    /// The heading and the text of the section that follows the first screen.
+    pub above_curves: Vec<Block>,
+    /// The charts of that section.
+    pub curves: Vec<Chart>,
+    /// The section after that.
     pub advice: Vec<Block>,
     /// The last section.
     pub last: Vec<Block>,
@@ -66,7 +71,7 @@ pub fn html_with(
     page(reports, None, more)
 }
 
-/// One HTML file that shows two `reports` side by side, and what changed from one to the other.
+/// One HTML file that shows what changed between two `reports`, and then either of them.
 ///
 /// # Errors
 /// If they cannot be written as JSON.
@@ -83,13 +88,15 @@ fn page(
     more: &[Additions],
 ) -> Result<String, serde_json::Error> {
     let names = names(reports, difference.is_some());
-    let changes = difference.map(changes);
-    let runs = (reports.len() > 1).then(|| section("runs", &elements(&overview(reports, &names))));
+    let pair = <&[BudgetReport; 2]>::try_from(reports).ok().zip(difference);
+    let changes = pair.map(|(reports, difference)| above_both(reports, difference));
+    let runs =
+        (reports.len() > 1).then(|| section("runs", &elements(&table_of_runs(reports, &names))));
     let above = [changes, runs].into_iter().flatten().collect::<String>();
     let nothing = Additions::default();
     let more = |place: usize| more.get(place).unwrap_or(&nothing);
     let shown: String = (0..reports.len())
-        .map(|place| shown(&reports[place], &names[place], more(place)))
+        .map(|place| shown(&reports[place], &names[place], more(place), pair.is_none()))
         .collect();
     let scripts = scripts(&[&SCRIPTS[..], &[MAIN]].concat());
     let style = style();
@@ -98,7 +105,10 @@ fn page(
     // Slots are filled one after the other, because a filled-in text may itself look like a slot.
     let mut filled = String::new();
     let mut rest = page.as_str();
+    let title = pair.map_or("Message budget".to_owned(), |(both, _)| title_of_difference(both));
     for (slot, content) in [
+        ("{{title}}", escaped(&title)),
+        ("{{title}}", escaped(&title)),
         ("{{above}}", above),
         ("{{version}}", version),
         ("{{shown}}", shown),
@@ -110,6 +120,24 @@ fn page(
         rest = after;
     }
     Ok(filled + rest)
+}
+
+/// The first screen of a difference, and its tables.
+fn above_both(reports: &[BudgetReport; 2], difference: &Difference) -> String {
+    let mut blocks = difference.document();
+    blocks.extend(table_of_settings(&changed_settings(reports)));
+    overview::of_difference(reports, difference).html() + &section("changes", &elements(&blocks))
+}
+
+fn title_of_difference([before, after]: &[BudgetReport; 2]) -> String {
+    let (old, new) = (&before.run, &after.run);
+    if (title(old), &old.profile) == (title(new), &new.profile) {
+        format!("Before and after: {}", title(new))
+    } else if title(old) == title(new) {
+        format!("From {} to {}: {}", old.profile, new.profile, title(new))
+    } else {
+        format!("From {} to {}", title(old), title(new))
+    }
 }
 
 /// The style of every page.
@@ -150,7 +178,7 @@ fn names(reports: &[BudgetReport], is_difference: bool) -> Vec<String> {
 }
 
 /// A table of the runs. The script turns their names into buttons.
-fn overview(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
+fn table_of_runs(reports: &[BudgetReport], names: &[String]) -> Vec<Block> {
     let row = |(report, name): (&BudgetReport, &String)| {
         let figures = report.figures.iter().map(|Figure { value, floor, .. }| {
             let told = value
@@ -187,46 +215,49 @@ pub fn changes(difference: &Difference) -> String {
     section("changes", &elements(&difference.document()))
 }
 
-/// What the page's script shows when a run is chosen: its name, its verdict, and its parts.
-fn shown(report: &BudgetReport, name: &str, more: &Additions) -> String {
+/// What the page's script shows when a run is chosen: its name, its verdict, and its parts. Below a
+/// difference, a run has no first screen of its own.
+fn shown(report: &BudgetReport, name: &str, more: &Additions, has_first_screen: bool) -> String {
     let name = text("h1 id=\"name\"", name);
-    let passed = report.run.verdict.as_ref().is_some_and(|verdict| verdict.passed);
-    let badge = match passed {
+    let run = &report.run;
+    let badge = match run.verdict.as_ref().is_some_and(|verdict| verdict.passed) {
+        true if lost_credit(run).is_some() => "span class=\"badge fair\"",
         true => "span class=\"badge good\"",
         // Only our own simulator judges a run.
-        false if !is_simulated_here(&report.run) => "span class=\"badge\"",
+        false if !is_simulated_here(run) => "span class=\"badge\"",
         false => "span class=\"badge bad\"",
     };
-    let verdict = text(badge, &verdict(&report.run));
-    let cost = escaped(&cost(report));
+    let verdict = text(badge, &verdict(run));
+    let setup = escaped(&setup(report));
 
+    let first = match &more.first {
+        _ if !has_first_screen => String::new(),
+        Some(first) => first.html(),
+        None => overview::of_run(report).html(),
+    };
     let optional =
         |id, content: String| if content.is_empty() { content } else { section(id, &content) };
     let sections = [
         optional("partial", elements(&partial(report))),
-        optional("curves", first_screen(more)),
-        optional("advice", elements(&more.advice)),
+        first,
+        optional("curves", curves(more)),
+        optional("advice", with_code(&elements(&more.advice))),
         sections(report, &["partial"]),
         optional("more", elements(&more.last)),
     ]
     .concat();
 
-    let head = format!("<div>{name}<span id=\"verdict\">{verdict} {cost}</span></div>");
+    let head = format!("<div>{name}<span id=\"verdict\">{verdict} {setup}</span></div>");
     format!("<template class=\"run\">\n{head}\n{sections}</template>\n")
 }
 
-fn first_screen(more: &Additions) -> String {
-    if more.first.is_empty() {
+fn curves(more: &Additions) -> String {
+    if more.above_curves.is_empty() {
         return String::new();
     }
     let titled = |it: &Chart| format!("<div>{}{}</div>\n", text("h3", &it.title), it.html());
-    let charts = String::from_iter(more.charts.iter().map(titled));
-    format!("{}<div class=\"two\">\n{charts}</div>\n", elements(&more.first))
-}
-
-fn with_tooltip(words: &str, tooltip: &str) -> String {
-    let tooltip = escaped(tooltip).replace('"', "&quot;");
-    text(&format!("span class=\"beside word\" tabindex=\"0\" data-tip=\"{tooltip}\""), words)
+    let charts = String::from_iter(more.curves.iter().map(titled));
+    format!("{}<div class=\"two\">\n{charts}</div>\n", elements(&more.above_curves))
 }
 
 fn section(id: &str, content: &str) -> String {
@@ -256,25 +287,7 @@ fn with_charts(report: &BudgetReport, names: &[&str], told: &[Block]) -> String 
 
 fn headline(report: &BudgetReport) -> String {
     let run = &report.run;
-    let cards = report.figures.iter().map(|figure| {
-        let beside = match (figure.floor.map(|floor| number(floor, 2)), figure.ratio) {
-            (Some(floor), Some(ratio)) => {
-                format!("{} times the minimum of {floor}", number(ratio, 2))
-            }
-            (Some(floor), None) => format!("the minimum is {floor}"),
-            (None, _) if figure.value.is_some() => "the minimum is unknown".to_owned(),
-            (None, _) => "no data".to_owned(),
-        };
-        let value = figure.value.map_or_else(|| "–".to_owned(), |value| number(value, 2));
-        [
-            "<div class=\"card\">",
-            &text("h3", figure.title),
-            &text("span class=\"value\"", &value),
-            &with_tooltip(&beside, &floor_means(figure)),
-            "</div>\n",
-        ]
-        .concat()
-    });
+    let cards = report.figures.iter().map(|figure| big_figure(figure).html());
     let tiles = spent(report).map(|(number, what)| {
         format!("<div class=\"tile\">{}{}</div>", text("b", &number), text("span", what))
     });
@@ -290,7 +303,7 @@ fn headline(report: &BudgetReport) -> String {
     let problems = if problems.is_empty() { problems } else { text(element, &problems) };
     [
         &problems,
-        &elements(&opening(report, &next_step(report))),
+        &elements(&opening(report, next_step(report))),
         "<div class=\"grid\">\n",
         &cards.collect::<String>(),
         "</div>\n<div class=\"tiles\">",

@@ -58,6 +58,16 @@ pub fn turn<'a>(
     tuning: &Tuning,
     knobs: impl IntoIterator<Item = (&'a str, &'a Value)>,
 ) -> Result<Tuning, String> {
+    let tuning = with_values(tuning, knobs)?;
+    tuning.check().map_err(|violation| violation.to_string())?;
+    Ok(tuning)
+}
+
+/// Like [`turn`], but the result may break the rules of the knobs.
+pub(super) fn with_values<'a>(
+    tuning: &Tuning,
+    knobs: impl IntoIterator<Item = (&'a str, &'a Value)>,
+) -> Result<Tuning, String> {
     let mut all = json!(tuning);
     for (knob, value) in knobs {
         if all.get(knob).is_none() {
@@ -73,9 +83,7 @@ pub fn turn<'a>(
             None => format!("{knob}: {error}"),
         })?;
     }
-    let tuning: Tuning = serde_json::from_value(all).map_err(|error| error.to_string())?;
-    tuning.check().map_err(|violation| violation.to_string())?;
-    Ok(tuning)
+    serde_json::from_value(all).map_err(|error| error.to_string())
 }
 
 /// The value that a person means by `text`: a number (as in 2_000), true or false, JSON, or a word.

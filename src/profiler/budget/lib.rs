@@ -17,7 +17,7 @@
 //! - `evidence`: what the findings need besides; `heartbeat_model`: heartbeats with other knobs;
 //! - `run_data`: the results of all these folds;
 //! - `premise`: who is to notice a dead leader, which the floors in [`laconic_basis`] assume;
-//! - `knobs`: what the knobs allow each other;
+//! - `knobs`: what the knobs allow each other; `timers`: how dependent timers follow a change;
 //! - `foreign`: what differs in a report if the replicas are another program; [`external`]: what
 //!   differs if another simulator has started them;
 //! - `figures`: the published figures beside their floors, and the tables; `findings`: what could
@@ -27,7 +27,8 @@
 //! - [`report`]: the report, as types and as JSON; `diff`: what changed between two reports;
 //! - `document`, `advice`, `tables`, `terms`: a report as headings, sentences and tables;
 //!   [`brief`]: its short form; `markdown`, `html`, `charts`: that document in each format;
-//!   [`first_screen`]: the top of a page; `page`: any other document with charts as a page.
+//!   [`first_screen`]: the top of a page, which [`overview`] fills; `page`: any other document with
+//!   charts as a page.
 //!
 //! Design §3 and §6 say what messages and floors are, and what they assume.
 //!
@@ -57,9 +58,11 @@ mod latency;
 mod leaderships;
 mod ledger;
 mod markdown;
+mod markup;
 pub mod measured;
 mod message;
 pub mod outages;
+pub mod overview;
 mod page;
 mod phases;
 mod premise;
@@ -68,18 +71,23 @@ mod run_data;
 mod space_time;
 mod tables;
 pub mod terms;
+mod throughput;
+mod timers;
 
 pub use analysis::Analysis;
 pub use charts::{
     Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
     names as chart_names, scale, spreads, waterfall,
 };
-pub use diff::{Difference, diff};
+pub use diff::{Difference, SettingChange, changed_settings, diff, table_of_settings};
 pub use document::{document, summary};
 pub use html::{html, html_of_difference};
 pub use knobs::written;
 pub use knobs::{apply, turn};
 pub use markdown::markdown;
-pub use page::{elements, escaped, page, page_with_first_screen};
+pub use markup::escaped;
+pub use page::{elements, page, page_with_first_screen};
 pub use phases::Phases;
 pub use report::BudgetReport;
+pub use throughput::answers_per_second;
+pub use timers::{Adjusted, adjust};

@@ -5,6 +5,7 @@ use laconic_util::blocks::{Block, Table};
 
 use super::charts::{self, Chart};
 use super::first_screen::FirstScreen;
+use super::markup::escaped;
 
 const STYLE: &str = include_str!("assets/page.css");
 
@@ -48,30 +49,6 @@ fn page_below(title: &str, top: &str, charts: &[Chart], blocks: &[Block]) -> Str
     HEAD.replace("{{title}}", &heading).replace("{{style}}", &style)
         + &format!("<header><div><h1>{heading}</h1></div></header>\n")
         + &format!("<main>\n{top}{charts}{blocks}</main>\n</body>\n</html>\n")
-}
-
-/// `text` with what HTML would read as marks written as entities.
-pub fn escaped(text: &str) -> String {
-    svg::node::Text::new(text).to_string()
-}
-
-/// An element, given with its attributes, around a text.
-pub(crate) fn text(element: &str, text: &str) -> String {
-    let name = element.split(' ').next().unwrap_or_default();
-    format!("<{element}>{}</{name}>", escaped(text))
-}
-
-/// `html` with each pair of backticks as an element `code`.
-pub(crate) fn with_code(html: &str) -> String {
-    let mut shown = String::new();
-    let mut rest = html;
-    while let Some((before, from_code)) = rest.split_once('`')
-        && let Some((code, after)) = from_code.split_once('`')
-    {
-        shown += &format!("{before}<code>{code}</code>");
-        rest = after;
-    }
-    shown + rest
 }
 
 /// The blocks as elements, one after the other.

@@ -481,3 +481,11 @@ pub fn spent(figures: &[Figure], latency: &[LatencyRow], leaderless_us: u64) -> 
         leaderless_us: Some(leaderless_us as f64),
     }
 }
+
+impl BudgetReport {
+    /// The proven minimum of messages, at the run's batch wait and timers.
+    #[doc(hidden)]
+    pub fn minimum(&self) -> Option<f64> {
+        self.references.iter().find(|it| it.name == "floor_wait").map(|it| it.messages)
+    }
+}

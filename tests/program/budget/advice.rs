@@ -75,8 +75,8 @@ fn check_reports(runs: &[(&str, &str)]) {
     for &(scenario, profile) in runs {
         let simulated =
             workdir.run(&format!("sim {scenario} --seed 1 --profile {profile} --out run --force"));
-        let short = workdir.run("budget run").out;
-        let full = workdir.run("budget run --full").out;
+        let short = workdir.run("budget run --seeds 1").out;
+        let full = workdir.run("budget run --full --seeds 1").out;
         assert!(short.lines().count() <= 50 && full.lines().count() > 100, "{short}");
         let total =
             format!("total {} 100.0 %", laconic_util::words::count(messages(&workdir, "run")));

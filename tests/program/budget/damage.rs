@@ -29,7 +29,7 @@ fn keep(folder: &Path) -> String {
 /// The report is made from what could be read, one line says what could not be read, and the exit
 /// status is 2.
 fn assert_partial(run: &str, words: &str) {
-    let output = laconic(&["budget", run]);
+    let output = laconic(&["budget", run, "--seeds", "0"]);
     let (told, errors) = (stdout(&output), stderr(&output));
     assert_eq!(output.status.code(), Some(2), "{errors}");
     assert!(errors.lines().any(|line| line.contains(words)), "{errors}");
@@ -41,7 +41,7 @@ fn assert_partial(run: &str, words: &str) {
 fn a_whole_run_is_analysed_and_its_books_balance() {
     let folder = tempfile::tempdir().unwrap();
     let run = keep(folder.path());
-    let output = laconic(&["budget", &run, "--full"]);
+    let output = laconic(&["budget", &run, "--full", "--seeds", "0"]);
     assert_eq!((output.status.code(), stderr(&output)), (Some(0), String::new()));
     assert!(stdout(&output).contains("0 lost by the kernel."), "{}", stdout(&output));
 }
@@ -80,7 +80,7 @@ fn an_invalid_run_is_refused_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let run = keep(folder.path());
     let refused = |run: &str, words: &str| {
-        let output = laconic(&["budget", run]);
+        let output = laconic(&["budget", run, "--seeds", "0"]);
         let errors = stderr(&output);
         assert_eq!((output.status.code(), errors.lines().count()), (Some(2), 1), "{errors}");
         assert!(errors.starts_with("laconic: ") && errors.contains(words), "{errors}");
@@ -130,5 +130,5 @@ fn a_budget_exceeded_is_told_and_has_status_3() {
     assert_eq!(outcome["limits"][0]["exceeded"], true, "{line}");
     let kept = folder.path().join("kept").display().to_string();
     run(&["sim", "simple-1", "--out", &kept]);
-    assert_eq!(laconic(&["budget", &kept]).status.code(), Some(3));
+    assert_eq!(laconic(&["budget", &kept, "--seeds", "0"]).status.code(), Some(3));
 }

@@ -40,7 +40,7 @@ fn fate<'a>(report: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn the_courses_run_has_the_messages_that_its_simulator_counted() {
-    let done = with_course_run().run("budget course --format json");
+    let done = with_course_run().run("budget course --format json --seeds 0");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     let report = report(&done);
     let run = &report["run"];
@@ -57,13 +57,13 @@ fn the_courses_run_has_the_messages_that_its_simulator_counted() {
 #[test]
 fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
     let workdir = with_course_run();
-    let report = report(&workdir.run("budget course --format json"));
+    let report = report(&workdir.run("budget course --format json --seeds 1"));
     for figure in ["run/seed", "run/drops", "run/verdict", "books/counted", "links/0/lost"] {
         assert_eq!(report.pointer(&format!("/{figure}")), Some(&Value::Null), "{figure}");
     }
     assert_eq!([fate(&report, "dropped"), fate(&report, "cut_off")], [&Value::Null; 2]);
     for flags in ["", "--full", "--format markdown", "--format html"] {
-        let done = workdir.run(&format!("budget course {flags}"));
+        let done = workdir.run(&format!("budget course {flags} --seeds 1"));
         assert_eq!(done.status, 0, "{done:?}");
         assert!(done.out.contains("Only the simulator knows"), "{flags}");
         assert!(!done.out.contains("seed 0"), "{flags}");
@@ -153,7 +153,7 @@ fn slow_the_replicas_files_alone_give_the_same_counts_settings_and_advice() {
         "base = \"textbook\"\nhold_time_us = 400_001\n[budget]\np99_latency_us = 9_000_000\n";
     workdir.write("mine.toml", mine);
     workdir.run("sim short.json --real --seed 1 --profile mine.toml --out run");
-    let whole = report(&workdir.run("budget run --format json"));
+    let whole = report(&workdir.run("budget run --format json --seeds 1"));
     for name in ["run.json", "history.jsonl", "simulator.bin"] {
         fs::remove_file(workdir.path().join("run").join(name)).unwrap();
     }

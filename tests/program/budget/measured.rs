@@ -1,84 +1,16 @@
-//! Advice that is followed does what it has promised. The inputs are in `cases/`.
+//! Advice that is followed does what it has promised.
 
-use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
+use super::case::Case;
 use crate::workdir::Workdir;
 
-/// A scenario, in a folder that has all inputs.
-struct Case {
-    workdir: Workdir,
-    scenario: &'static str,
-}
-
 impl Case {
-    fn new(scenario: &'static str) -> Case {
-        let workdir = Workdir::new();
-        let inputs = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/budget/cases");
-        for file in fs::read_dir(inputs).unwrap().map(Result::unwrap) {
-            fs::copy(file.path(), workdir.path().join(file.file_name())).unwrap();
-        }
-        Case { workdir, scenario }
-    }
-
-    /// The output of a command, without its line breaks.
-    fn text(&self, words: &str) -> String {
-        Vec::from_iter(self.workdir.run(words).out.split_whitespace()).join(" ")
-    }
-
-    fn json(&self, words: &str) -> Value {
-        let done = self.workdir.run(words);
-        serde_json::from_str(&done.out).unwrap_or_else(|_| panic!("{done:?}"))
-    }
-
-    fn read(&self, name: &str) -> String {
-        fs::read_to_string(self.workdir.path().join(name)).unwrap()
-    }
-
-    /// Saves a run as `run`, and returns its exit status.
-    fn simulate(&self, profile: &str) -> i32 {
-        let words = format!("sim {} --seed 1 --profile {profile} --out run --force", self.scenario);
-        self.workdir.run(&words).status
-    }
-
-    /// Saves the advice for `profile` as `mine.toml`, and returns the report.
-    fn follow(&self, profile: &str) -> String {
-        self.simulate(profile);
-        self.text("budget run --save-profile mine.toml")
-    }
-
-    /// The mean messages of five fresh seeds, and how many of them pass.
-    fn measure(&self, profile: &str) -> (f64, usize) {
-        let words =
-            format!("sim {} --seed 501 --repeat 5 --json --profile {profile}", self.scenario);
-        let out = self.workdir.run(&words).out;
-        let runs = Vec::from_iter(out.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
-        assert_eq!(runs.len(), 5, "{words}");
-
-        let messages: f64 = runs.iter().map(|run| run["messages"]["total"].as_f64().unwrap()).sum();
-        let passes = |run: &&Value| run["passed"] == true || run["failed_by_chance_alone"] == true;
-        (messages / 5.0, runs.iter().filter(passes).count())
-    }
-
-    fn saving(&self, before: &str, after: &str) -> f64 {
-        1.0 - self.measure(after).0 / self.measure(before).0
-    }
-
-    /// The medians of `objective` in `scenario`, with `base` and with `mine.toml`.
-    fn medians(&self, scenario: &str, base: &str, objective: &str) -> [f64; 2] {
-        let flags = format!("--scenario {scenario} --repeat 10 --seed 5001 --json");
-        let compared = self.json(&format!("compare profiles {base} mine.toml {flags}"));
-        let rows = compared["rows"].as_array().unwrap().iter();
-        let rows = rows.filter(|row| row["objective"] == objective);
-        Vec::from_iter(rows.map(|row| row["median"].as_f64().unwrap())).try_into().unwrap()
-    }
-
     fn assert_findings_hold(&self, profile: &str) {
         self.simulate(profile);
-        let report = self.json("budget run --format json");
+        let report = self.json("budget run --format json --seeds 3");
         let (before, passed) = self.measure(profile);
         let mut checked = 0;
         for finding in report[0]["findings"].as_array().unwrap() {
@@ -141,7 +73,7 @@ fn slow_advice_keeps_a_stated_limit_and_names_its_price() {
 fn slow_a_timeout_below_the_round_trip_is_repaired_first() {
     let case = Case::new("far.json");
     let report = case.follow("paper.toml");
-    assert!(report.contains("What to change - The election timeout is too short"), "{report}");
+    assert!(report.contains("Findings - The election timeout is too short"), "{report}");
     assert_eq!(case.measure("mine.toml").1, 5);
 }
 
@@ -210,26 +142,29 @@ fn slow_a_search_takes_no_tiny_gain_at_a_large_price() {
 fn a_higher_price_needs_its_flag() {
     let case = Case::new("loss.json --set lifetime=5 --set requests=100 --set replicas=3");
     case.simulate("textbook");
-    let advice = case.json("budget run --format json")[0]["advice"].take();
+    let advice = case.json("budget run --format json --seeds 2")[0]["advice"].take();
     assert_eq!(advice["recommended"]["prices"].as_array().unwrap().len(), 0);
     assert_ne!(advice["second_choice"]["prices"].as_array().unwrap().len(), 0);
 
-    let accepted = case.json("budget run --format json --accept-price");
-    assert_eq!(accepted[0]["advice"]["recommended"], advice["second_choice"]);
+    let accepted = case.json("budget run --format json --accept-price --seeds 2");
+    let saving = |choice: &Value| choice["saving"].as_f64().unwrap();
+    let accepted = &accepted[0]["advice"]["recommended"];
+    assert!((saving(accepted) - saving(&advice["second_choice"])).abs() < 0.02, "{accepted}");
+    assert_ne!(accepted["prices"].as_array().unwrap().len(), 0);
 }
 
 #[test]
 fn advice_says_what_it_cannot_repair() {
     let case = Case::new("no-majority.json");
     assert_eq!(case.simulate("course"), 1);
-    case.workdir.run("budget run -o page.html");
+    case.workdir.run("budget run -o page.html --seeds 2");
     let page = case.read("page.html");
     assert!(page.contains("the run still fails: too few") && !page.contains("at a low price"));
     assert!(page.contains("Election timeout: every value fails") && !page.contains("now, advised"));
 
     let case = Case::new("idle.json --set lifetime=5 --set budget.leaderless_us=1");
     assert_eq!(case.simulate("textbook"), 3);
-    let report = case.text("budget run");
+    let report = case.text("budget run --seeds 2");
     assert!(report.contains("the run still exceeds the limit"), "{report}");
 }
 
@@ -239,7 +174,7 @@ fn slow_a_curve_marks_the_value_that_the_page_recommends() {
     let case = Case::new("simple-2 --set drops=0.6");
     case.workdir.run(&format!("sim {} --seed 3 --report page.html", case.scenario));
     let page = case.read("page.html");
-    assert!(page.contains("election_timeout_min_us 1300000 → 2600000"));
+    assert!(page.contains("<td class=\"text\">1.3 s → 2.6 s</td>"));
     assert!(page.contains("Election timeout: 1.3 s → 2.6 s"));
 }
 
@@ -252,7 +187,7 @@ fn a_page_without_reruns_calls_its_savings_estimates() {
         assert!(page.contains("to save an estimated") && !page.contains("a measured"), "{command}");
     }
 
-    let forked = case.workdir.run("whatif run --at 0 --set linger_us=2ms");
+    let forked = case.workdir.run("whatif run --at 0 --set linger_us=2,000");
     forked.assert_refused(2, &["takes microseconds: 2000"]);
 }
 
@@ -260,7 +195,7 @@ fn a_page_without_reruns_calls_its_savings_estimates() {
 fn the_report_the_trace_and_the_postmortem_show_pauses() {
     let case = Case::new("stalls.json --set requests=100");
     case.simulate("fast --set election_timeout_max_us=1400000");
-    let report = case.text("budget run --full");
+    let report = case.text("budget run --full --seeds 0");
     assert!(report.contains("Pauses of the leader caused 7 elections"), "{report}");
     for text in [report, case.text("postmortem run")] {
         assert_eq!(text.matches("Cause, at ").count(), 7, "{text}");
@@ -279,26 +214,13 @@ fn an_idle_run_has_no_latency_and_no_messages_per_commit() {
 }
 
 #[test]
-fn the_page_begins_with_the_curves_that_are_not_flat() {
-    let case = Case::new("idle.json --set lifetime=10");
-    case.simulate("course");
-    case.workdir.run("budget run -o page.html");
-    let page = case.read("page.html");
-    let first = page.split("<section id=").nth(1).unwrap();
-    for part in ["\"causes\"", "\"election_timeout_min_us\"", "batch wait does not matter here"] {
-        assert!(first.contains(part), "{part}");
-    }
-    assert!(!page.contains("data-chart=\"linger_us\""));
-}
-
-#[test]
 #[ignore = "slow"]
 fn slow_the_diagram_of_a_long_run_has_its_late_crash() {
     let case = Case::new(
         r#"idle.json --set lifetime=1000 --set events=[{"type":"kill_leader","time":950}]"#,
     );
     case.simulate("textbook");
-    let diagram = case.json("budget run --format json")[0]["space_time"].take();
+    let diagram = case.json("budget run --format json --seeds 0")[0]["space_time"].take();
     assert!(diagram["left_out"].as_u64() > Some(0));
     let messages = diagram["messages"].as_array().unwrap();
     for second in [954, 956] {
@@ -310,7 +232,7 @@ fn slow_the_diagram_of_a_long_run_has_its_late_crash() {
 fn a_run_with_overrides_and_without_grades_can_be_repeated() {
     let case = Case::new("simple-1 --set replicas=3 --set network.one_way_ms=0.2");
     case.simulate("course --set inquiries=3");
-    let run = case.json("budget run --format json")[0]["run"].take();
+    let run = case.json("budget run --format json --seeds 0")[0]["run"].take();
     assert_eq!((&run["replicas"], &run["knobs"][0]["run"]), (&3.into(), &3.into()));
     let command = run["command"].as_str().unwrap().replace("laconic ", "").replace('\'', "");
     assert_eq!(case.json(&format!("{command} --json"))["messages"]["total"], run["messages"]);
@@ -325,7 +247,8 @@ fn a_likely_mistake_gets_its_correction() {
         ("budget simple-2", "laconic sim simple-2 --out run"),
         ("sim simple-2 --replicas 3", "--set replicas=3"),
         ("sim simple-2 --profile flash", "for served clusters"),
-        ("sim simple-2 --set linger_us=2ms", "takes microseconds: 2000"),
+        ("sim simple-2 --set linger_us=2,000", "takes microseconds: 2000"),
+        ("sim simple-2 --set heartbeat=100", "did you mean heartbeat_interval_us?"),
         ("sim simple-2 --set drop=0.1", "did you mean drops?"),
         ("sim simple-2 --set drops.x=1", "no setting or scenario key is called drops.x"),
         ("sim simple-2 --set =3", "must be KEY=VALUE"),

@@ -1,7 +1,11 @@
 //! `laconic budget`: its advice, and its reports on damaged, external and real runs.
 
 mod advice;
+mod case;
+mod conditions;
 mod damage;
 mod external;
+mod first_screen;
 mod measured;
+mod questions;
 mod real;

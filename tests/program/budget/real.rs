@@ -26,7 +26,7 @@ fn assert_balanced(name: &str, scenario: &Scenario) {
         |words: &[&str]| Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).output().unwrap();
     let (file, run) = (file.display().to_string(), run.display().to_string());
     let done = laconic(&["sim", &file, "--real", "--seed", "3", "--out", &run]);
-    let told = laconic(&["budget", &run, "--format", "json"]);
+    let told = laconic(&["budget", &run, "--format", "json", "--seeds", "0"]);
     let context = String::from_utf8_lossy(&done.stdout).into_owned();
     let errors = String::from_utf8_lossy(&told.stderr).into_owned();
     assert_eq!(told.status.code(), Some(0), "{errors}{context}");

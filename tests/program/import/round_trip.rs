@@ -19,9 +19,12 @@ fn good(arguments: &[&str], input: Option<&Path>) -> String {
 }
 
 fn budget(run: &str) -> Value {
-    serde_json::from_str::<Vec<Value>>(&good(&["budget", run, "--format", "json"], None)).unwrap()
-        [0]
-    .take()
+    serde_json::from_str::<Vec<Value>>(&good(
+        &["budget", run, "--format", "json", "--seeds", "0"],
+        None,
+    ))
+    .unwrap()[0]
+        .take()
 }
 
 fn check_round_trips(runs: &[(&str, &str)]) {

@@ -30,9 +30,26 @@ pub(super) struct Attempt {
     pub sent_to: Member,
     /// The replica that gave the first answer.
     pub answered_by: Option<Member>,
-    /// When the client first sent this operation. A redirect starts a new attempt but keeps this
-    /// time.
-    pub wanted_since: Micros,
+    /// A redirect starts a new attempt of the same origin.
+    origin: Origin,
+}
+
+/// The first attempt of a request.
+#[derive(Clone, Copy, Debug)]
+struct Origin {
+    /// How many requests were created before it.
+    number: u64,
+    at: Micros,
+}
+
+/// What follows from an answer.
+pub(super) enum Answered {
+    /// The request with this number is done.
+    Ok(u64),
+    /// The client asks again, if any replica is alive.
+    Retry(Option<Outgoing>),
+    /// The request was done already.
+    Twice,
 }
 
 /// An answer to a request that had been answered `ok` before.
@@ -75,6 +92,9 @@ pub(super) struct Clients {
     client_random: RandomStream,
     /// The keys of all clients, where they share them.
     shared: Option<Vec<Text>>,
+    /// Whether a client may have several requests for one key in flight. It then cannot tell which
+    /// value a get must return, and only the check of the whole history judges that.
+    overlaps: bool,
     /// The maximum padded length of values; 0 for no padding.
     value_bytes: u64,
     length_random: RandomStream,
@@ -91,7 +111,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub fn new(scenario: &Scenario, seed: u64) -> Clients {
+    pub fn new(scenario: &Scenario, is_closed_loop: bool, seed: u64) -> Clients {
         let client = |number| Client {
             leader: None,
             acknowledged: Vec::new(),
@@ -108,6 +128,7 @@ impl Clients {
             kind_random: RandomStream::new(seed, "gets", 0),
             client_random: RandomStream::new(seed, "clients", 0),
             shared: scenario.shared_keys.then(shared),
+            overlaps: scenario.shared_keys || is_closed_loop,
             value_bytes: scenario.value_bytes,
             length_random: RandomStream::new(seed, "lengths of values", 0),
             first_mid: scramble(seed),
@@ -141,6 +162,7 @@ impl Clients {
             None => self.clients[number].ask_own(wants_get),
         };
         let action = self.lengthen(action);
+        let origin = Origin { number: self.counts.gets + self.counts.puts, at: now };
         match action {
             Action::Get { .. } => self.counts.gets += 1,
             Action::Put { .. } => self.counts.puts += 1,
@@ -148,7 +170,7 @@ impl Clients {
         if wants_get && matches!(action, Action::Put { .. }) {
             self.counts.ungenerated_gets += 1;
         }
-        self.attempt(now, number, key, action, living, now)
+        self.attempt(now, number, key, action, living, origin)
     }
 
     /// Pads the value of a put if the scenario asks for it. Long values are rare.
@@ -171,7 +193,7 @@ impl Clients {
         leader: Option<Member>,
         answer: &Answer,
         living: MemberSet,
-    ) -> Result<Option<Outgoing>, Incorrect> {
+    ) -> Result<Answered, Incorrect> {
         let not_waited_for = || Incorrect::NotWaitedFor(excerpt(&answer.mid), answer.client);
         let index = *self.by_mid.get(&answer.mid).ok_or_else(not_waited_for)?;
         let attempt = &mut self.attempts[index];
@@ -180,7 +202,7 @@ impl Clients {
             // It is a duplicate, whichever client it is addressed to.
             Some((_, AnswerKind::Ok)) => {
                 self.second_answers.push(SecondAnswer { attempt: index, at: now, by: from });
-                return Ok(None);
+                return Ok(Answered::Twice);
             }
             Some((_, AnswerKind::Redirect | AnswerKind::Fail)) => return Err(not_waited_for()),
         }
@@ -193,16 +215,17 @@ impl Clients {
         self.clients[number].leader = leader;
         match &answer.outcome {
             Outcome::Ok(value) => {
-                self.waits.push(now.since(self.attempts[index].wanted_since));
-                self.on_ok(index, number, value.as_ref()).map(|()| None)
+                let origin = self.attempts[index].origin;
+                self.waits.push(now.since(origin.at));
+                self.on_ok(index, number, value.as_ref()).map(|()| Answered::Ok(origin.number))
             }
-            Outcome::Redirect => Ok(self.ask_again(now, index, number, living)),
+            Outcome::Redirect => Ok(Answered::Retry(self.ask_again(now, index, number, living))),
             Outcome::Fail => {
                 match self.attempts[index].operation.action {
                     Action::Get { .. } => self.counts.get_failures += 1,
                     Action::Put { .. } => self.counts.put_failures += 1,
                 }
-                Ok(self.ask_again(now, index, number, living))
+                Ok(Answered::Retry(self.ask_again(now, index, number, living)))
             }
         }
     }
@@ -232,12 +255,10 @@ impl Clients {
                 self.counts.acknowledged_gets += 1;
                 *found = value.cloned();
                 let value = value.ok_or_else(|| Incorrect::NoValue(operation.mid.clone()))?;
-                // Where keys are shared, another client may have written since. The check of the
-                // whole history judges that.
                 let Some(expected) = client.last_acknowledged(&operation.key) else {
                     return Ok(());
                 };
-                if self.shared.is_some() || value == expected {
+                if self.overlaps || value == expected {
                     return Ok(());
                 }
                 Err(Incorrect::WrongValue {
@@ -258,9 +279,9 @@ impl Clients {
         living: MemberSet,
     ) -> Option<Outgoing> {
         self.counts.redirects += 1;
-        let Attempt { operation, wanted_since, .. } = &self.attempts[index];
+        let Attempt { operation, origin, .. } = &self.attempts[index];
         let (key, action) = (operation.key.clone(), operation.action.clone());
-        self.attempt(now, number, key, action, living, *wanted_since)
+        self.attempt(now, number, key, action, living, *origin)
     }
 
     fn attempt(
@@ -270,7 +291,7 @@ impl Clients {
         key: Text,
         action: Action,
         living: MemberSet,
-        wanted_since: Micros,
+        origin: Origin,
     ) -> Option<Outgoing> {
         let sent_to = self.clients[number].choose_replica(living)?;
         let client = client_address(number, self.replicas);
@@ -280,7 +301,7 @@ impl Clients {
         self.by_mid.insert(mid.clone(), self.attempts.len());
         let operation =
             ClientOperation { client, mid, key, action, invoked_at: now, answered: None };
-        self.attempts.push(Attempt { operation, sent_to, answered_by: None, wanted_since });
+        self.attempts.push(Attempt { operation, sent_to, answered_by: None, origin });
         Some(Outgoing { to: sent_to, request })
     }
 

@@ -6,7 +6,7 @@
 //!
 //! - [`incoming`]: what a datagram says, and what makes it incorrect or fatal;
 //! - `clients`: requests, answers, re-sends, and the history of them (§2, §4);
-//! - `schedule`: when requests and events are due (§4);
+//! - `schedule`: when requests and events are due (§4); `closed_loop`: clients that wait;
 //! - `effect`: what is decided, for an engine to carry out;
 //! - `faults`: kills, partitions, drops, and which replica the simulator takes for the leader (§3);
 //! - [`score`]: counts, checks and tiers (§5); [`summary`]: their text.
@@ -20,6 +20,7 @@
 //! incorrect. Everything else follows the interface exactly.
 
 mod clients;
+mod closed_loop;
 mod counts;
 mod effect;
 mod faults;
@@ -34,8 +35,8 @@ mod tests;
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::{Address, OperationKind};
 
-use crate::scenario::Scenario;
-use clients::{Clients, Outgoing};
+use crate::scenario::{Extensions, Scenario};
+use clients::{Answered, Clients, Outgoing};
 use faults::Cluster;
 use incoming::{Content, Incoming, Incorrect, Unreadable, address_of, client_at, replica_at};
 use schedule::{Due, Schedule};
@@ -61,11 +62,16 @@ impl Course {
     /// A run that has not begun. Its random numbers are drawn from `seed`. Replicas have the IDs
     /// from `0000` upwards, so a member's rank is its ID.
     pub fn new(scenario: &Scenario, seed: u64) -> Course {
+        Course::extended(scenario, &Extensions::default(), seed)
+    }
+
+    /// Like [`Course::new`], with all keys of the scenario.
+    pub(crate) fn extended(scenario: &Scenario, extensions: &Extensions, seed: u64) -> Course {
         Course {
             scenario: scenario.clone(),
             seed,
-            schedule: Schedule::new(scenario),
-            clients: Clients::new(scenario, seed),
+            schedule: Schedule::new(scenario, extensions.clients),
+            clients: Clients::new(scenario, extensions.clients.is_some(), seed),
             cluster: Cluster::new(scenario, seed),
             incidents: Vec::new(),
         }
@@ -115,7 +121,10 @@ impl Course {
             return false;
         }
         match self.schedule.take_due(edge) {
-            Some(Due::Request) => {
+            Some(due @ (Due::Request | Due::RequestAfterTimeout)) => {
+                if due == Due::RequestAfterTimeout {
+                    self.clients.forget_leader();
+                }
                 let operation = self.schedule.last_operation();
                 let outgoing = self.clients.create(now, self.living(), operation);
                 self.send(now, outgoing, effects);
@@ -228,8 +237,11 @@ impl Course {
             Content::Answer(answer) if client_at(destination, replicas).is_some() => {
                 self.cluster.learn_leader(message.source, leader);
                 let living = self.living();
-                let outgoing = self.clients.on_answer(now, from, leader, answer, living)?;
-                self.send(now, outgoing, effects);
+                match self.clients.on_answer(now, from, leader, answer, living)? {
+                    Answered::Ok(request) => self.schedule.on_ok(now, request),
+                    Answered::Retry(outgoing) => self.send(now, outgoing, effects),
+                    Answered::Twice => {}
+                }
                 Ok(())
             }
             _ => {

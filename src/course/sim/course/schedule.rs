@@ -3,6 +3,7 @@
 use laconic_raft::Micros;
 use laconic_records::OperationKind;
 
+use super::closed_loop::{ClosedLoop, Ready};
 use crate::scenario::{Event, EventKind, Scenario};
 
 /// How many requests are due together where the clients share keys: twice as many as there are
@@ -14,6 +15,8 @@ const SHARED_BURST: u64 = 16;
 pub(super) enum Due {
     /// The next request is due.
     Request,
+    /// The next request is due, because a closed-loop client has given its previous one up.
+    RequestAfterTimeout,
     /// This event is due.
     Event(EventKind),
 }
@@ -28,12 +31,14 @@ pub(super) struct Schedule {
     next_request: u64,
     /// An explicit list of requests, each with its time after `start_wait`.
     given: Option<Vec<(Micros, OperationKind)>>,
+    /// If there are such clients, they decide when a request is due.
+    closed_loop: Option<ClosedLoop>,
     events: Vec<Event>,
     next_event: usize,
 }
 
 impl Schedule {
-    pub fn new(scenario: &Scenario) -> Schedule {
+    pub fn new(scenario: &Scenario, clients: Option<u64>) -> Schedule {
         let mut events = scenario.events.clone();
         events.sort_by_key(|event| event.at);
         Schedule {
@@ -46,6 +51,7 @@ impl Schedule {
             },
             next_request: 0,
             given: None,
+            closed_loop: clients.map(|clients| ClosedLoop::new(clients, scenario.start_wait)),
             events,
             next_event: 0,
         }
@@ -66,12 +72,12 @@ impl Schedule {
     /// The time of the next request or event, and which it is. At equal times the request comes
     /// first.
     pub fn next(&self) -> Option<(Micros, Due)> {
-        let request = (self.next_request < self.requests).then(|| self.due(self.next_request));
+        let request = self.next_request();
         let event = self.events.get(self.next_event);
         let event = event.map(|event| (self.start_wait + event.at, Due::Event(event.kind)));
         match (request, event) {
-            (Some(request), Some(event)) if event.0 < request => Some(event),
-            (Some(request), _) => Some((request, Due::Request)),
+            (Some(request), Some(event)) if event.0 < request.0 => Some(event),
+            (Some(request), _) => Some(request),
             (None, event) => event,
         }
     }
@@ -79,11 +85,35 @@ impl Schedule {
     /// Takes what is due next, if it was due before `now`.
     pub fn take_due(&mut self, now: Micros) -> Option<Due> {
         let (_, due) = self.next().filter(|&(at, _)| at < now)?;
-        match due {
-            Due::Request => self.next_request += 1,
-            Due::Event(_) => self.next_event += 1,
+        if let Due::Event(_) = due {
+            self.next_event += 1;
+            return Some(due);
         }
+
+        if let Some(clients) = &mut self.closed_loop {
+            clients.on_sent(now, self.next_request);
+        }
+        self.next_request += 1;
         Some(due)
+    }
+
+    /// Notes that the request with this number has got its `ok`.
+    pub fn on_ok(&mut self, now: Micros, request: u64) {
+        if let Some(clients) = &mut self.closed_loop {
+            clients.on_ok(now, request);
+        }
+    }
+
+    fn next_request(&self) -> Option<(Micros, Due)> {
+        if self.next_request >= self.requests {
+            return None;
+        }
+        let Some(clients) = &self.closed_loop else {
+            return Some((self.due(self.next_request), Due::Request));
+        };
+
+        let (at, ready) = clients.next().filter(|(at, _)| *at < self.start_wait + self.lifetime)?;
+        Some((at, if ready == Ready::TimedOut { Due::RequestAfterTimeout } else { Due::Request }))
     }
 
     fn due(&self, request: u64) -> Micros {

@@ -64,7 +64,7 @@ fn seconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
     Ok(Micros((fields.number(key, 0.0..=LATEST_SECONDS)? * 1e6).round() as u64))
 }
 
-fn milliseconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
+pub(super) fn milliseconds(fields: &Fields, key: &str) -> Result<Micros, ScenarioError> {
     Ok(Micros((fields.number(key, 0.0..=LONGEST_DELAY_MS)? * 1e3).round() as u64))
 }
 
@@ -94,7 +94,11 @@ fn found(fields: &Fields) -> Result<Found, ScenarioError> {
 }
 
 /// A list of ranks.
-fn members(fields: &Fields, key: &str, replicas: usize) -> Result<MemberSet, ScenarioError> {
+pub(super) fn members(
+    fields: &Fields,
+    key: &str,
+    replicas: usize,
+) -> Result<MemberSet, ScenarioError> {
     let read = |value: &Value| {
         let rank = value.as_u64().filter(|rank| *rank < replicas as u64);
         let rule = || not(&format!("a list of ranks below {replicas}"), value);
@@ -140,10 +144,10 @@ pub(super) fn to_json(fault: &Fault) -> Value {
     written
 }
 
-fn as_ms(time: Micros) -> f64 {
+pub(super) fn as_ms(time: Micros) -> f64 {
     time.0 as f64 / 1e3
 }
 
-fn ranks(members: MemberSet) -> Vec<u8> {
+pub(super) fn ranks(members: MemberSet) -> Vec<u8> {
     members.iter().map(|member| member.0).collect()
 }

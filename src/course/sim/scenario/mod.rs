@@ -2,6 +2,7 @@
 
 mod course_files;
 mod distinct_keys;
+mod extensions;
 mod fault;
 mod fault_json;
 mod fields;
@@ -20,6 +21,7 @@ use laconic_util::text_file;
 use strum::{EnumString, IntoStaticStr, VariantNames};
 
 pub use course_files::{COURSE, names};
+pub use extensions::{ExtendedScenario, Extensions};
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
@@ -299,6 +301,33 @@ impl Display for Warning {
     }
 }
 
+/// The name of the scenario in the file `path`, and the file's text.
+fn read_file(path: &str) -> Result<(String, String), ScenarioError> {
+    let text = text_file::read(path).map_err(|reason| {
+        if reason.kind() == std::io::ErrorKind::NotFound {
+            ScenarioError::Unknown { name: path.to_owned() }
+        } else {
+            ScenarioError::Unreadable { file: path.to_owned(), reason }
+        }
+    })?;
+    let name = Path::new(path).file_stem().unwrap_or_default().to_string_lossy();
+    Ok((name.into_owned(), text))
+}
+
+impl ExtendedScenario {
+    /// Like [`Scenario::load_noting`], with all keys.
+    ///
+    /// # Errors
+    /// As [`Scenario::load`].
+    pub fn load(name_or_path: &str) -> Result<(ExtendedScenario, Vec<Warning>), ScenarioError> {
+        if let Some(scenario) = Scenario::embedded(name_or_path) {
+            return scenario.map(|scenario| (scenario.into(), Vec::new()));
+        }
+        let (name, text) = read_file(name_or_path)?;
+        ExtendedScenario::parse(&name, name_or_path, &text)
+    }
+}
+
 impl Scenario {
     /// The scenario `name_or_path`: the built-in one of this name, or else the file.
     ///
@@ -316,14 +345,7 @@ impl Scenario {
         if let Some(scenario) = Scenario::embedded(name_or_path) {
             return scenario.map(|scenario| (scenario, Vec::new()));
         }
-        let text = text_file::read(name_or_path).map_err(|reason| {
-            if reason.kind() == std::io::ErrorKind::NotFound {
-                ScenarioError::Unknown { name: name_or_path.to_owned() }
-            } else {
-                ScenarioError::Unreadable { file: name_or_path.to_owned(), reason }
-            }
-        })?;
-        let name = Path::new(name_or_path).file_stem().unwrap_or_default().to_string_lossy();
+        let (name, text) = read_file(name_or_path)?;
         Scenario::parse_noting(&name, name_or_path, &text)
     }
 
@@ -355,6 +377,12 @@ impl Scenario {
             ("clock_drift_ppm", self.clock_drift_ppm.iter().any(|drift| *drift != 0)),
         ];
         asked.into_iter().find_map(|(key, is_asked)| is_asked.then_some(key))
+    }
+
+    /// Whether the scenario has the course's `tests`.
+    #[doc(hidden)]
+    pub fn has_tests(&self) -> bool {
+        self.tests != Tests::UNGRADED
     }
 
     /// Whether any fault needs replicas with disks.

@@ -12,8 +12,8 @@ use super::distinct_keys::DistinctKeys;
 use super::fault_json::{LONGEST_DELAY_MS, faults};
 use super::fields::{Asked, Fields, not};
 use super::{
-    Event, EventKind, Fault, Network, Scenario, ScenarioError, Tests, Thresholds,
-    USUAL_BATCHED_FRACTION, Warning,
+    Event, EventKind, ExtendedScenario, Extensions, Fault, Network, Scenario, ScenarioError, Tests,
+    Thresholds, USUAL_BATCHED_FRACTION, Warning,
 };
 
 /// The largest `max_packets`.
@@ -44,15 +44,15 @@ impl Scenario {
         file: &str,
         text: &str,
     ) -> Result<(Scenario, Vec<Warning>), ScenarioError> {
-        let DistinctKeys(value) = serde_json::from_str(text)
-            .map_err(|reason| ScenarioError::NotJson { file: file.to_owned(), reason })?;
-        let asked = Asked::default();
-        let top = Fields::of_file(file, &value, &asked)?;
+        read(file, text, |top| Scenario::of(name, top), |scenario| scenario)
+    }
+
+    fn of(name: &str, top: &Fields) -> Result<Scenario, ScenarioError> {
         let lifetime_seconds = top.integer("lifetime", 5..=LONGEST_LIFETIME_SECONDS)?;
         let replicas = top.integer("replicas", 3..=21)? as usize;
         let requests = top.integer("requests", 0..=MAX_PACKETS)?;
         let waits = 0.0..=lifetime_seconds as f64;
-        let scenario = Scenario {
+        Ok(Scenario {
             name: name.to_owned(),
             lifetime: Micros::from_seconds(lifetime_seconds),
             replicas,
@@ -61,24 +61,65 @@ impl Scenario {
             start_wait: seconds(top.number_or("start_wait", waits.clone(), 5.0)?),
             end_wait: seconds(top.number_or("end_wait", waits, 2.0)?),
             drops: top.number_or("drops", 0.0..=1.0, 0.0)?,
-            seed: seed(&top)?,
-            max_packets: max_packets(&top, requests)?,
-            events: events(&top)?,
-            tests: tests(&top)?,
+            seed: seed(top)?,
+            max_packets: max_packets(top, requests)?,
+            events: events(top)?,
+            tests: tests(top)?,
             shared_keys: top.flag_or("shared_keys", false)?,
-            burst: integer_or_0(&top, "burst", MAX_PACKETS)?,
-            value_bytes: integer_or_0(&top, "value_bytes", LONGEST_VALUE)?,
+            burst: integer_or_0(top, "burst", MAX_PACKETS)?,
+            value_bytes: integer_or_0(top, "value_bytes", LONGEST_VALUE)?,
             pace: top.flag_or("pace", true)?,
             network: network(&top.optional_object("network")?, replicas)?,
-            clock_drift_ppm: clock_drift(&top, replicas)?,
-            budget: budget(&top)?,
-        };
-        let mut warnings = asked.unknown_keys(file, &value);
-        warnings.extend(flat_thresholds(file, &scenario.tests));
-        warnings.extend(late_events(file, &scenario));
-        warnings.extend(idle_faults(file, &scenario));
-        Ok((scenario, warnings))
+            clock_drift_ppm: clock_drift(top, replicas)?,
+            budget: budget(top)?,
+        })
     }
+}
+
+impl ExtendedScenario {
+    /// Like [`Scenario::parse_noting`], with all keys.
+    ///
+    /// # Errors
+    /// As [`Scenario::parse`].
+    pub fn parse(
+        name: &str,
+        file: &str,
+        text: &str,
+    ) -> Result<(ExtendedScenario, Vec<Warning>), ScenarioError> {
+        read(file, text, |top| ExtendedScenario::of(name, top), |extended| &extended.scenario)
+    }
+
+    fn of(name: &str, top: &Fields) -> Result<ExtendedScenario, ScenarioError> {
+        let mut scenario = Scenario::of(name, top)?;
+        let extensions = Extensions::parse(top, scenario.replicas)?;
+
+        // The course's grades and its minimum of messages are meant for the course's clients.
+        if extensions.clients.is_some() {
+            scenario.tests = Tests::UNGRADED;
+        }
+        Ok(ExtendedScenario { scenario, extensions })
+    }
+}
+
+/// Reads `text` with `parse`, and warns of the keys that `parse` has not asked for, and of likely
+/// mistakes in the result's `scenario`.
+fn read<T>(
+    file: &str,
+    text: &str,
+    parse: impl FnOnce(&Fields) -> Result<T, ScenarioError>,
+    scenario: fn(&T) -> &Scenario,
+) -> Result<(T, Vec<Warning>), ScenarioError> {
+    let DistinctKeys(value) = serde_json::from_str(text)
+        .map_err(|reason| ScenarioError::NotJson { file: file.to_owned(), reason })?;
+    let asked = Asked::default();
+    let parsed = parse(&Fields::of_file(file, &value, &asked)?)?;
+
+    let scenario = scenario(&parsed);
+    let mut warnings = asked.unknown_keys(file, &value);
+    warnings.extend(flat_thresholds(file, &scenario.tests));
+    warnings.extend(late_events(file, scenario));
+    warnings.extend(idle_faults(file, scenario));
+    Ok((parsed, warnings))
 }
 
 /// `seconds` in whole microseconds. The caller has checked that they are not negative and not too

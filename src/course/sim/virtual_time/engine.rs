@@ -27,7 +27,7 @@ use crate::course::{Course, Effect};
 use crate::fold::RunFold;
 use crate::pace::Pacing;
 use crate::recorder::Recorder;
-use crate::scenario::{FaultKind, Found, Scenario};
+use crate::scenario::{Extensions, FaultKind, Found, Scenario};
 
 /// The longest that the course's simulator waits for a datagram (interface §4).
 const POLL: Micros = Micros::from_millis(100);
@@ -47,6 +47,7 @@ struct Handed {
 /// A virtual run under way.
 pub(super) struct Engine<'a> {
     scenario: &'a Scenario,
+    extensions: &'a Extensions,
     options: &'a VirtualOptions,
     course: Course,
     nodes: Vec<Node>,
@@ -83,6 +84,7 @@ pub(super) struct Engine<'a> {
 impl<'a> Engine<'a> {
     pub fn new(
         scenario: &'a Scenario,
+        extensions: &'a Extensions,
         options: &'a VirtualOptions,
         retuning: Option<&'a Retuning>,
         observer: &'a mut dyn Observer,
@@ -113,8 +115,9 @@ impl<'a> Engine<'a> {
         let fold = RunFold::new(replicas);
         Ok(Engine {
             scenario,
+            extensions,
             options,
-            course: Course::new(scenario, options.seed),
+            course: Course::extended(scenario, extensions, options.seed),
             nodes,
             accounts: vec![IncarnationAccounts::default(); replicas],
             splitter: RecordSplitter {
@@ -151,13 +154,8 @@ impl<'a> Engine<'a> {
         self.course.give(requests);
     }
 
-    /// Runs the scenario to its end.
-    pub fn run(self) -> Result<VirtualRun, RecordFileError> {
-        self.run_noting_faults().map(|(run, _)| run)
-    }
-
-    /// Like [`Engine::run`], but also returns the faults that have left no record.
-    pub fn run_noting_faults(mut self) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
+    /// Runs the scenario to its end. Also returns the faults that have left no record.
+    pub fn run(mut self) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
         self.launch();
         while !self.over && self.splitter.observer.goes_on() {
             self.advance();

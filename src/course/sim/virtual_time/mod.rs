@@ -26,7 +26,7 @@ use laconic_basis::faults::AppliedFault;
 use laconic_records::ClientRequest;
 use laconic_records::archive::RecordFileError;
 
-use super::scenario::Scenario;
+use super::scenario::{Extensions, Scenario};
 use engine::Engine;
 
 pub use node::true_time;
@@ -93,9 +93,10 @@ pub fn run_given(
     requests: &[ClientRequest],
     observer: &mut dyn Observer,
 ) -> Result<VirtualRun, RecordFileError> {
-    let mut engine = Engine::new(scenario, options, None, observer)?;
+    let extensions = Extensions::default();
+    let mut engine = Engine::new(scenario, &extensions, options, None, observer)?;
     engine.give(requests.iter().map(|asked| (asked.invoked_at(), asked.operation)).collect());
-    engine.run()
+    engine.run().map(|(run, _)| run)
 }
 
 /// Runs `scenario` with an `observer` and an optional `retuning`.
@@ -105,14 +106,17 @@ pub fn run_retuned_observed(
     retuning: Option<&Retuning>,
     observer: &mut dyn Observer,
 ) -> Result<VirtualRun, RecordFileError> {
-    Engine::new(scenario, options, retuning, observer)?.run()
+    run_extended(scenario, &Extensions::default(), options, retuning, observer).map(|(run, _)| run)
 }
 
-/// Like [`run_observed`], but also returns the faults that have left no record.
-pub fn run_noting_faults(
+/// Like [`run_retuned_observed`], with all keys of the scenario. Also returns the faults that have
+/// left no record.
+pub fn run_extended(
     scenario: &Scenario,
+    extensions: &Extensions,
     options: &VirtualOptions,
+    retuning: Option<&Retuning>,
     observer: &mut dyn Observer,
 ) -> Result<(VirtualRun, Vec<AppliedFault>), RecordFileError> {
-    Engine::new(scenario, options, None, observer)?.run_noting_faults()
+    Engine::new(scenario, extensions, options, retuning, observer)?.run()
 }

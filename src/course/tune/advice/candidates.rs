@@ -12,15 +12,35 @@ use crate::judge::Measure;
 /// Changes one setting, together with those without which it has no effect.
 pub type Step = fn(&mut Tuning);
 
-/// The sweep of each setting. Those that usually cost nothing come first, so that the others do not
-/// use up the tolerated price or the room above the course's minimum.
-pub const SWEEPS: &[&[Step]] = &[
+/// Which settings a search may change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Only timers and batching, which every Raft has. Timers that depend on those move too.
+    TimersAndBatching,
+    /// Also Laconic's own mechanisms.
+    All,
+}
+
+/// The settings that have a counterpart in every Raft.
+const TIMERS_AND_BATCHING: [&str; 8] = [
+    "heartbeat_interval_us",
+    "election_timeout_min_us",
+    "election_timeout_max_us",
+    "resend_timeout_us",
+    "linger_us",
+    "batch_most_entries",
+    "batch_most_bytes",
+    "pipeline_window",
+];
+
+// In both lists, the sweeps that usually cost nothing come first, so that the others do not use up
+// the tolerated price or the room above the course's minimum.
+
+const OWN_SWEEPS: &[&[Step]] = &[
     &[|it| it.heartbeat_always = false],
     &[|it| it.eager_commit = false],
     &[|it| it.shared_acknowledgements = true],
     &[|it| it.heartbeat_answers = HeartbeatAnswers::Quorum],
-    &[|it| it.batch_most_entries = it.batch_most_entries.max(256)],
-    &[|it| it.batch_most_bytes = it.batch_most_bytes.max(60_000)],
     &[|it| it.resend_from = ResendFrom::RoundTrip],
     &[|it| it.probe_interval_us = it.probe_interval_us.max(4_000_000)],
     &[|it| it.lag_most_entries = it.lag_most_entries.max(1_024)],
@@ -30,10 +50,18 @@ pub const SWEEPS: &[&[Step]] = &[
     &[|it| it.chain_length = 0],
     &[|it| it.chain_most_entries = 0],
     &[use_watchers],
-    &[|it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2],
-    &[|it| scale_timers(it, 1.5), |it| scale_timers(it, 3.0)],
     &[|it| it.promise_under_load_us = 0],
     &[|it| it.quiet = true],
+];
+
+const COMMON_SWEEPS: &[&[Step]] = &[
+    &[|it| it.batch_most_entries = it.batch_most_entries.max(256)],
+    &[|it| it.batch_most_bytes = it.batch_most_bytes.max(60_000)],
+    &[
+        |it| it.heartbeat_interval_us = it.heartbeat_interval_us * 3 / 2,
+        |it| it.heartbeat_interval_us = it.election_timeout_min_us,
+    ],
+    &[|it| scale_timers(it, 1.5), |it| scale_timers(it, 3.0)],
     &[|it| it.resend_timeout_us *= 2, |it| it.resend_timeout_us *= 8],
     &[|it| it.pipeline_window = 1, |it| it.pipeline_window = 4, |it| it.pipeline_window = 64],
     &[
@@ -44,13 +72,33 @@ pub const SWEEPS: &[&[Step]] = &[
     ],
 ];
 
-/// The steps that may bring down `figure`.
-pub fn remedies(figure: Measure) -> &'static [Step] {
-    match figure {
-        Measure::FailoverUs => &[shorten_promise, |it| scale_timers(it, 0.5)],
-        Measure::NeedlessElections => &[|it| it.inquiries += 2, |it| scale_timers(it, 2.0)],
-        Measure::P50LatencyUs | Measure::LossP50LatencyUs => &[widen],
-        _ => &[resend_sooner, widen, shorten_promise],
+impl Scope {
+    /// The values to try, one list for each setting.
+    pub fn sweeps(self) -> impl Iterator<Item = &'static [Step]> {
+        let own = if self == Scope::All { OWN_SWEEPS } else { &[] };
+        own.iter().chain(COMMON_SWEEPS).copied()
+    }
+
+    /// Whether it has all these `changes`.
+    pub fn covers(self, changes: &[Change]) -> bool {
+        self == Scope::All || changes.iter().all(|it| TIMERS_AND_BATCHING.contains(&it.knob))
+    }
+
+    /// The steps that may improve `figure`.
+    pub fn remedies(self, figure: Measure) -> &'static [Step] {
+        // No timer makes up for the price of another timer.
+        if self == Scope::TimersAndBatching {
+            return &[];
+        }
+        match figure {
+            Measure::FailoverUs => &[shorten_promise, |it| scale_timers(it, 0.5)],
+            Measure::SilentFailoverUs => &[|it| scale_timers(it, 0.8), |it| scale_timers(it, 0.5)],
+            Measure::NeedlessElections => &[|it| it.inquiries += 2, |it| scale_timers(it, 2.0)],
+            Measure::P99LatencyUs | Measure::LossP99LatencyUs | Measure::ExactP99LatencyUs => {
+                &[resend_sooner, widen, shorten_promise]
+            }
+            _ => &[widen],
+        }
     }
 }
 
@@ -101,7 +149,13 @@ fn widen(tuning: &mut Tuning) {
 
 /// Multiplies the heartbeat interval, and all timers that depend on it.
 pub fn scale_timers(tuning: &mut Tuning, factor: f64) {
-    let scale = |time_us: &mut u64| *time_us = (*time_us as f64 * factor) as u64;
+    if factor == 1.0 {
+        return;
+    }
+
+    // People read these values, so they are rounded to milliseconds.
+    let scale =
+        |time_us: &mut u64| *time_us = (*time_us as f64 * factor / 1e3).ceil() as u64 * 1_000;
     scale(&mut tuning.heartbeat_interval_us);
     scale(&mut tuning.election_timeout_min_us);
     scale(&mut tuning.election_timeout_max_us);
@@ -129,6 +183,7 @@ pub fn changed(tuning: &Tuning, step: impl FnOnce(&mut Tuning)) -> Option<Tuning
         let longest_us = new.election_timeout_min_us.checked_sub(2 * new.resend_timeout_us)?;
         new.heartbeat_interval_us = new.heartbeat_interval_us.min(longest_us);
     } else {
+        new.heartbeat_interval_us = new.heartbeat_interval_us.min(new.election_timeout_min_us / 2);
         let longest_us = new.election_timeout_min_us.checked_sub(new.heartbeat_interval_us)?;
         new.promise_us = new.promise_us.min(longest_us);
     }
@@ -145,7 +200,9 @@ pub fn built_in() -> impl Iterator<Item = (&'static str, Tuning)> {
     EMBEDDED.iter().filter_map(|(name, _)| Some((*name, tuning_file::load(name).ok()?.tuning)))
 }
 
-/// The built-in profiles, with those settings of `base` that describe the user's machines.
+/// The built-in profiles, with those settings of `base` that describe the user's machines. Each
+/// also comes with the election timeout of `base`, which decides how soon a silent leader is
+/// replaced.
 pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
     let adopt = |tuning: &mut Tuning| {
         tuning.startup_silence_us = base.startup_silence_us;
@@ -155,7 +212,18 @@ pub fn profiles_for(base: &Tuning) -> Vec<Tuning> {
         tuning.waiting_most_requests = base.waiting_most_requests;
         tuning.lease_margin_us = tuning.lease_margin_us.max(base.lease_margin_us);
     };
-    built_in().filter_map(|(_, tuning)| changed(&tuning, adopt)).collect()
+    let retime = |tuning: &mut Tuning| set_election_timeout(tuning, base.election_timeout_min_us);
+
+    let mut profiles = Vec::from_iter(built_in().filter_map(|(_, it)| changed(&it, adopt)));
+    let retimed = Vec::from_iter(profiles.iter().filter_map(|it| changed(it, retime)));
+    profiles.extend(retimed);
+    profiles
+}
+
+/// Sets the shortest election timeout, and moves all other timers in proportion.
+pub fn set_election_timeout(tuning: &mut Tuning, timeout_us: u64) {
+    scale_timers(tuning, timeout_us as f64 / tuning.election_timeout_min_us as f64);
+    tuning.election_timeout_min_us = timeout_us;
 }
 
 /// The settings that differ between `before` and `after`.

@@ -1,16 +1,13 @@
-//! The advice as data and in words. `laconic budget --format json` has it under `advice`.
+//! The advice as data. `laconic budget --format json` has it under `advice`.
 
 use std::collections::BTreeMap;
 
-use laconic_budget::measured;
 use laconic_budget::report::Change;
 use laconic_raft::Tuning;
-use laconic_util::blocks::{Block, heading};
-use laconic_util::words::{counted, percent};
 use serde::Serialize;
 
 use super::candidates::changes;
-use crate::judge::{Judge, Price, Scorecard, scorecard_table, warnings};
+use crate::judge::{Judge, Price, Scorecard, warnings};
 
 /// Settings that the judge has compared with the user's present ones.
 #[derive(Clone, Debug, Serialize)]
@@ -20,10 +17,13 @@ pub struct Choice {
     pub tuning: Tuning,
     /// How they differ from the present ones.
     pub changes: Vec<Change>,
-    /// Why each change is needed, by setting. Only a saved profile has these.
+    /// Why each change is needed, by setting. Only the recommended choice has these.
     pub reasons: BTreeMap<&'static str, String>,
     /// The share of the messages that they save.
     pub saving: f64,
+    /// The share that they save with exact times, if the scenario has that figure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exact_saving: Option<f64>,
     /// Whether they make a run pass that has failed.
     pub repairs: bool,
     /// Their figures.
@@ -33,7 +33,39 @@ pub struct Choice {
     /// The other figures that can be noticeably worse by chance, because they vary much.
     pub risks: Vec<Price>,
     /// What they rely on, one sentence each.
-    pub warnings: Vec<&'static str>,
+    pub warnings: Vec<String>,
+    /// The way to these settings, in two parts. Only the recommended choice has these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<Part>,
+}
+
+/// The two kinds of settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PartName {
+    /// What every Raft has. This part holds without the other.
+    TimersAndBatching,
+    /// What only Laconic has, and the further changes of timers and batching that this allows.
+    OwnMechanisms,
+}
+
+/// A part of a choice. Each part begins with the settings of the previous one.
+#[derive(Clone, Debug, Serialize)]
+pub struct Part {
+    /// Its kind of settings.
+    pub name: PartName,
+    /// The settings at its end.
+    #[serde(skip)]
+    pub tuning: Tuning,
+    /// Its changes. There may be none.
+    pub changes: Vec<Change>,
+    /// The share of the user's present messages that it saves. The shares of the parts add up.
+    pub saving: f64,
+    /// The figures at its end.
+    pub after: Scorecard,
+    /// The figures that are noticeably worse than at present, unless the previous part has that
+    /// price already.
+    pub prices: Vec<Price>,
 }
 
 impl Choice {
@@ -45,53 +77,39 @@ impl Choice {
             changes: changes(base, tuning),
             reasons: BTreeMap::new(),
             saving: judge.saving(tuning),
+            exact_saving: judge.exact_saving(tuning),
             repairs: judge.repairs(tuning),
             after: judge.scorecard(tuning),
             prices: judge.prices(base, tuning).collect(),
             risks: judge.risks(base, tuning),
             warnings: warnings(base, tuning),
+            parts: Vec::new(),
         }
     }
 
-    /// Its saving, its price and its warnings, as sentences.
-    pub fn effect(&self) -> String {
-        let repair = if self.repairs { "makes the run pass, and " } else { "" };
-        let share = percent(self.saving.abs());
-        let mut sentences = vec![if self.saving < 0.0 {
-            format!("That {repair}sends {share} more messages.")
-        } else {
-            format!("That {repair}saves {share} of the messages.")
-        }];
-        if !self.prices.is_empty() {
-            sentences.push(format!("Price: {}.", Price::list(&self.prices)));
-        }
-        if !self.risks.is_empty() {
-            sentences.push(format!("Risk: {}.", Price::list(&self.risks)));
-        }
-        sentences.extend(self.warnings.iter().map(|warning| (*warning).to_owned()));
-        sentences.join(" ")
-    }
-
-    fn summary(&self, detail: Detail) -> String {
-        let changes = if detail == Detail::Full || self.changes.len() == 1 {
-            measured::changes(&self.changes)
-        } else if self.reasons.is_empty() {
-            format!("{} settings (see `--full`)", self.changes.len())
-        } else {
-            // The saved profile lists them.
-            format!("{} settings", self.changes.len())
+    /// Like [`Choice::of`]. The first part leads to the `common` settings.
+    pub(super) fn in_parts(judge: &Judge, common: &Tuning, tuning: &Tuning) -> Choice {
+        let base = judge.base();
+        let part = |name, from: &Tuning, to: &Tuning| {
+            let paid = Vec::from_iter(judge.prices(base, from));
+            let is_new = |price: &Price| {
+                let earlier = paid.iter().find(|it| it.figure == price.figure);
+                earlier.is_none_or(|it| Price::of(it.figure, it.after, price.after).is_some())
+            };
+            Part {
+                name,
+                tuning: to.clone(),
+                changes: changes(from, to),
+                saving: judge.saving(to) - judge.saving(from),
+                after: judge.scorecard(to),
+                prices: judge.prices(base, to).filter(is_new).collect(),
+            }
         };
-        format!("change {changes}. {}", self.effect())
-    }
-}
 
-/// How much a text says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Detail {
-    /// It only counts the changes.
-    Brief,
-    /// It lists them.
-    Full,
+        let first = part(PartName::TimersAndBatching, base, common);
+        let second = part(PartName::OwnMechanisms, common, tuning);
+        Choice { parts: vec![first, second], ..Choice::of(judge, tuning) }
+    }
 }
 
 /// What the experiments advise.
@@ -99,7 +117,7 @@ pub enum Detail {
 pub struct Advice {
     /// The seeds on which the scenario was run.
     pub seeds: Vec<u64>,
-    /// Whether all settings were searched. Otherwise only the findings were tried.
+    /// Whether settings were searched. Otherwise there is no choice.
     pub searched: bool,
     /// How the reruns differ from the user's run, one sentence each.
     pub notes: Vec<String>,
@@ -114,30 +132,25 @@ pub struct Advice {
 }
 
 impl Advice {
-    /// The advice as a part of a report.
-    pub fn document(&self, detail: Detail) -> Vec<Block> {
-        let mut columns = vec![("before", &self.before)];
-        let mut items = Vec::from_iter(self.unsolved.clone());
-        if let Some(choice) = &self.recommended {
-            columns.push(("after", &choice.after));
-            items.push(format!("Recommended: {}", choice.summary(detail)));
-        } else {
-            let price = if self.second_choice.is_some() { " at a low price" } else { "" };
-            items.push(format!("Recommended: nothing. No tried change helps{price}."));
+    /// Only the figures of the present settings.
+    pub fn without_search(judge: &Judge) -> Advice {
+        let mut notes = Vec::new();
+        if judge.is_shortened() {
+            notes.push("The reruns are shortened, and their messages are scaled up.".to_owned());
         }
+        Advice {
+            seeds: judge.seeds(),
+            searched: false,
+            notes,
+            unsolved: None,
+            before: judge.scorecard(judge.base()),
+            recommended: None,
+            second_choice: None,
+        }
+    }
 
-        if let Some(choice) = &self.second_choice {
-            columns.push(("second choice", &choice.after));
-            let summary = choice.summary(detail);
-            items.push(format!("Second choice, with `--accept-price`: {summary}"));
-        }
-        items.extend_from_slice(&self.notes);
-        if detail == Detail::Full && !self.searched {
-            items.push("Only the findings were tried. `--save-profile` searches further.".into());
-        }
-
-        let seeds = counted(self.seeds.len() as u64, "seed", "seeds");
-        let title = heading(&format!("Advice, measured on {seeds}"));
-        vec![title, scorecard_table(&columns), Block::List(items)]
+    /// The recommended settings, if they differ from the present ones.
+    pub fn settings(&self) -> Option<&Tuning> {
+        self.recommended.as_ref().map(|choice| &choice.tuning)
     }
 }

@@ -1,15 +1,16 @@
 //! What each setting does: the messages and their price, measured over a range of its values.
 
+use laconic_budget::adjust;
 use laconic_raft::Tuning;
-use laconic_util::words::{bytes, count, failed_check, time};
+use laconic_util::words::{bytes, count, failed_check};
 
-use super::candidates::{changed, scale_timers};
-use super::descent::Descent;
-use crate::judge::{Judge, Measure, Price};
+use super::candidates::{changed, set_election_timeout};
+use crate::judge::{Judge, Measure, Price, short_time};
 
 /// A curve is flat if its messages differ by less than this share, and no point has a price.
-const FLAT_SHARE: f64 = 0.02;
+const FLAT_SHARE: f64 = 0.05;
 const LATENCIES: &[Measure] = &[Measure::P50LatencyUs, Measure::P99LatencyUs];
+const FAILOVERS: &[Measure] = &[Measure::FailoverUs, Measure::SilentFailoverUs];
 
 /// A setting that gets a curve.
 pub struct Axis {
@@ -18,33 +19,45 @@ pub struct Axis {
     /// Its name for people.
     pub title: &'static str,
     /// The figures that are drawn as its price.
-    pub prices: &'static [Measure],
+    prices: &'static [Measure],
     /// A value with its unit.
     pub format: fn(u64) -> String,
     /// The values to try, given the present settings and the round trip in microseconds.
     values: fn(&Tuning, u64) -> Vec<u64>,
     get: fn(&Tuning) -> u64,
-    set: fn(&mut Tuning, u64),
+    /// The settings with this value, if they can be valid.
+    set: fn(&Tuning, u64) -> Option<Tuning>,
 }
 
-static AXES: [Axis; 5] = [
+static AXES: [Axis; 6] = [
+    Axis {
+        setting: "heartbeat_interval_us",
+        title: "heartbeat interval",
+        prices: FAILOVERS,
+        format: |us| short_time(us as f64),
+        values: |it, _| {
+            [1, 2, 8, 16].map(|quarters| it.heartbeat_interval_us * quarters / 4).into()
+        },
+        get: |it| it.heartbeat_interval_us,
+        set: |it, us| Some(adjust(it, &[("heartbeat_interval_us".into(), us.into())]).ok()?.tuning),
+    },
     Axis {
         setting: "election_timeout_min_us",
         title: "election timeout",
-        prices: &[Measure::FailoverUs],
-        format: |us| time(us as f64),
+        prices: FAILOVERS,
+        format: |us| short_time(us as f64),
         values: timeouts,
         get: |it| it.election_timeout_min_us,
-        set: |it, us| scale_timers(it, us as f64 / it.election_timeout_min_us as f64),
+        set: |it, us| changed(it, |it| set_election_timeout(it, us)),
     },
     Axis {
         setting: "linger_us",
         title: "batch wait",
         prices: LATENCIES,
-        format: |us| time(us as f64),
+        format: |us| short_time(us as f64),
         values: |_, _| vec![0, 500, 2_000, 10_000, 50_000],
         get: |it| it.linger_us,
-        set: |it, us| it.linger_us = us,
+        set: |it, us| changed(it, |it| it.linger_us = us),
     },
     Axis {
         setting: "batch_most_entries",
@@ -53,7 +66,7 @@ static AXES: [Axis; 5] = [
         format: count,
         values: |_, _| vec![1, 4, 16, 256],
         get: |it| it.batch_most_entries,
-        set: |it, entries| it.batch_most_entries = entries,
+        set: |it, entries| changed(it, |it| it.batch_most_entries = entries),
     },
     Axis {
         setting: "batch_most_bytes",
@@ -62,7 +75,7 @@ static AXES: [Axis; 5] = [
         format: bytes,
         values: |_, _| vec![4_000, 16_000, 60_000],
         get: |it| it.batch_most_bytes,
-        set: |it, bytes| it.batch_most_bytes = bytes,
+        set: |it, bytes| changed(it, |it| it.batch_most_bytes = bytes),
     },
     Axis {
         setting: "pipeline_window",
@@ -71,7 +84,7 @@ static AXES: [Axis; 5] = [
         format: count,
         values: |_, _| vec![1, 2, 4, 16, 64],
         get: |it| it.pipeline_window,
-        set: |it, batches| it.pipeline_window = batches,
+        set: |it, batches| changed(it, |it| it.pipeline_window = batches),
     },
 ];
 
@@ -95,21 +108,23 @@ pub struct Point {
     pub tuning: Tuning,
     /// The messages of the scenario.
     pub messages: f64,
-    /// The value of each of [`Axis::prices`].
+    /// The value of each of [`Curve::prices`].
     pub prices: Vec<Option<f64>>,
     /// What went wrong, if the run failed.
     pub failure: Option<String>,
 }
 
-/// The measurements for one setting, while all others stay as they are.
+/// The measurements for one setting, while all others have their recommended values.
 pub struct Curve {
     /// The setting.
     pub axis: &'static Axis,
+    /// The figures that are drawn as its price.
+    pub prices: Vec<Measure>,
     /// The points, by rising value.
     pub points: Vec<Point>,
     /// The value in the user's run.
     pub present: u64,
-    /// The recommended value. If the advice leaves the setting alone, the best one on this curve.
+    /// The recommended value.
     pub advised: u64,
 }
 
@@ -120,37 +135,38 @@ impl Curve {
         recommended: &Tuning,
         round_trip_us: u64,
     ) -> Curve {
-        let base = judge.base();
-        let present = (axis.get)(base);
-        let recommended = (axis.get)(recommended);
-        let mut values = (axis.values)(base, round_trip_us);
-        values.extend([present, recommended]);
+        let [present, advised] = [judge.base(), recommended].map(axis.get);
+        let mut values = (axis.values)(recommended, round_trip_us);
+        // A value next to one of these two would only crowd the axis.
+        let is_near = |value: u64, other: u64| value.abs_diff(other) * 5 <= other;
+        values.retain(|value| !is_near(*value, present) && !is_near(*value, advised));
+        values.extend([present, advised]);
         values.sort_unstable();
         values.dedup();
 
-        let with_value = |value| changed(base, |tuning| (axis.set)(tuning, value));
+        let with_value = |value| (axis.set)(recommended, value);
         let tunings = Vec::from_iter(values.into_iter().filter_map(with_value));
-        let once = judge.screening();
-        once.prepare(&tunings);
+        judge.prepare(&tunings);
 
-        let advised = with_value(recommended).filter(|_| recommended != present);
-        let advised = advised.unwrap_or_else(|| best_alone(axis, judge, &tunings));
-
+        let mut prices = axis.prices.to_vec();
+        if axis.prices == LATENCIES && judge.has(Measure::AnswersPerSecond) {
+            prices.push(Measure::AnswersPerSecond);
+        }
         let point = |tuning: Tuning| Point {
             value: (axis.get)(&tuning),
-            messages: once.messages(&tuning),
-            prices: axis.prices.iter().map(|figure| once.value(&tuning, *figure)).collect(),
-            failure: once.runs(&tuning)[0].failed.first().map(|it| failed_check(it).to_owned()),
+            messages: judge.messages(&tuning),
+            prices: prices.iter().map(|figure| judge.value(&tuning, *figure)).collect(),
+            failure: judge.runs(&tuning)[0].failed.first().map(|it| failed_check(it).to_owned()),
             tuning,
         };
         let points = tunings.into_iter().map(point).collect();
-        Curve { axis, points, present, advised: (axis.get)(&advised) }
+        Curve { axis, prices, points, present, advised }
     }
 
     /// Whether the setting makes no difference.
     pub fn is_flat(&self) -> bool {
         let is_worse = |one: &Point, other: &Point| {
-            let mut prices = self.axis.prices.iter().enumerate().filter_map(|(place, figure)| {
+            let mut prices = self.prices.iter().enumerate().filter_map(|(place, figure)| {
                 Price::of(*figure, other.prices[place]?, one.prices[place]?)
             });
             one.messages > other.messages * (1.0 + FLAT_SHARE)
@@ -158,27 +174,13 @@ impl Curve {
                 || prices.next().is_some()
         };
         let differs = |one| self.points.iter().any(|other| is_worse(one, other));
-        self.advised == self.present && !self.points.iter().any(differs)
+        !self.points.iter().any(differs)
     }
 }
 
-/// The best of `tunings`, which differ only in the setting of `axis`.
-fn best_alone(axis: &Axis, judge: &Judge, tunings: &[Tuning]) -> Tuning {
-    // A value that barely works is a poor repair, so the lowest price is first.
-    let once = judge.screening();
-    let mut by_price = tunings.to_vec();
-    by_price.sort_by_cached_key(|it| once.value(it, axis.prices[0]).map(|price| price as u64));
-
-    let mut descent = Descent::new(judge);
-    descent.repair(&by_price);
-    descent.choose(tunings.to_vec());
-    descent.best().clone()
-}
-
-/// The curve of each setting, for a network with this round trip. The curves mark the values of the
-/// `recommended` settings, so that a page does not contradict itself.
+/// The curve of each setting around the `recommended` settings, on the first seed of `judge`, for a
+/// network with this round trip.
 pub fn curves(judge: &Judge, recommended: &Tuning, round_trip_us: u64) -> Vec<Curve> {
-    AXES.iter()
-        .map(|axis| Curve::measure(axis, &judge.quick(), recommended, round_trip_us))
-        .collect()
+    let once = judge.screening();
+    AXES.iter().map(|axis| Curve::measure(axis, &once, recommended, round_trip_us)).collect()
 }

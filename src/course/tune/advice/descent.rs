@@ -6,13 +6,15 @@ use laconic_budget::turn;
 use laconic_raft::Tuning;
 use laconic_util::words::percent;
 
-use super::candidates::{SWEEPS, Step, changed, changes, is_fragile, remedies};
+use super::candidates::{Scope, Step, changed, changes, is_fragile};
 use crate::judge::{Harm, Judge, Measure, Price};
 
 /// A step must save this share of the messages. A smaller saving may be chance.
 const MIN_GAIN: f64 = 0.02;
 /// Only a saving of this share is worth a second choice, or a search for a remedy of its price.
 const LARGE_GAIN: f64 = 0.05;
+/// A second choice must also save this share of the user's present messages, beyond the first.
+const SECOND_CHOICE_GAIN: f64 = 0.03;
 /// The search is repeated if its refused result would have saved this share more.
 const MAX_LOST_GAIN: f64 = 0.15;
 /// How often all settings are swept at most.
@@ -35,6 +37,9 @@ pub struct Descent<'a> {
     judge: &'a Judge,
     /// Prices are relative to these settings: the base, unless a higher price was accepted.
     reference: Tuning,
+    scope: Scope,
+    /// The settings from which the search in this scope has started.
+    origin: Tuning,
     best: Tuning,
     /// The candidates that have been the best.
     taken: Vec<Tuning>,
@@ -50,6 +55,8 @@ impl<'a> Descent<'a> {
         Descent {
             judge,
             reference: judge.base().clone(),
+            scope: Scope::All,
+            origin: judge.base().clone(),
             best: judge.base().clone(),
             taken: Vec::new(),
             costly: Vec::new(),
@@ -64,6 +71,13 @@ impl<'a> Descent<'a> {
             safety(base) == safety(other)
         };
         Descent { is_allowed, ..self }
+    }
+
+    /// Goes on from the best settings in another `scope`. The changes so far are no longer pruned.
+    pub fn enter(&mut self, scope: Scope) {
+        self.scope = scope;
+        self.origin = self.best.clone();
+        self.taken.clear();
     }
 
     /// The best settings so far.
@@ -87,7 +101,7 @@ impl<'a> Descent<'a> {
         if judge.screening().failures(&self.best) == 0 {
             return;
         }
-        for tuning in candidates {
+        for tuning in &Vec::from_iter(candidates.iter().map(|it| judge.made_safe(it.clone()))) {
             let failures = judge.failures(&self.best);
             let is_better =
                 failures > 0 && judge.repairs(tuning) && judge.failures(tuning) < failures;
@@ -98,7 +112,7 @@ impl<'a> Descent<'a> {
     }
 
     /// Takes the cheapest of `candidates` that the judge accepts.
-    pub fn choose(&mut self, candidates: Vec<Tuning>) {
+    fn choose(&mut self, candidates: Vec<Tuning>) {
         self.choose_with_remedies(candidates, 0);
     }
 
@@ -128,7 +142,7 @@ impl<'a> Descent<'a> {
         self.choose_with_remedies(candidates, MAX_REMEDIES);
         for _ in 0..MAX_PASSES {
             let before = self.best.clone();
-            for sweep in SWEEPS {
+            for sweep in self.scope.sweeps() {
                 self.choose_with_remedies(after_each(&self.best, sweep), MAX_REMEDIES);
             }
             if self.best == before {
@@ -137,8 +151,10 @@ impl<'a> Descent<'a> {
         }
     }
 
-    fn choose_with_remedies(&mut self, mut candidates: Vec<Tuning>, max_remedies: usize) {
+    fn choose_with_remedies(&mut self, candidates: Vec<Tuning>, max_remedies: usize) {
         let screening = self.judge.screening();
+        let mut candidates =
+            Vec::from_iter(candidates.into_iter().map(|it| screening.made_safe(it)));
         candidates.retain(|tuning| (self.is_allowed)(self.judge.base(), tuning));
         screening.prepare(&candidates);
         candidates.sort_by_cached_key(|tuning| screening.messages(tuning) as u64);
@@ -172,6 +188,7 @@ impl<'a> Descent<'a> {
                     return Some((limited_figure(name)?, judge.clone()));
                 }
                 Some(Objection::Harm(_)) => return None,
+                None if judge.only_delays(&self.best, tuning) => return None,
                 None => {}
             }
         }
@@ -190,10 +207,13 @@ impl<'a> Descent<'a> {
             return None;
         }
 
-        let wanted = judge.unlucky_value(tuning, figure)? * (1.0 - LARGE_GAIN);
-        let helps =
-            |other: &Tuning| judge.unlucky_value(other, figure).is_some_and(|new| new < wanted);
-        after_each(tuning, remedies(figure)).into_iter().filter(is_worth_it).find(helps)
+        let value = judge.unlucky_value(tuning, figure)?;
+        let helps = |other: &Tuning| {
+            let new = judge.unlucky_value(other, figure);
+            new.is_some_and(|new| figure.worsening(new, value) > value * LARGE_GAIN)
+        };
+        let neighbours = after_each(tuning, self.scope.remedies(figure));
+        neighbours.into_iter().map(|it| judge.made_safe(it)).filter(is_worth_it).find(helps)
     }
 
     /// Whether `tuning` saves the share `gain`, or keeps a check or limit that the best one misses.
@@ -217,17 +237,37 @@ impl<'a> Descent<'a> {
         judge.prices(&self.reference, tuning).next().map(Objection::Price)
     }
 
-    /// The cheapest candidate that only its price has ruled out, if it saves clearly more.
+    /// A candidate that only its price has ruled out, if one saves clearly more. A candidate that
+    /// saves hardly more than another one is passed over, because its price is usually higher.
     pub fn second_choice(&self) -> Option<Tuning> {
-        let quick = self.judge.quick();
+        let screening = self.judge.screening();
         let mut costly = Vec::from_iter(&self.costly);
-        costly.sort_by_cached_key(|tuning| quick.messages(tuning) as u64);
+        costly.sort_by_cached_key(|tuning| std::cmp::Reverse(screening.messages(tuning) as u64));
 
-        let is_good = |judge: &Judge, tuning: &Tuning| {
-            self.improves(judge, tuning, LARGE_GAIN) && self.harm(judge, tuning).is_none()
-        };
         let stages = self.judge.stages();
-        costly.into_iter().find(|it| stages.iter().all(|judge| is_good(judge, it))).cloned()
+        let is_good = |tuning: &Tuning| {
+            let holds = |judge| {
+                self.improves(judge, tuning, LARGE_GAIN)
+                    && self.harm(judge, tuning).is_none()
+                    && !judge.only_delays(&self.best, tuning)
+            };
+            stages.iter().all(holds)
+        };
+        loop {
+            let mut saving = screening.saving(&self.best);
+            let mut chosen = None;
+            for (place, tuning) in costly.iter().enumerate() {
+                if screening.saving(tuning) >= saving + SECOND_CHOICE_GAIN {
+                    saving = screening.saving(tuning);
+                    chosen = Some(place);
+                }
+            }
+
+            let tuning = costly.remove(chosen?);
+            if is_good(tuning) {
+                return Some(tuning.clone());
+            }
+        }
     }
 
     /// Drops each change that does not help. Returns the others, each with its reason.
@@ -260,7 +300,7 @@ impl<'a> Descent<'a> {
         let mut drops = Vec::new();
         let mut reasons = needed.clone();
 
-        let mut open = changes(quick.base(), &tuning);
+        let mut open = changes(&self.origin, &tuning);
         open.retain(|change| needed.iter().all(|(other, _)| other != change));
         let without = |tuning: &Tuning, it: &Change| {
             let simpler = turn(tuning, [(it.knob, &it.from)]).ok()?;
@@ -299,8 +339,12 @@ impl<'a> Descent<'a> {
         match self.objection(judge, simpler) {
             Some(Objection::Harm(harm)) => Some(harm.to_string()),
             Some(Objection::Price(price)) => Some(price.to_string()),
-            // A change also helps if it makes a figure much better than the base has it.
-            None => judge.prices(&self.best, simpler).next().map(|price| price.to_string()),
+            // A change also helps if it makes a figure much better than the base has it. But not
+            // the failover: shorter timers cost elections on a busy machine, which no rerun shows.
+            None => {
+                let mut gains = judge.prices(&self.best, simpler);
+                gains.find(|gain| !gain.figure.is_failover()).map(|gain| gain.to_string())
+            }
         }
     }
 }

@@ -18,8 +18,8 @@ const MIN_SAVING: f64 = 0.01;
 /// An election timeout should last this many round trips.
 const MIN_ROUND_TRIPS: u64 = 3;
 
-/// Adds changes that may help. [`measure`] decides whether they do.
-pub fn propose(report: &mut BudgetReport, base: &Tuning) {
+/// Adds changes that may help. [`measure_findings`] decides whether they do.
+pub fn propose_findings(report: &mut BudgetReport, base: &Tuning) {
     let ample = Tuning::default();
     report.findings.extend(short_timeout(base, 2 * report.trade_off.one_way_us));
 
@@ -72,12 +72,12 @@ fn found(name: &'static str, title: &'static str, summary: String) -> Finding {
 }
 
 /// `base` with the changes of `finding`, if it has any.
-pub fn settings_of(finding: &Finding, base: &Tuning) -> Option<Tuning> {
+pub(super) fn settings_of(finding: &Finding, base: &Tuning) -> Option<Tuning> {
     apply(base, &finding.changes).ok().filter(|tuning| tuning != base)
 }
 
 /// Measures each finding alone, and withdraws a change that harms or does not help.
-pub fn measure(report: &mut BudgetReport, judge: &Judge) {
+pub fn measure_findings(report: &mut BudgetReport, judge: &Judge) {
     let base = judge.base();
     for finding in &mut report.findings {
         let Some(tuning) = settings_of(finding, base) else { continue };

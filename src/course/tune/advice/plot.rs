@@ -3,6 +3,7 @@
 use laconic_budget::Chart;
 use laconic_budget::drawing::{Panel, Symbol, bar, disc, line, text, tip};
 use laconic_budget::scale::{Scale, Spacing, percent};
+use laconic_raft::Tuning;
 use laconic_util::words::{capital, time};
 
 use super::curves::{Curve, Point};
@@ -29,19 +30,31 @@ impl Curve {
             }
         }
 
-        let prices = self.axis.prices.iter().enumerate().map(|(place, figure)| {
+        let series = self.prices.iter().enumerate().map(|(place, figure)| {
             (*figure, self.points.iter().map(|point| point.prices[place]).collect())
         });
-        let mut lower = self.panel(&Vec::from_iter(prices), BELOW);
+        let (throughput, times): (Vec<Series>, Vec<Series>) =
+            series.partition(|(figure, _)| *figure == Measure::AnswersPerSecond);
+        let mut panels = vec![upper];
+        if !throughput.is_empty() {
+            panels.push(self.panel(&throughput, 0.0));
+        }
+
+        let mut lower = self.panel(&times, BELOW);
         let ticks = self.points.iter().enumerate();
         let ticks = ticks.map(|(place, it)| (self.across(place), (self.axis.format)(it.value)));
         lower.ticks_below(ABOVE + HEIGHT, &Vec::from_iter(ticks));
+        panels.push(lower);
 
-        let figures = [Measure::Messages].into_iter().chain(self.axis.prices.iter().copied());
+        let figures = [Measure::Messages].into_iter().chain(self.prices.iter().copied());
         let sign = |it| (Symbol::Line, format!("stroke-{}", colour(it)), it.title().to_owned());
         let mut signs = Vec::from_iter(figures.map(sign));
         if let Some(failure) = self.points.iter().find_map(|point| point.failure.as_ref()) {
-            signs.push((Symbol::Square, "fill-cut".to_owned(), format!("fails: {failure}")));
+            signs.push((
+                Symbol::Square,
+                "fill-cut".to_owned(),
+                format!("the run fails: {failure}"),
+            ));
         }
 
         let [present, advised] = [self.present, self.advised].map(self.axis.format);
@@ -53,7 +66,7 @@ impl Curve {
             format!("{present} → {advised}")
         };
         let title = format!("{}: {advice}", capital(self.axis.title));
-        Chart::new(self.axis.setting, title, vec![upper, lower]).signs(signs)
+        Chart::new(self.axis.setting, title, panels).signs(signs)
     }
 
     fn always_fails(&self) -> bool {
@@ -95,7 +108,9 @@ impl Curve {
         let scale = Scale::new(Spacing::Linear, 0.0, values.copied().fold(0.0, f64::max) * 1.1);
         let height = |value: f64| ABOVE + HEIGHT * (1.0 - scale.share(value));
         for tick in scale.ticks(4) {
-            panel.label(height(tick), &all[0].0.format(tick));
+            // Zero has no unit.
+            let label = if tick == 0.0 { "0".to_owned() } else { all[0].0.format(tick) };
+            panel.label(height(tick), &label);
             panel.rule(height(tick));
         }
 
@@ -119,8 +134,10 @@ impl Curve {
 
     fn tooltip(&self, point: &Point, figure: Measure, value: f64) -> String {
         let mut lines = vec![format!("{} = {}", self.axis.setting, point.value)];
-        if self.axis.prices.contains(&Measure::FailoverUs) {
-            lines.push(format!("heartbeat: {}", time(point.tuning.heartbeat_interval_us as f64)));
+        if self.prices.contains(&Measure::FailoverUs) {
+            let Tuning { heartbeat_interval_us, election_timeout_min_us, .. } = point.tuning;
+            lines.push(format!("heartbeat interval: {}", time(heartbeat_interval_us as f64)));
+            lines.push(format!("election timeout: {}", time(election_timeout_min_us as f64)));
         }
         lines.push(format!("{}: {}", figure.title(), figure.format(value)));
         lines.extend(point.failure.clone());
@@ -131,7 +148,8 @@ impl Curve {
 fn colour(figure: Measure) -> &'static str {
     match figure {
         Measure::Messages => "accent",
-        Measure::P50LatencyUs => "probe",
+        Measure::AnswersPerSecond => "confirm",
+        Measure::P50LatencyUs | Measure::FailoverUs => "probe",
         _ => "resend",
     }
 }

@@ -1,17 +1,21 @@
 //! The one judge of settings, for `budget`, `tune` and `compare`.
 //!
-//! It runs settings on the user's scenario and on three `variants` of it. Each run leaves a
-//! `sample`, and `scorecard` has the figures and the rules. A run is done only when a figure needs
-//! it, and only once, so settings that fail the first question cost little. With many seeds, it
-//! also judges the `spread` of each figure.
+//! It runs settings on the user's scenario and on `variants` of it. A `tally` follows each run,
+//! which leaves a `sample`. `scorecard` has the figures and their prices, and `harm` and `lease`
+//! have what rules settings out. A run is done only when a figure needs it, and only once, so
+//! settings that fail the first question cost little. With many seeds, the judge also knows the
+//! `spread` of each figure.
 
+mod harm;
+mod lease;
 mod sample;
 mod scorecard;
 mod spread;
+mod tally;
 mod variants;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use laconic_basis::limits::Limits;
 use laconic_raft::Tuning;
@@ -19,15 +23,17 @@ use laconic_sim::scenario::Scenario;
 use rayon::prelude::*;
 use rustc_hash::FxHashMap;
 
-use super::experiment::Experiment;
-use super::search::fingerprint;
-use sample::P99_LIMIT;
+use super::experiment::ExtendedExperiment;
+use harm::harm;
+use lease::ClockError;
+use sample::mean;
 use scorecard::Seeds;
 use spread::Spread;
 use variants::{Variant, shortening};
 
+pub use harm::Harm;
 pub(super) use sample::Sample;
-pub use scorecard::{Harm, Measure, Price, Scorecard, scorecard_table, warnings};
+pub use scorecard::{Measure, Price, Scorecard, scorecard_table, short_time, warnings};
 
 /// The number of seeds of a usual judgement. Advice must hold on any other group of this size.
 pub const USUAL_SEEDS: usize = 10;
@@ -36,27 +42,36 @@ const THOROUGH_REQUESTS: u64 = 20_000;
 /// Heartbeats take work too, so its runs together have a lifetime of at most this many seconds.
 const MAX_THOROUGH_SECONDS: f64 = 2_000.0;
 const MAX_THOROUGH_SEEDS: u64 = 100;
-/// One failover says little, so each judgement has at least this many crashes.
-const CRASHES: usize = 20;
+/// One failover says little, so each judgement has at least this many of each kind.
+const FAILOVERS: usize = 20;
 /// A quick judgement takes as many seeds as give this many requests, up to [`MAX_QUICK_SEEDS`].
 const QUICK_REQUESTS: u64 = 1_500;
 const MAX_QUICK_SEEDS: u64 = 3;
-/// Settings must answer this share of the requests that were answered before. Otherwise they could
-/// save messages by doing less work.
-const MIN_ANSWERED_SHARE: f64 = 0.95;
-/// A few slow requests decide a run's 99th percentile. So a limit on it holds on other seeds only
-/// if far fewer than 1 % of the requests reach it.
-const MAX_SLOW_SHARE: f64 = 0.001;
-/// In a run with fewer answers than this, two or three slow ones decide. That share then shrinks.
-const AMPLE_ANSWERS: f64 = 500.0;
 /// Advice stays above the course's minimum by this share, in addition to what chance needs.
 const MINIMUM_MARGIN: f64 = 0.04;
 
-/// The runs that are done, by the fingerprint of their settings, their variant and their seed.
-type Samples = FxHashMap<(u64, Variant, u64), Arc<Sample>>;
+/// Stands for settings in the keys of the [`Memory`].
+type SettingsId = usize;
 
-/// The spreads that are known, by the fingerprint of their settings, their figure and their seeds.
-type Spreads = BTreeMap<(u64, Measure, usize), Arc<Spread>>;
+/// What the judge has found out so far.
+#[derive(Default)]
+struct Memory {
+    /// All settings that were asked about. Their places are their IDs.
+    settings: Vec<Tuning>,
+    /// The runs, by their settings, their variant and their seed.
+    samples: FxHashMap<(SettingsId, Variant, u64), Arc<Sample>>,
+    /// The spreads, by their settings, their figure and their number of seeds.
+    spreads: BTreeMap<(SettingsId, Measure, usize), Arc<Spread>>,
+}
+
+impl Memory {
+    fn id(&mut self, tuning: &Tuning) -> SettingsId {
+        self.settings.iter().rposition(|known| known == tuning).unwrap_or_else(|| {
+            self.settings.push(tuning.clone());
+            self.settings.len() - 1
+        })
+    }
+}
 
 /// The number of seeds that show the rare slow requests of `scenario`.
 pub fn thorough_seeds(scenario: &Scenario) -> u64 {
@@ -68,26 +83,33 @@ pub fn thorough_seeds(scenario: &Scenario) -> u64 {
 /// Judges settings on one scenario. Its clones share their runs.
 #[derive(Clone)]
 pub struct Judge {
-    experiment: Arc<Experiment>,
+    subject: Arc<ExtendedExperiment>,
     limits: Limits,
     seeds: usize,
-    samples: Arc<Mutex<Samples>>,
-    spreads: Arc<Mutex<Spreads>>,
+    memory: Arc<Mutex<Memory>>,
     on_run: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl Judge {
-    /// A judge for `experiment`, whose seeds must follow each other. `limits` are those that the
+    /// A judge for `subject`, whose seeds must follow each other. `limits` are those that the
     /// user's profile states.
-    pub fn new(experiment: Experiment, limits: Limits) -> Judge {
+    pub fn new(subject: impl Into<ExtendedExperiment>, limits: Limits) -> Judge {
+        let subject = Arc::new(subject.into());
         Judge {
-            seeds: experiment.seeds.len().max(1),
-            experiment: Arc::new(experiment),
+            seeds: subject.experiment.seeds.len().max(1),
+            subject,
             limits,
-            samples: Arc::default(),
-            spreads: Arc::default(),
+            memory: Arc::default(),
             on_run: Arc::new(|| ()),
         }
+    }
+
+    fn scenario(&self) -> &Scenario {
+        &self.subject.experiment.scenario
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls `on_run` after each run.
@@ -102,12 +124,12 @@ impl Judge {
 
     /// The same judge with few seeds.
     pub fn quick(&self) -> Judge {
-        let seeds = QUICK_REQUESTS.div_ceil(self.experiment.scenario.requests.max(1));
+        let seeds = QUICK_REQUESTS.div_ceil(self.scenario().requests.max(1));
         Judge { seeds: self.seeds.min(seeds.min(MAX_QUICK_SEEDS) as usize), ..self.clone() }
     }
 
     /// The same judge with at most [`USUAL_SEEDS`].
-    pub(super) fn usual(&self) -> Judge {
+    pub fn usual(&self) -> Judge {
         Judge { seeds: self.seeds.min(USUAL_SEEDS), ..self.clone() }
     }
 
@@ -118,7 +140,7 @@ impl Judge {
 
     /// The user's present settings.
     pub fn base(&self) -> &Tuning {
-        &self.experiment.tuning
+        &self.subject.experiment.tuning
     }
 
     /// The seeds on which the scenario is run.
@@ -128,33 +150,58 @@ impl Judge {
 
     /// Whether the scenario is so long that a shorter form of it is run.
     pub fn is_shortened(&self) -> bool {
-        shortening(&self.experiment.scenario) > 1.0
+        shortening(self.scenario()) > 1.0
     }
 
     fn first_seeds(&self, count: usize) -> Vec<u64> {
-        let first = self.experiment.seeds.first().copied().unwrap_or_default();
+        let first = self.subject.experiment.seeds.first().copied().unwrap_or_default();
         (0..count as u64).map(|place| first.wrapping_add(place)).collect()
     }
 
     fn samples(&self, tuning: &Tuning, variant: Variant) -> Vec<Arc<Sample>> {
         let count = match variant {
-            Variant::Own | Variant::Loss => self.seeds,
-            Variant::Crash => self.seeds.max(CRASHES),
-            Variant::Idle | Variant::Whole => 1,
+            Variant::Own | Variant::Exact | Variant::Loss => self.seeds,
+            Variant::Crash | Variant::Silence => self.seeds.max(FAILOVERS),
+            Variant::Analysed | Variant::Idle | Variant::Whole => 1,
         };
-        let settings = fingerprint(tuning);
-        let done = || self.samples.lock().unwrap_or_else(PoisonError::into_inner);
+        let seeds = self.first_seeds(count);
+        let id = self.memory().id(tuning);
 
-        let sample = |seed: &u64| {
-            let key = (settings, variant, *seed);
-            if let Some(sample) = done().get(&key) {
-                return sample.clone();
-            }
-            let sample = Sample::of(&self.experiment, &self.limits, variant, tuning, *seed);
+        let mut missing = seeds.clone();
+        missing.retain(|seed| !self.memory().samples.contains_key(&(id, variant, *seed)));
+        missing.par_iter().for_each(|seed| {
+            let sample = Sample::of(&self.subject, &self.limits, variant, tuning, *seed);
+            self.memory().samples.insert((id, variant, *seed), Arc::new(sample));
             (self.on_run)();
-            done().entry(key).or_insert(Arc::new(sample)).clone()
-        };
-        self.first_seeds(count).par_iter().map(sample).collect()
+        });
+
+        let memory = self.memory();
+        seeds.iter().map(|seed| memory.samples[&(id, variant, *seed)].clone()).collect()
+    }
+
+    /// Whether settings must also hold with exact times. Only the course sends its requests in
+    /// clumps, so advice for any other scenario must not rely on them.
+    fn checks_exact_times(&self) -> bool {
+        let scenario = self.scenario();
+        !self.subject.experiment.precise && !scenario.has_tests() && scenario.requests > 0
+    }
+
+    /// Whether the scenario has this figure.
+    pub(super) fn has(&self, figure: Measure) -> bool {
+        match figure {
+            Measure::AnswersPerSecond => self.subject.extensions.clients.is_some(),
+            _ => source(figure).0 != Variant::Exact || self.checks_exact_times(),
+        }
+    }
+
+    /// The share of the messages of `tuning` that is their proven minimum, on the first seed.
+    pub(super) fn minimum_share(&self, tuning: &Tuning) -> Option<f64> {
+        self.samples(tuning, Variant::Analysed)[0].minimum_share
+    }
+
+    /// `tuning`, changed if its read lease is unsafe with the scenario's clocks.
+    pub(super) fn made_safe(&self, tuning: Tuning) -> Tuning {
+        ClockError::of(self.scenario()).made_safe(tuning)
     }
 
     /// The runs of the user's scenario, one for each seed.
@@ -189,37 +236,52 @@ impl Judge {
         is_better(&self.screening()) && is_better(self)
     }
 
-    /// The value of one figure; `None` if it needs answers, and there were none.
+    /// The share that `tuning` saves with exact times, if the judge checks those.
+    pub fn exact_saving(&self, tuning: &Tuning) -> Option<f64> {
+        let before = self.value(self.base(), Measure::ExactMessages)?;
+        Some((before - self.value(tuning, Measure::ExactMessages)?) / before.max(1.0))
+    }
+
+    /// Whether a change saves nothing with exact times, and makes the requests slower there. Such a
+    /// batch wait only suits the course's clumps, however short it is.
+    pub(super) fn only_delays(&self, before: &Tuning, after: &Tuning) -> bool {
+        let ratio = |figure| Some(self.value(after, figure)? / self.value(before, figure)?);
+        ratio(Measure::ExactMessages).is_some_and(|ratio| ratio > 0.98)
+            && ratio(Measure::ExactP50LatencyUs).is_some_and(|ratio| ratio > 1.2)
+    }
+
+    /// The value of one figure; `None` if the scenario lacks it, or if it needs answers and there
+    /// were none.
     pub fn value(&self, tuning: &Tuning, figure: Measure) -> Option<f64> {
-        let runs = |variant| self.samples(tuning, variant);
-        match figure {
-            Measure::Messages => Some(self.messages(tuning)),
-            Measure::IdleMessagesPerSecond => Some(mean(&runs(Variant::Idle), |run| run.rate)),
-            Measure::P50LatencyUs => latency(&runs(Variant::Own), 50),
-            Measure::P99LatencyUs => latency(&runs(Variant::Own), 99),
-            Measure::LossP50LatencyUs => latency(&runs(Variant::Loss), 50),
-            Measure::LossP99LatencyUs => latency(&runs(Variant::Loss), 99),
-            Measure::FailoverUs => {
-                let is_idle = self.experiment.scenario.requests == 0;
-                let serves = is_idle || runs(Variant::Own).iter().any(|run| !run.waits.is_empty());
-                serves.then(|| failover(&runs(Variant::Crash)))
-            }
-            Measure::NeedlessElections => {
-                let needless = |variant| mean(&runs(variant), |run| run.needless_elections as f64);
-                Some(needless(Variant::Own) + needless(Variant::Loss) + needless(Variant::Idle))
-            }
+        if !self.has(figure) {
+            return None;
         }
+        let (variant, statistic) = source(figure);
+        let of = |variant| statistic(&self.samples(tuning, variant));
+
+        if figure == Measure::NeedlessElections {
+            return [Variant::Own, Variant::Loss, Variant::Idle].into_iter().map(of).sum();
+        }
+        if figure.is_failover() && !self.serves(tuning) {
+            return None;
+        }
+        of(variant)
+    }
+
+    /// Whether the cluster answers at all, if it is asked.
+    fn serves(&self, tuning: &Tuning) -> bool {
+        self.scenario().requests == 0 || self.runs(tuning).iter().any(|run| !run.waits.is_empty())
     }
 
     /// All figures of `tuning`.
     pub fn scorecard(&self, tuning: &Tuning) -> Scorecard {
-        Measure::ALL.iter().map(|figure| (*figure, self.value(tuning, *figure))).collect()
+        let figures = Measure::ALL.iter().copied().filter(|figure| self.has(*figure));
+        figures.map(|figure| (figure, self.value(tuning, figure))).collect()
     }
 
     /// The figures that are noticeably worse `after` a change. Each is measured on demand.
     pub fn prices(&self, before: &Tuning, after: &Tuning) -> impl Iterator<Item = Price> {
-        let figures = Measure::ALL.iter().filter(|figure| figure.tolerance(0.0).is_some());
-        figures.filter_map(move |figure| self.price(before, after, *figure))
+        Measure::PRICES.into_iter().filter_map(move |figure| self.price(before, after, figure))
     }
 
     fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
@@ -236,52 +298,47 @@ impl Judge {
             self.spread(before, figure)?.highest_price(&*self.spread(after, figure)?, figure)
         };
         let is_free = |figure: &Measure| self.price(before, after, *figure).is_none();
-        Measure::ALL.iter().copied().filter(is_free).filter_map(risk).collect()
+        Measure::PRICES.into_iter().filter(is_free).filter_map(risk).collect()
     }
 
     /// The value of `figure` on unlucky seeds. With too few seeds to tell, it is the value on all.
     pub(super) fn unlucky_value(&self, tuning: &Tuning, figure: Measure) -> Option<f64> {
         match self.spread(tuning, figure) {
-            Some(spread) => spread.unlucky(),
+            Some(spread) => spread.unlucky(figure),
             None => self.value(tuning, figure),
         }
     }
 
-    /// The spread of a latency or of the failover, if there are more seeds than one group has.
+    /// The spread of a figure, if there are more seeds than one group has.
     fn spread(&self, tuning: &Tuning, figure: Measure) -> Option<Arc<Spread>> {
-        if self.seeds <= USUAL_SEEDS {
+        if self.seeds <= USUAL_SEEDS || figure == Measure::NeedlessElections {
             return None;
         }
-        let key = (fingerprint(tuning), figure, self.seeds);
-        let known = || self.spreads.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(spread) = known().get(&key) {
+        let key = (self.memory().id(tuning), figure, self.seeds);
+        if let Some(spread) = self.memory().spreads.get(&key) {
             return Some(spread.clone());
         }
 
         // A figure that has no value has no spread either.
         self.value(tuning, figure)?;
-        let runs = |variant| self.samples(tuning, variant);
-        let of_latency = |variant, percent| {
-            Spread::of(&runs(variant), USUAL_SEEDS, |group| latency(group, percent))
-        };
-        let spread = match figure {
-            Measure::P50LatencyUs => of_latency(Variant::Own, 50),
-            Measure::P99LatencyUs => of_latency(Variant::Own, 99),
-            Measure::LossP50LatencyUs => of_latency(Variant::Loss, 50),
-            Measure::LossP99LatencyUs => of_latency(Variant::Loss, 99),
-            Measure::FailoverUs => {
-                Spread::of(&runs(Variant::Crash), CRASHES, |group| Some(failover(group)))
-            }
-            _ => return None,
-        };
-        Some(known().entry(key).or_insert(Arc::new(spread)).clone())
+        let (variant, statistic) = source(figure);
+        let group = if figure.is_failover() { FAILOVERS } else { USUAL_SEEDS };
+        let spread = Arc::new(Spread::of(&self.samples(tuning, variant), group, statistic));
+        self.memory().spreads.insert(key, spread.clone());
+        Some(spread)
     }
 
     /// What rules out a change from the settings `before` to those `after`, if anything does.
     pub fn harm(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
+        if ClockError::of(self.scenario()).breaks(after) {
+            return Some(Harm::UnsafeLease);
+        }
+
+        let in_runs = |variant| harm(&self.samples(before, variant), &self.samples(after, variant));
         let is_too_quiet = self.messages(after) < self.safe_minimum().min(self.messages(before));
-        match harm(&self.runs(before), &self.runs(after)) {
+        match in_runs(Variant::Own) {
             None | Some(Harm::Check(_)) if is_too_quiet => Some(Harm::TooQuiet),
+            None if self.checks_exact_times() => in_runs(Variant::Exact),
             harm => harm,
         }
     }
@@ -298,77 +355,73 @@ impl Judge {
     /// The course's minimum of messages, with a margin. The minimum is fixed, but each run draws
     /// its number of puts, so the margin covers three standard deviations of that number.
     fn safe_minimum(&self) -> f64 {
-        let scenario = &self.experiment.scenario;
+        let scenario = self.scenario();
         let puts = scenario.requests as f64 * (1.0 - scenario.mix);
         let deviation = (scenario.mix / puts.max(1.0)).sqrt();
         scenario.traffic_floor() * (1.0 + MINIMUM_MARGIN + 3.0 * deviation)
     }
 }
 
-fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
-    let more_often = |names: fn(&Sample) -> &[&'static str]| {
-        let all = |runs: &[Arc<Sample>]| -> Vec<&'static str> {
-            runs.iter().flat_map(|run| names(run)).copied().collect()
-        };
-        let count = |runs, name| all(runs).into_iter().filter(|other| *other == name).count();
-        all(after).into_iter().find(|name| count(after, *name) > count(before, *name))
-    };
-    if let Some(check) = more_often(|run| &run.failed) {
-        return Some(Harm::Check(check));
-    }
-    if let Some(limit) = more_often(|run| &run.exceeded) {
-        return Some(Harm::Limit(limit));
-    }
+/// Computes a figure from runs.
+type Statistic = fn(&[Arc<Sample>]) -> Option<f64>;
 
-    let answered = |runs| mean(runs, |run| run.waits.len() as f64);
-    if answered(after) < answered(before) * MIN_ANSWERED_SHARE {
-        return Some(Harm::FewerAnswers);
-    }
+/// The variant whose runs give `figure`, and how they give it.
+fn source(figure: Measure) -> (Variant, Statistic) {
+    let messages: Statistic = |runs| Some(mean(runs, |run| run.messages));
+    let median: Statistic = |runs| latency(runs, 50);
+    let p99: Statistic = |runs| latency(runs, 99);
+    let failover: Statistic = |runs| Some(mean(runs, |run| run.failover.0 as f64));
 
-    // If each of the two settings exceeds a limit on seeds of its own, chance decides the count.
-    for (old, new) in before.iter().zip(after) {
-        if let Some(limit) = new.exceeded.iter().find(|limit| !old.exceeded.contains(limit)) {
-            return Some(Harm::NearLimit(limit));
+    match figure {
+        Measure::Messages => (Variant::Own, messages),
+        Measure::IdleMessagesPerSecond => (Variant::Idle, |runs| Some(mean(runs, |run| run.rate))),
+        Measure::AnswersPerSecond => {
+            (Variant::Own, |runs| Some(mean(runs, |run| run.throughput.unwrap_or(0.0))))
+        }
+        Measure::P50LatencyUs => (Variant::Own, median),
+        Measure::P99LatencyUs => (Variant::Own, p99),
+        Measure::ExactMessages => (Variant::Exact, messages),
+        Measure::ExactP50LatencyUs => (Variant::Exact, median),
+        Measure::ExactP99LatencyUs => (Variant::Exact, p99),
+        Measure::LossP50LatencyUs => (Variant::Loss, median),
+        Measure::LossP99LatencyUs => (Variant::Loss, p99),
+        Measure::FailoverUs => (Variant::Crash, failover),
+        Measure::SilentFailoverUs => (Variant::Silence, failover),
+        Measure::NeedlessElections => {
+            (Variant::Own, |runs| Some(mean(runs, |run| run.needless_elections as f64)))
         }
     }
-
-    let slow = |runs| mean(runs, |run| run.slow_share);
-    let allowed_share = MAX_SLOW_SHARE * (answered(after) / AMPLE_ANSWERS).min(1.0);
-    if slow(after) > slow(before).max(allowed_share) {
-        return Some(Harm::NearLimit(P99_LIMIT));
-    }
-    more_often(|run| &run.strained).map(Harm::NearLimit)
-}
-
-fn mean(runs: &[Arc<Sample>], value: fn(&Sample) -> f64) -> f64 {
-    runs.iter().map(|run| value(run)).sum::<f64>() / runs.len() as f64
-}
-
-/// The mean failover of `runs`, in microseconds.
-fn failover(runs: &[Arc<Sample>]) -> f64 {
-    mean(runs, |run| run.failover.0 as f64)
 }
 
 /// A percentile of the waits of all `runs` together, in microseconds.
 fn latency(runs: &[Arc<Sample>], percent: usize) -> Option<f64> {
-    let mut waits = Vec::from_iter(runs.iter().map(|run| run.waits.as_slice())).concat();
-    if waits.is_empty() {
-        return None;
+    let all: usize = runs.iter().map(|run| run.waits.len()).sum();
+    let place = all * percent / 100;
+    let at_most = |us: u64| -> usize {
+        runs.iter().map(|run| run.waits.partition_point(|wait| wait.0 <= us)).sum()
+    };
+
+    // A spread asks for hundreds of groups, and a bisection is much quicker than a merge.
+    let (mut low, mut high) = (0, runs.iter().filter_map(|run| run.waits.last()).max()?.0);
+    while low < high {
+        let middle = low + (high - low) / 2;
+        if at_most(middle) > place {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
     }
-    let place = waits.len() * percent / 100;
-    let (_, wait, _) = waits.select_nth_unstable(place);
-    Some(wait.0 as f64)
+    Some(low as f64)
 }
 
 #[test]
-fn a_short_run_needs_a_wider_margin_below_a_limit_on_its_p99() {
-    let run = |answers, slow_share| {
-        [Arc::new(Sample {
-            waits: vec![Default::default(); answers],
-            slow_share,
-            ..Sample::default()
-        })]
+fn a_percentile_covers_the_waits_of_all_runs() {
+    let run = |waits: &[u64]| {
+        let waits = waits.iter().copied().map(laconic_raft::Micros).collect();
+        Arc::new(Sample { waits, ..Sample::default() })
     };
-    assert_eq!(harm(&run(500, 0.0), &run(500, 0.000_8)), None);
-    assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT)));
+    let runs = [run(&[1, 7, 7]), run(&[]), run(&[3, 5, 900])];
+    let percentiles = [0, 49, 50, 99].map(|percent| latency(&runs, percent));
+    assert_eq!(percentiles, [1.0, 5.0, 7.0, 900.0].map(Some));
+    assert_eq!(latency(&runs[1..2], 50), None);
 }

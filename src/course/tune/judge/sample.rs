@@ -1,20 +1,19 @@
 //! One run of a variant, and what the judge keeps of it.
 
-use std::ops::Range;
+use std::sync::Arc;
 
 use laconic_basis::limits::{Limits, StatedBy};
-use laconic_budget::BudgetReport;
 use laconic_budget::report::{LimitRow, spent};
-use laconic_raft::{Event, Member, Micros, Tuning};
-use laconic_records::{AnswerKind, Fact, Record, Sink};
-use laconic_replica::Replica;
+use laconic_budget::{BudgetReport, answers_per_second};
+use laconic_raft::{Cause, Micros, Tuning};
+use laconic_sim::folder::client_requests;
 use laconic_sim::history::ClientOperation;
 use laconic_sim::outcome::RunMeasurements;
-use laconic_sim::scenario::{Fault, FaultKind, Scenario};
-use laconic_sim::virtual_time::{Keep, Observer, run_observed};
+use laconic_sim::virtual_time::{Keep, VirtualRun, run_extended};
 
+use super::tally::Tally;
 use super::variants::{OBSERVED, Variant, shortening};
-use crate::experiment::{Experiment, failed_checks};
+use crate::experiment::{Experiment, ExtendedExperiment, failed_checks};
 
 /// A figure above this share of its limit is close to that limit.
 const CLOSE: f64 = 0.95;
@@ -26,15 +25,21 @@ pub const P99_LIMIT: &str = "p99_latency_us";
 pub struct Sample {
     /// Its messages. Those of a shortened run are scaled up to the whole scenario.
     pub messages: f64,
+    /// Its messages by cause, without that scaling.
+    pub by_cause: [u64; Cause::ALL.len()],
+    /// The share of its messages that is the proven minimum. Only an analysed run has it.
+    pub minimum_share: Option<f64>,
+    /// The answers a second, if its clients wait for their answers.
+    pub throughput: Option<f64>,
     /// The messages a second during the scenario's lifetime.
     pub rate: f64,
-    /// How long clients waited for each `ok`, including redirects.
+    /// How long clients waited for each `ok`, including redirects. The shortest wait is first.
     pub waits: Vec<Micros>,
     /// The median time to a request's first answer, as reports have it.
     pub median_latency: Micros,
-    /// The time from the leader's crash to the next `ok`. Only the crash variant measures it.
+    /// The failover. Only the variants with a failure of the leader measure it.
     pub failover: Micros,
-    /// The elections that replaced a leader that was alive and not cut off.
+    /// The elections that replaced a healthy leader.
     pub needless_elections: u64,
     /// The checks that it failed.
     pub failed: Vec<&'static str>,
@@ -49,44 +54,79 @@ pub struct Sample {
 impl Sample {
     /// Runs `variant` of the scenario of `whole`. `limits` are those of the user's profile.
     pub fn of(
-        whole: &Experiment,
+        whole: &ExtendedExperiment,
         limits: &Limits,
         variant: Variant,
         tuning: &Tuning,
         seed: u64,
     ) -> Sample {
-        let scenario = variant.of(&whole.scenario, tuning, seed);
-        let experiment = Experiment { scenario, ..whole.clone() };
+        let ExtendedExperiment { experiment, extensions } = variant.of(whole, tuning, seed);
         let scenario = &experiment.scenario;
+        let is_shortened = variant.is_checked() && variant != Variant::Whole;
+        let factor = if is_shortened { shortening(&whole.experiment.scenario) } else { 1.0 };
 
-        // Only limits need the full analysis, which takes longer than the run.
+        // The full analysis takes longer than the run.
         let has_limits = !limits.is_empty() || !scenario.budget.is_empty();
-        let is_analysed = has_limits && matches!(variant, Variant::Own | Variant::Whole);
+        let is_analysed = variant == Variant::Analysed || (has_limits && variant.is_checked());
         let keep = if is_analysed { Keep::Memory } else { Keep::Nothing };
 
-        let mut tally = Tally::new(scenario, variant);
-        let run = run_observed(scenario, &experiment.options(tuning, seed, keep), &mut tally);
-        let run = run.expect("only a run that writes files can fail");
-        let (outcome, rows) = if is_analysed {
-            let examined = experiment.examine(tuning, run).expect("the scenario is valid");
-            (examined.outcome, limit_rows(&examined.rerun.report, limits))
-        } else {
-            (experiment.judge(RunMeasurements::of_virtual(run).0), Vec::new())
-        };
+        let mut tally = Tally::new(scenario, variant, factor);
+        let options = experiment.options(tuning, seed, keep);
+        let run = run_extended(scenario, &extensions, &options, None, &mut tally);
+        let (run, _) = run.expect("only a run that writes files can fail");
 
-        let factor = if variant == Variant::Own { shortening(&whole.scenario) } else { 1.0 };
+        let mut by_cause = [0; Cause::ALL.len()];
+        for (_, why, count) in run.fold.table.rows() {
+            by_cause[why.cause() as usize] += count;
+        }
+        let mut waits = run.conclusion.waits.clone();
+        waits.sort_unstable();
+        let requests = extensions.clients.map(|_| client_requests(&run.conclusion.history));
         let omitted = tally.messages as f64 * (factor - 1.0);
-        Sample {
-            messages: outcome.messages.total as f64 + omitted,
+        // Slow settings must not save messages by leaving closed-loop clients less time to ask.
+        let sent = run.conclusion.counts.gets + run.conclusion.counts.puts;
+        let is_paced_by_answers = extensions.clients.is_some() && !waits.is_empty();
+        let work = if is_paced_by_answers { scenario.requests as f64 / sent as f64 } else { 1.0 };
+        let sample = Sample {
+            messages: (run.fold.table.total() as f64 + omitted) * work,
+            by_cause,
+            throughput: requests.map(|it| answers_per_second(&it).unwrap_or(0.0)),
             rate: tally.messages as f64 / scenario.lifetime.as_seconds(),
+            waits,
+            median_latency: run.conclusion.median_latency.unwrap_or_default(),
             failover: tally.failover.unwrap_or(OBSERVED),
             needless_elections: tally.needless_elections,
-            failed: failed_checks(&outcome),
+            ..Sample::default()
+        };
+
+        if is_analysed {
+            sample.with_analysis(&experiment, limits, tuning, run)
+        } else if variant.is_checked() {
+            let outcome = experiment.judge(RunMeasurements::of_virtual(run).0);
+            Sample { failed: failed_checks(&outcome), ..sample }
+        } else {
+            sample
+        }
+    }
+
+    fn with_analysis(
+        self,
+        experiment: &Experiment,
+        limits: &Limits,
+        tuning: &Tuning,
+        run: VirtualRun,
+    ) -> Sample {
+        let examined = experiment.examine(tuning, run).expect("the scenario is valid");
+        let report = &examined.rerun.report;
+        let rows = limit_rows(report, limits);
+        let messages = report.run.messages.max(1) as f64;
+        Sample {
+            minimum_share: report.minimum().map(|minimum| minimum / messages),
+            failed: examined.rerun.failed.clone(),
             exceeded: above(&rows, 1.0),
             strained: above(&rows, CLOSE),
-            slow_share: slow_share(&rows, &outcome.conclusion.history),
-            median_latency: outcome.conclusion.median_latency.unwrap_or_default(),
-            waits: outcome.conclusion.waits,
+            slow_share: slow_share(&rows, &examined.outcome.conclusion.history),
+            ..self
         }
     }
 }
@@ -111,83 +151,7 @@ fn slow_share(rows: &[LimitRow], history: &[ClientOperation]) -> f64 {
     slow as f64 / history.len().max(1) as f64
 }
 
-/// Counts during a run, and ends the crash variant as soon as the service is back.
-struct Tally {
-    replicas: usize,
-    /// The periods in which a fault of the network cuts links.
-    cuts: Vec<Range<Micros>>,
-    lifetime: Range<Micros>,
-    /// The messages within the lifetime.
-    messages: u64,
-    /// The latest leader, unless a fault has given the others a reason to replace it.
-    healthy_leader: Option<Member>,
-    needless_elections: u64,
-    /// When the leader crashes, in the crash variant.
-    crash_at: Option<Micros>,
-    failover: Option<Micros>,
-}
-
-impl Tally {
-    fn new(scenario: &Scenario, variant: Variant) -> Tally {
-        // The simulator kills the leader up to 100 ms late, and the record of the kill corrects
-        // this time. The time stays if there is no leader to kill.
-        let latest = scenario.start_wait + Micros::from_millis(200);
-        let crash = scenario.events.first().filter(|_| variant == Variant::Crash);
-
-        let cuts = scenario.network.faults.iter().filter(|fault| cuts_links(fault)).map(|fault| {
-            let from = scenario.start_wait + fault.at;
-            from..from + fault.lasts
-        });
-        Tally {
-            replicas: scenario.replicas,
-            cuts: cuts.collect(),
-            lifetime: scenario.start_wait..scenario.start_wait + scenario.lifetime,
-            messages: 0,
-            healthy_leader: None,
-            needless_elections: 0,
-            crash_at: crash.map(|event| latest + event.at),
-            failover: None,
-        }
-    }
-}
-
-fn cuts_links(fault: &Fault) -> bool {
-    use FaultKind::{Cut, Deaf, Mute, Split};
-    matches!(fault.kind, Cut { .. } | Split { .. } | Mute { .. } | Deaf { .. })
-}
-
-impl Sink for Tally {
-    fn record(&mut self, record: &Record) {
-        match record.fact {
-            Fact::Sent { to, .. } if self.lifetime.contains(&record.at) => {
-                self.messages += to.receivers(record.source, self.replicas).len() as u64;
-            }
-            Fact::Partitioned { majority } if !majority.is_empty() => {
-                self.healthy_leader.take_if(|leader| !majority.contains(*leader));
-            }
-            Fact::Killed { member, .. } => {
-                self.healthy_leader.take_if(|leader| *leader == member);
-                self.crash_at = self.crash_at.and(Some(record.at));
-            }
-            Fact::State(Event::BecameLeader { .. }) => {
-                let is_cut = self.cuts.iter().any(|cut| cut.contains(&record.at));
-                self.needless_elections += u64::from(self.healthy_leader.is_some() && !is_cut);
-                self.healthy_leader = Some(record.source);
-            }
-            Fact::Answered { outcome: AnswerKind::Ok, .. } if self.failover.is_none() => {
-                let crashed_at = self.crash_at.filter(|at| *at < record.at);
-                self.failover = crashed_at.map(|at| record.at.since(at));
-            }
-            _ => {}
-        }
-    }
-}
-
-impl Observer for Tally {
-    fn join(&mut self, _: &Replica) {}
-    fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
-
-    fn goes_on(&self) -> bool {
-        self.failover.is_none()
-    }
+/// The mean `value` of `runs`.
+pub fn mean(runs: &[Arc<Sample>], value: fn(&Sample) -> f64) -> f64 {
+    runs.iter().map(|run| value(run)).sum::<f64>() / runs.len() as f64
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 
 use laconic_raft::Tuning;
-use laconic_raft::tuning::Reads;
 use laconic_util::blocks::{Block, table};
-use laconic_util::words::{failed_check, limit, number, time};
+use laconic_util::words::{number, percent, time};
 use serde::Serialize;
 use strum::VariantArray;
+
+use super::lease::tolerated_drift;
+use super::variants::OBSERVED;
 
 /// A figure may get worse by this share.
 const TOLERATED_SHARE: f64 = 0.25;
@@ -23,16 +25,27 @@ pub enum Measure {
     Messages,
     /// The messages a second without requests.
     IdleMessagesPerSecond,
+    /// The answers a second. Only a scenario with closed-loop clients has this figure.
+    AnswersPerSecond,
     /// The median latency in the scenario.
     P50LatencyUs,
     /// The 99th percentile of the latency in the scenario.
     P99LatencyUs,
+    /// The messages with exact times. Only a scenario without `tests` that was run with the
+    /// course's timing has this figure and the next two.
+    ExactMessages,
+    /// The median latency with exact times.
+    ExactP50LatencyUs,
+    /// The 99th percentile of the latency with exact times.
+    ExactP99LatencyUs,
     /// The median latency with 2 % more loss.
     LossP50LatencyUs,
     /// The 99th percentile of the latency with 2 % more loss.
     LossP99LatencyUs,
     /// The mean time from the leader's crash to the next `ok`.
     FailoverUs,
+    /// The mean time from the moment at which the leader freezes to the election of another.
+    SilentFailoverUs,
     /// Elections that replace a healthy leader, in one run each of the scenario, the lossy variant
     /// and the idle variant.
     NeedlessElections,
@@ -42,11 +55,32 @@ impl Measure {
     /// Every figure, in the order of the table.
     pub const ALL: &'static [Measure] = Measure::VARIANTS;
 
+    /// The figures that can be a price. Those that need the least work come first, because the first
+    /// price already rules settings out.
+    pub(super) const PRICES: [Measure; 11] = [
+        Measure::AnswersPerSecond,
+        Measure::P50LatencyUs,
+        Measure::P99LatencyUs,
+        Measure::SilentFailoverUs,
+        Measure::FailoverUs,
+        Measure::ExactMessages,
+        Measure::ExactP50LatencyUs,
+        Measure::ExactP99LatencyUs,
+        Measure::LossP50LatencyUs,
+        Measure::LossP99LatencyUs,
+        Measure::NeedlessElections,
+    ];
+
     /// Its name for people.
     pub const fn title(self) -> &'static str {
         match self {
             Measure::Messages => "messages",
             Measure::IdleMessagesPerSecond => "idle messages a second",
+            Measure::AnswersPerSecond => "answers a second",
+            Measure::ExactMessages => "messages with exact times",
+            Measure::ExactP50LatencyUs => "median with exact times",
+            Measure::ExactP99LatencyUs => "p99 with exact times",
+            Measure::SilentFailoverUs => "failover of a silent leader",
             Measure::P50LatencyUs => "median",
             Measure::P99LatencyUs => "p99",
             Measure::LossP50LatencyUs => "median with 2 % loss",
@@ -56,28 +90,51 @@ impl Measure {
         }
     }
 
+    /// Whether it is one of the two kinds of failover.
+    pub const fn is_failover(self) -> bool {
+        matches!(self, Measure::FailoverUs | Measure::SilentFailoverUs)
+    }
+
     /// A value with its unit.
     pub fn format(self, value: f64) -> String {
         match self {
-            Measure::Messages => number(value, 0),
+            Measure::Messages | Measure::ExactMessages => number(value, 0),
+            Measure::AnswersPerSecond => number(value, usize::from(value < 100.0)),
             Measure::IdleMessagesPerSecond | Measure::NeedlessElections => number(value, 1),
-            _ => time(value),
+            _ if self.is_failover() && value >= OBSERVED.0 as f64 => {
+                format!("over {}", time(OBSERVED.0 as f64))
+            }
+            _ => short_time(value),
         }
     }
 
-    /// By how much the figure may rise from `before`; `None` if it is never a price.
+    /// By how much the figure gets worse from `before` to `after`. An improvement is negative.
+    pub fn worsening(self, before: f64, after: f64) -> f64 {
+        if self == Measure::AnswersPerSecond { before - after } else { after - before }
+    }
+
+    /// By how much the figure may get worse than `before`; `None` if it is never a price.
     pub fn tolerance(self, before: f64) -> Option<f64> {
         let ignored = match self {
             Measure::Messages | Measure::IdleMessagesPerSecond => return None,
-            Measure::FailoverUs => 100_000.0,
-            Measure::NeedlessElections => 1.0,
+            // Clients that wait a quarter longer get a fifth fewer answers.
+            Measure::AnswersPerSecond => return Some(before - before / (1.0 + TOLERATED_SHARE)),
+            Measure::FailoverUs | Measure::SilentFailoverUs => 100_000.0,
+            Measure::NeedlessElections | Measure::ExactMessages => 1.0,
             _ => 1_000.0,
         };
         Some((before * TOLERATED_SHARE).max(ignored))
     }
 }
 
-/// The figures of one set of settings. A figure is `None` if no request was answered.
+/// A time with at most three digits. More digits would only show chance.
+pub fn short_time(us: f64) -> String {
+    let step = 10f64.powf(us.max(1.0).log10().floor() - 2.0);
+    time((us / step).round() * step)
+}
+
+/// The figures that a scenario has, for one set of settings. A figure is `None` if no request was
+/// answered.
 pub type Scorecard = BTreeMap<Measure, Option<f64>>;
 
 /// The seeds on which a price is paid.
@@ -106,13 +163,13 @@ pub struct Price {
 impl Price {
     /// The price of going from `before` to `after`; `None` if the difference is tolerated.
     pub fn of(figure: Measure, before: f64, after: f64) -> Option<Price> {
-        let is_high = after - before > figure.tolerance(before)? * CAUTION;
+        let is_high = figure.worsening(before, after) > figure.tolerance(before)? * CAUTION;
         is_high.then_some(Price { figure, before, after, seeds: Seeds::All })
     }
 
-    /// Whether the figure rises by more than is tolerated, and does not only come close to that.
+    /// Whether the figure worsens by more than is tolerated, and does not only come close to that.
     pub fn exceeds_tolerance(&self) -> bool {
-        Some(self.after - self.before) > self.figure.tolerance(self.before)
+        Some(self.figure.worsening(self.before, self.after)) > self.figure.tolerance(self.before)
     }
 
     /// All `prices` as part of a sentence.
@@ -129,33 +186,6 @@ impl Display for Price {
     }
 }
 
-/// A harm that rules settings out, whatever they save.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Harm {
-    /// More runs fail this check.
-    Check(&'static str),
-    /// More runs exceed this stated limit.
-    Limit(&'static str),
-    /// Another seed could exceed this stated limit.
-    NearLimit(&'static str),
-    /// Another seed could have fewer messages than the course demands.
-    TooQuiet,
-    /// Clients get fewer answers.
-    FewerAnswers,
-}
-
-impl Display for Harm {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Harm::Check(name) => write!(f, "a run fails ({})", failed_check(name)),
-            Harm::Limit(name) => write!(f, "a run exceeds the limit on {}", limit(name)),
-            Harm::NearLimit(name) => write!(f, "a run may exceed the limit on {}", limit(name)),
-            Harm::TooQuiet => write!(f, "a run may miss the course's minimum"),
-            Harm::FewerAnswers => write!(f, "fewer requests are answered"),
-        }
-    }
-}
-
 /// The table that every command prints, with a heading for each column.
 pub fn scorecard_table(columns: &[(&'static str, &Scorecard)]) -> Block {
     let mut head = vec![""];
@@ -167,17 +197,22 @@ pub fn scorecard_table(columns: &[(&'static str, &Scorecard)]) -> Block {
         cells.extend(values.map(|value| value.map_or("-".into(), |value| figure.format(value))));
         cells
     };
-    table(&head, 1, Measure::ALL.iter().map(row).collect())
+    let figures = columns.iter().take(1).flat_map(|(_, card)| card.keys());
+    table(&head, 1, figures.map(row).collect())
 }
 
 /// What a user must know about a change, although no run shows it. Each item is a sentence.
-pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<&'static str> {
+pub fn warnings(before: &Tuning, after: &Tuning) -> Vec<String> {
     let mut warnings = Vec::new();
-    if after.reads == Reads::Lease {
-        warnings.push("Reads use a lease, which relies on bounded clock drift.");
+    if let Some(drift) = tolerated_drift(after)
+        && tolerated_drift(before).is_none_or(|former| drift < 0.99 * former)
+    {
+        let drift = percent(drift);
+        warnings
+            .push(format!("Reads use a lease, so the clocks' rates must agree within {drift}."));
     }
     if after.quiet && !before.quiet {
-        warnings.push("An idle cluster notices a crash only at the next request.");
+        warnings.push("Only a request to a follower reveals that the leader has failed.".into());
     }
     warnings
 }

@@ -27,10 +27,10 @@ impl Spread {
         Spread((0..GROUPS).map(group).collect())
     }
 
-    /// The value on unlucky seeds.
-    pub fn unlucky(&self) -> Option<f64> {
+    /// The value of `figure` on unlucky seeds.
+    pub fn unlucky(&self, figure: Measure) -> Option<f64> {
         let mut values = Vec::from_iter(self.0.iter().flatten().copied());
-        values.sort_by(f64::total_cmp);
+        values.sort_by(|one, other| figure.worsening(*other, *one).total_cmp(&0.0));
         values.into_iter().nth_back(WORSE_GROUPS)
     }
 
@@ -40,7 +40,7 @@ impl Spread {
         let prices = pairs.filter_map(|(before, after)| Price::of(figure, (*before)?, (*after)?));
         let highest = prices
             .filter(Price::exceeds_tolerance)
-            .max_by_key(|price| (price.after - price.before) as u64)?;
+            .max_by_key(|price| figure.worsening(price.before, price.after) as u64)?;
         Some(Price { seeds: Seeds::Unlucky, ..highest })
     }
 }
@@ -60,7 +60,8 @@ mod tests {
 
     #[test]
     fn a_tail_of_half_a_percent_reaches_the_p99_of_unlucky_seeds() {
-        assert_eq!([p99(0).unlucky(), p99(10).unlucky()], [Some(3_000.0), Some(50_000.0)]);
+        let unlucky = [0, 10].map(|slow| p99(slow).unlucky(Measure::P99LatencyUs));
+        assert_eq!(unlucky, [Some(3_000.0), Some(50_000.0)]);
 
         let price = p99(0).highest_price(&p99(10), Measure::P99LatencyUs).unwrap();
         assert_eq!(price.to_string(), "p99 3 ms → 50 ms on unlucky seeds");

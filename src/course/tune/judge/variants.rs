@@ -1,8 +1,10 @@
-//! The scenarios on which settings are judged: the user's own, and three variants of it.
+//! The conditions in which settings are judged: the user's scenario, and variants of it.
 
 use laconic_campaign::random_stream::scramble;
 use laconic_raft::{Micros, Tuning};
-use laconic_sim::scenario::{Event, EventKind, Scenario};
+use laconic_sim::scenario::{Event, EventKind, Fault, FaultKind, FaultTarget, Scenario};
+
+use crate::experiment::ExtendedExperiment;
 
 /// A scenario with more requests is shortened.
 const MAX_REQUESTS: u64 = 2_000;
@@ -12,38 +14,71 @@ const MAX_LIFETIME: Micros = Micros::from_seconds(120);
 const MAX_PACKETS: u64 = 5_000_000;
 /// The share of messages that the lossy variant loses, beyond those that the scenario loses.
 const ADDED_LOSS: f64 = 0.02;
-/// How long the idle variant is measured, and how long the crash variant waits for service.
+/// How long the idle variant is measured, and how long a failover may take.
 pub const OBSERVED: Micros = Micros::from_seconds(30);
+/// The leader fails at most this long after the first request.
+const LATEST_FAILURE: Micros = Micros::from_millis(1_500);
 
 /// A condition under which settings are run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Variant {
     /// The user's scenario, shortened if it is long.
     Own,
+    /// The same run, analysed for its minimum of messages.
+    Analysed,
+    /// The same scenario with exact times, so that requests do not come in the course's clumps.
+    Exact,
     /// The user's scenario at its full length.
     Whole,
     /// No requests and no faults.
     Idle,
-    /// A light load, and a crash of the leader.
+    /// A light load, and a crash of the leader. Clients notice that, and ask the followers.
     Crash,
+    /// A light load, and a leader that freezes. Only the followers' timers can notice that.
+    Silence,
     /// The user's load with more loss, and without other faults.
     Loss,
 }
 
 impl Variant {
     /// This variant of `whole`, for a run with `tuning` and `seed`.
-    pub fn of(self, whole: &Scenario, tuning: &Tuning, seed: u64) -> Scenario {
-        let whole = Scenario { max_packets: MAX_PACKETS, ..whole.clone() };
+    pub fn of(self, whole: &ExtendedExperiment, tuning: &Tuning, seed: u64) -> ExtendedExperiment {
+        let mut varied = whole.clone();
+        let scenario = &mut varied.experiment.scenario;
+        scenario.max_packets = MAX_PACKETS;
+
         match self {
-            Variant::Whole => whole,
-            Variant::Own => shortened(whole),
-            Variant::Idle => Scenario { requests: 0, ..observed(whole, tuning) },
-            Variant::Crash => with_crash(whole, tuning, seed),
+            Variant::Whole => {}
+            Variant::Own | Variant::Analysed => shorten(scenario),
+            Variant::Exact => {
+                shorten(scenario);
+                varied.experiment.precise = true;
+            }
             Variant::Loss => {
-                let drops = (whole.drops + ADDED_LOSS).min(1.0);
-                Scenario { drops, ..without_faults(shortened(whole)) }
+                shorten(scenario);
+                remove_faults(scenario);
+                scenario.drops = (scenario.drops + ADDED_LOSS).min(1.0);
+            }
+            Variant::Idle => {
+                begin_after_election(&mut varied, tuning);
+                varied.experiment.scenario.requests = 0;
+            }
+            Variant::Crash => {
+                let crash = Event { kind: EventKind::KillLeader, at: failure_at(seed) };
+                load_lightly(&mut varied, tuning).events.push(crash);
+            }
+            Variant::Silence => {
+                let kind = FaultKind::Pause { whom: FaultTarget::Leader };
+                let pause = Fault { kind, at: failure_at(seed), lasts: OBSERVED };
+                load_lightly(&mut varied, tuning).network.faults.push(pause);
             }
         }
+        varied
+    }
+
+    /// Whether it has the user's load and faults, so that its checks and limits count.
+    pub const fn is_checked(self) -> bool {
+        matches!(self, Variant::Own | Variant::Analysed | Variant::Exact | Variant::Whole)
     }
 }
 
@@ -55,8 +90,8 @@ pub fn shortening(scenario: &Scenario) -> f64 {
 }
 
 /// Keeps the rate of requests, and the share of the time that each fault takes.
-fn shortened(mut scenario: Scenario) -> Scenario {
-    let factor = shortening(&scenario);
+fn shorten(scenario: &mut Scenario) {
+    let factor = shortening(scenario);
     let shorter = |time: Micros| Micros((time.0 as f64 / factor) as u64);
 
     scenario.requests = (scenario.requests as f64 / factor).ceil() as u64;
@@ -68,33 +103,41 @@ fn shortened(mut scenario: Scenario) -> Scenario {
         fault.at = shorter(fault.at);
         fault.lasts = shorter(fault.lasts);
     }
-    scenario
 }
 
-fn without_faults(mut scenario: Scenario) -> Scenario {
+fn remove_faults(scenario: &mut Scenario) {
     scenario.events.clear();
     scenario.network.faults.clear();
+}
+
+/// Makes it a calm scenario whose lifetime begins after the first election.
+fn begin_after_election(varied: &mut ExtendedExperiment, tuning: &Tuning) {
+    let scenario = &mut varied.experiment.scenario;
+    let one_way = scenario.network.one_way.max(varied.extensions.longest_one_way());
+    let election = Micros::from_seconds(1) + Micros(20 * one_way.0);
+
+    remove_faults(scenario);
+    scenario.start_wait = Micros(tuning.startup_silence_us) + election;
+    scenario.lifetime = OBSERVED;
+    scenario.end_wait = Micros(0);
+}
+
+/// Prepares a failover, and returns the scenario that still needs its fault.
+fn load_lightly<'a>(varied: &'a mut ExtendedExperiment, tuning: &Tuning) -> &'a mut Scenario {
+    // Only requests show when the service is back, and more of them would only cost work.
+    let whole = &varied.experiment.scenario;
+    let rate = (whole.requests as f64 / whole.lifetime.as_seconds()).clamp(10.0, 20.0);
+
+    begin_after_election(varied, tuning);
+    varied.extensions.clients = None;
+    let scenario = &mut varied.experiment.scenario;
+    scenario.requests = (rate * OBSERVED.as_seconds()) as u64;
+    scenario.burst = 1;
+    scenario.end_wait = LATEST_FAILURE;
     scenario
 }
 
-/// A calm scenario whose lifetime begins after the first election.
-fn observed(scenario: Scenario, tuning: &Tuning) -> Scenario {
-    let election = Micros::from_seconds(1) + Micros(20 * scenario.network.one_way.0);
-    Scenario {
-        start_wait: Micros(tuning.startup_silence_us) + election,
-        lifetime: OBSERVED,
-        end_wait: Micros(0),
-        ..without_faults(scenario)
-    }
-}
-
-fn with_crash(scenario: Scenario, tuning: &Tuning, seed: u64) -> Scenario {
-    // Only requests show when the service is back, and more of them would only cost work.
-    let rate = (scenario.requests as f64 / scenario.lifetime.as_seconds()).clamp(10.0, 20.0);
-    let requests = (rate * OBSERVED.as_seconds()) as u64;
-
-    // A fixed moment would always have the same distance from the last heartbeat.
-    let at = Micros(500_000 + scramble(seed) % 1_000_000);
-    let events = vec![Event { kind: EventKind::KillLeader, at }];
-    Scenario { requests, events, burst: 1, ..observed(scenario, tuning) }
+/// A fixed moment would always have the same distance from the last heartbeat.
+fn failure_at(seed: u64) -> Micros {
+    Micros(500_000 + scramble(seed) % (LATEST_FAILURE.0 - 500_000))
 }

@@ -15,11 +15,27 @@ pub(super) fn hint(key: &str, value: &str) -> Option<String> {
 
 /// A number with a unit, with commas or with a point, as the whole number in the key's unit.
 pub fn number_hint(key: &str, value: &str) -> Option<String> {
-    let (units, takes) = match key.rsplit('_').next()? {
-        "us" => (&TIMES[..], "microseconds"),
-        "bytes" => (&SIZES[..], "bytes"),
-        _ => (&[][..], "a whole number"),
-    };
+    Some(format!("takes {}: {}", unit_of(key).1, number_in_unit(key, value)?.round()))
+}
+
+/// The time or size `text`, such as `100ms`, in the unit of the setting `key`; `None` if it has no
+/// unit that fits.
+pub fn in_unit_of(key: &str, text: &str) -> Option<u64> {
+    let number = number_in_unit(key, text).filter(|_| text.ends_with(char::is_alphabetic))?;
+    (number >= 0.0).then(|| number.round() as u64)
+}
+
+/// The units that a value of `key` can be written in, and the name of the key's own unit.
+fn unit_of(key: &str) -> (&'static [(&'static str, f64)], &'static str) {
+    match key.rsplit('_').next() {
+        Some("us") => (&TIMES, "microseconds"),
+        Some("bytes") => (&SIZES, "bytes"),
+        _ => (&[], "a whole number"),
+    }
+}
+
+fn number_in_unit(key: &str, value: &str) -> Option<f64> {
+    let (units, _) = unit_of(key);
     let unit_at = value.find(char::is_alphabetic).unwrap_or(value.len());
     let (number, unit) = value.split_at(unit_at);
     let number = number.trim().replace('_', "");
@@ -36,7 +52,7 @@ pub fn number_hint(key: &str, value: &str) -> Option<String> {
         "" => 1.0,
         _ => units.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit))?.1,
     };
-    Some(format!("takes {takes}: {}", (number * size).round()))
+    Some(number * size)
 }
 
 /// A word without quotes, or a yes or no in other words.

@@ -29,8 +29,13 @@ function forks() {
 function choose(report) {
   shown = report;
   const run = document.importNode(runs[reports.indexOf(report)].content, true);
-  document.querySelector("header > div").replaceWith(run.firstElementChild);
-  document.title = `${document.getElementById("name").textContent}: message budget`;
+  if (difference) {
+    // The header keeps the title of the difference.
+    run.firstElementChild.remove();
+  } else {
+    document.querySelector("header > div").replaceWith(run.firstElementChild);
+    document.title = `${document.getElementById("name").textContent}: message budget`;
+  }
   enliven(report, run);
   run.getElementById("seconds").before(spaceTime(report));
   document.getElementById("run").replaceChildren(run);
@@ -40,8 +45,10 @@ function choose(report) {
   const close = () => {
     contents.open = false;
   };
-  const link = (part) =>
-    h("a", { href: `#${part.id}`, onclick: close }, part.querySelector("h2").textContent);
+  const link = (part) => {
+    const heading = part.querySelector("h2");
+    return h("a", { href: `#${part.id}`, onclick: close }, heading.dataset.name ?? heading.textContent);
+  };
   contents
     .querySelector("nav")
     .replaceChildren(...[...document.querySelectorAll("main section")].map(link));

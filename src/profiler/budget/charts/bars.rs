@@ -192,10 +192,10 @@ pub fn limits(report: &BudgetReport) -> Option<Chart> {
 /// How strong a cause's colour is, by the form of its messages. An answer has the colour of what it
 /// answers, but paler.
 const DENSITIES: [(Form, f64, &str); Form::COUNT] = [
-    (Form::Own, 1.0, "initiated"),
-    (Form::Relay, 0.75, "relayed"),
-    (Form::Ack, 0.5, "yes"),
-    (Form::Reject, 0.25, "no"),
+    (Form::Own, 1.0, "dark: requests"),
+    (Form::Relay, 0.75, "lighter: relays"),
+    (Form::Ack, 0.5, "pale: acknowledgements"),
+    (Form::Reject, 0.25, "palest: rejections"),
 ];
 
 /// Messages by the cause that they are charged to, in parts by form.

@@ -9,7 +9,7 @@ use super::palette;
 use super::scale::{coordinate, percent};
 
 /// A chart.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Chart {
     /// The chart's name on the command line and in the page.
     pub name: &'static str,
@@ -20,7 +20,7 @@ pub struct Chart {
     panels: Vec<Panel>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct KeyEntry {
     symbol: Symbol,
     class: String,
@@ -50,7 +50,7 @@ pub enum Symbol {
 }
 
 /// A part of a chart: an axis at the left and the area beside it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Panel {
     margin: f64,
     height: f64,
@@ -93,7 +93,7 @@ impl Chart {
 
     /// Adds a legend of shades, which any colour can have: density and text.
     pub fn shades(mut self, entries: impl IntoIterator<Item = (f64, String)>) -> Chart {
-        let class = || "fill-ink".to_owned();
+        let class = || "fill-accent".to_owned();
         let entry =
             |(density, text)| KeyEntry { symbol: Symbol::Square, class: class(), density, text };
         self.key.extend(entries.into_iter().map(entry));

@@ -128,10 +128,11 @@ impl Waterfall {
     fn causes(&self) -> Vec<&'static str> {
         let visible = self.most() / 200.0;
         let parts = [&self.start].into_iter().chain(&self.end).flat_map(|it| &it.by_cause);
+        let steps = self.steps().map(|step| (step.cause, step.change.abs()));
         let mut causes = Vec::new();
-        for (cause, messages) in parts {
-            if *messages >= visible && !causes.contains(cause) {
-                causes.push(*cause);
+        for (cause, messages) in parts.copied().chain(steps) {
+            if messages >= visible && !causes.contains(&cause) {
+                causes.push(cause);
             }
         }
         causes

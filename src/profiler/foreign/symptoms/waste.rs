@@ -205,7 +205,7 @@ impl Waste {
             refusals,
             self.answers_to_all(),
             self.hasty_resends(fields),
-            self.one_by_one(fields),
+            self.one_by_one(),
             self.commits_alone(fields),
             self.read_rounds(),
             other_messages(others),
@@ -281,7 +281,7 @@ impl Waste {
         })
     }
 
-    fn one_by_one(&self, fields: &Fields) -> Option<Symptom> {
+    fn one_by_one(&self) -> Option<Symptom> {
         let times = self.one_by_one.times;
         (times * 5 > self.appends).then(|| Symptom {
             disease: SymptomKind::OneByOne,
@@ -292,11 +292,10 @@ impl Waste {
                 TOGETHER.0 / 1_000
             ),
             example: self.one_by_one.example.clone(),
-            change: format!(
+            change:
                 "Collect the puts that arrive together: add them to the log, and send one append \
-                 with all of them in {} when the socket has no more to read.",
-                fields.entries
-            ),
+                 with a list of them when the socket has no more to read."
+                    .to_owned(),
             saving: self.traffic.with_answers(times, Cause::Replicate),
         })
     }
@@ -324,8 +323,9 @@ impl Waste {
             disease: SymptomKind::ReadRounds,
             what: format!("{times} messages only ask whether the leader still leads, for gets."),
             example: self.reads.example.clone(),
-            change: "Let all gets that wait share one round, or answer them at once while a \
-                     majority has replied within the election timeout."
+            // A lease would save more, but is unsafe without rules for votes and for clocks.
+            change: "Let all gets that wait share one round. That round must begin after they \
+                     have arrived."
                 .to_owned(),
             saving: self.traffic.with_answers(times, Cause::Confirm),
         })

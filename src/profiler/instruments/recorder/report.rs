@@ -88,7 +88,7 @@ impl Postmortem {
 
     fn write_requests(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.requests.len() {
-            0 => return writeln!(f, "\nNo request waited for an answer."),
+            0 => return writeln!(f, "\nNo replica held a request without an answer."),
             1 => writeln!(f, "\n1 request waited for an answer:")?,
             count => writeln!(f, "\n{count} requests waited for an answer:")?,
         }

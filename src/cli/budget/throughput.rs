@@ -1,0 +1,52 @@
+//! The throughput of a run whose clients wait for their answers.
+
+use laconic_budget::answers_per_second;
+use laconic_budget::first_screen::BigFigure;
+use laconic_records::ClientRequest;
+use laconic_tune::Measure;
+use laconic_util::blocks::Block;
+use laconic_util::words::counted;
+use serde::Serialize;
+
+/// What closed-loop clients have got. Its fields are keys of a run's JSON.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Throughput {
+    clients: u64,
+    answers_per_second: f64,
+}
+
+impl Throughput {
+    /// The throughput of these `requests`; `None` unless the scenario has `clients`.
+    pub fn of(clients: Option<u64>, requests: &[ClientRequest]) -> Option<Throughput> {
+        let clients = clients?;
+        Some(Throughput {
+            clients,
+            answers_per_second: answers_per_second(requests).unwrap_or(0.0),
+        })
+    }
+
+    fn rate(self) -> String {
+        Measure::AnswersPerSecond.format(self.answers_per_second)
+    }
+
+    fn clients(self) -> String {
+        counted(self.clients, "closed-loop client", "closed-loop clients")
+    }
+
+    pub fn paragraph(self) -> Block {
+        Block::Paragraph(format!(
+            "Throughput: {} answers a second, for {}.",
+            self.rate(),
+            self.clients()
+        ))
+    }
+
+    pub fn big_figure(self) -> BigFigure {
+        BigFigure {
+            title: "Answers a second".to_owned(),
+            value: self.rate(),
+            beside: format!("for {}", self.clients()),
+            tooltip: String::new(),
+        }
+    }
+}

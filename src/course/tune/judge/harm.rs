@@ -1,0 +1,96 @@
+//! What rules settings out, whatever they save.
+
+use std::fmt::{self, Display, Formatter};
+use std::sync::Arc;
+
+use laconic_util::words::{failed_check, limit};
+
+use super::sample::{P99_LIMIT, Sample, mean};
+
+/// Settings must answer this share of the requests that were answered before. Otherwise they could
+/// save messages by doing less work.
+const MIN_ANSWERED_SHARE: f64 = 0.95;
+/// A few slow requests decide a run's 99th percentile. So a limit on it holds on other seeds only
+/// if far fewer than 1 % of the requests reach it.
+const MAX_SLOW_SHARE: f64 = 0.001;
+/// In a run with fewer answers than this, two or three slow ones decide. That share then shrinks.
+const AMPLE_ANSWERS: f64 = 500.0;
+
+/// A harm that rules settings out, whatever they save.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// More runs fail this check.
+    Check(&'static str),
+    /// More runs exceed this stated limit.
+    Limit(&'static str),
+    /// Another seed could exceed this stated limit.
+    NearLimit(&'static str),
+    /// Another seed could have fewer messages than the course demands.
+    TooQuiet,
+    /// Clients get fewer answers.
+    FewerAnswers,
+    /// The margin of the read lease does not cover the scenario's clocks.
+    UnsafeLease,
+}
+
+impl Display for Harm {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Harm::Check(name) => write!(f, "a run fails ({})", failed_check(name)),
+            Harm::Limit(name) => write!(f, "a run exceeds the limit on {}", limit(name)),
+            Harm::NearLimit(name) => write!(f, "a run may exceed the limit on {}", limit(name)),
+            Harm::TooQuiet => write!(f, "a run may miss the course's minimum"),
+            Harm::FewerAnswers => write!(f, "fewer requests are answered"),
+            Harm::UnsafeLease => write!(f, "the clocks can drift beyond the lease's margin"),
+        }
+    }
+}
+
+/// The harm that the runs `after` a change show, beside the runs of the same seeds `before` it.
+pub fn harm(before: &[Arc<Sample>], after: &[Arc<Sample>]) -> Option<Harm> {
+    let more_often = |names: fn(&Sample) -> &[&'static str]| {
+        let all = |runs: &[Arc<Sample>]| -> Vec<&'static str> {
+            runs.iter().flat_map(|run| names(run)).copied().collect()
+        };
+        let count = |runs, name| all(runs).into_iter().filter(|other| *other == name).count();
+        all(after).into_iter().find(|name| count(after, *name) > count(before, *name))
+    };
+    if let Some(check) = more_often(|run| &run.failed) {
+        return Some(Harm::Check(check));
+    }
+    if let Some(limit) = more_often(|run| &run.exceeded) {
+        return Some(Harm::Limit(limit));
+    }
+
+    let answered = |runs| mean(runs, |run| run.waits.len() as f64);
+    if answered(after) < answered(before) * MIN_ANSWERED_SHARE {
+        return Some(Harm::FewerAnswers);
+    }
+
+    // If each of the two settings exceeds a limit on seeds of its own, chance decides the count.
+    for (old, new) in before.iter().zip(after) {
+        if let Some(limit) = new.exceeded.iter().find(|limit| !old.exceeded.contains(limit)) {
+            return Some(Harm::NearLimit(limit));
+        }
+    }
+
+    let slow = |runs| mean(runs, |run| run.slow_share);
+    let allowed_share = MAX_SLOW_SHARE * (answered(after) / AMPLE_ANSWERS).min(1.0);
+    if slow(after) > slow(before).max(allowed_share) {
+        return Some(Harm::NearLimit(P99_LIMIT));
+    }
+    more_often(|run| &run.strained).map(Harm::NearLimit)
+}
+
+#[test]
+fn a_short_run_needs_a_wider_margin_below_a_limit_on_its_p99() {
+    let run = |answers, slow_share| {
+        [Arc::new(Sample {
+            waits: vec![Default::default(); answers],
+            slow_share,
+            ..Sample::default()
+        })]
+    };
+    assert_eq!(harm(&run(500, 0.0), &run(500, 0.000_8)), None);
+    assert_eq!(harm(&run(140, 0.0), &run(140, 0.000_8)), Some(Harm::NearLimit(P99_LIMIT)));
+}

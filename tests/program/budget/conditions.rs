@@ -1,0 +1,141 @@
+//! The advice is one answer, and holds outside the habits of the course's simulator.
+
+use serde_json::{Map, Value};
+
+use super::case::Case;
+
+const SMALL: &str = "loss.json --set lifetime=5 --set requests=60 --set replicas=3 --set drops=0";
+
+fn advice(case: &Case, flags: &str) -> Value {
+    case.json(&format!("budget run --format json {flags}"))[0]["advice"].take()
+}
+
+/// The new value of each setting that `changes` names.
+fn settings(changes: &Value) -> Map<String, Value> {
+    let entry =
+        |change: &Value| (change["knob"].as_str().unwrap().to_owned(), change["to"].clone());
+    changes.as_array().unwrap().iter().map(entry).collect()
+}
+
+/// The median time from the start of the `fault` to the next election, in seconds.
+fn failover(case: &Case, profile: &str, fault: &str) -> f64 {
+    let fault = format!(r#"{{"type": "{fault}", "replica": "leader", "time": 3, "lasts": 10}}"#);
+    let load = r#""lifetime": 15, "replicas": 5, "requests": 150"#;
+    case.workdir.write("outage.json", format!(r#"{{{load}, "network": {{"faults": [{fault}]}}}}"#));
+
+    let once = |seed| {
+        let words = format!("sim outage.json --seed {seed} --profile {profile} --out out --force");
+        case.workdir.run(&words);
+        let records = case.workdir.run("records out").out;
+        let won = records.lines().filter(|line| line.contains("\"became_leader\""));
+        let at_us = won.map(|line| serde_json::from_str::<Value>(line).unwrap()["at_us"].as_f64());
+        at_us.map(|us| us.unwrap() / 1e6 - 8.0).find(|seconds| *seconds > 0.0).unwrap_or(20.0)
+    };
+    let mut all = Vec::from_iter((7_001..=7_007).map(once));
+    all.sort_by(f64::total_cmp);
+    all[3]
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_the_advice_replaces_a_silent_leader_about_as_soon_as_before() {
+    for (scenario, profile, fault) in
+        [("simple-2", "textbook", "pause"), ("partitions.json", "eager", "restart")]
+    {
+        let case = Case::new(scenario);
+        case.follow(profile);
+        let [before, after] = [profile, "mine.toml"].map(|it| failover(&case, it, fault));
+        assert!(after <= 1.25 * before + 0.1, "{scenario}: {before} and {after}");
+    }
+}
+
+#[test]
+fn a_comparison_shows_that_a_quiet_cluster_overlooks_a_silent_leader() {
+    let case = Case::new(SMALL);
+    let flags = "--scenario simple-2 --set requests=20 --repeat 1 --set quiet=true --json";
+    let compared = case.json(&format!("compare profiles course course {flags}"));
+    let figures = &compared["variants"][0]["figures"];
+    assert!(figures["silent_failover_us"].as_f64().unwrap() > 10e6, "{figures}");
+    assert!(figures["failover_us"].as_f64().unwrap() < 1e6, "{figures}");
+}
+
+#[test]
+fn only_a_short_pause_makes_an_election_needless() {
+    let case = Case::new(SMALL);
+    let needless = |seconds: f64| {
+        let pause =
+            format!(r#"[{{"type":"pause","replica":"leader","time":1,"lasts":{seconds}}}]"#);
+        let flags = format!("--set requests=20 --set network.faults={pause} --repeat 1 --json");
+        let compared = case.json(&format!("compare profiles textbook textbook {flags}"));
+        compared["variants"][0]["figures"]["needless_elections"].as_f64().unwrap()
+    };
+    assert_eq!([needless(0.95), needless(5.0)], [1.0, 0.0]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_steady_load_gets_no_batch_wait_that_only_suits_the_courses_clumps() {
+    let case = Case::new("steady.json");
+    case.simulate("course");
+    let advice = advice(&case, "--seeds 3");
+    let [before, after] = [&advice["before"], &advice["recommended"]["after"]]
+        .map(|figures| figures["exact_p50_latency_us"].as_f64().unwrap());
+    assert!(after < 1.25 * before, "{advice}");
+    assert!(advice["recommended"]["exact_saving"].as_f64().unwrap() < 0.05, "{advice}");
+}
+
+#[test]
+fn the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
+    let case = Case::new("idle.json --set lifetime=5 --set clock_drift_ppm=[150000,-150000]");
+    case.simulate("course");
+    case.workdir.run("budget run --seeds 1 --save-profile mine.toml");
+
+    let path = case.workdir.path().join("mine.toml");
+    let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
+    let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
+    assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
+}
+
+#[test]
+fn every_form_of_the_report_gives_one_answer_in_two_parts() {
+    let case = Case::new(SMALL);
+    case.simulate("textbook");
+    let plain = advice(&case, "--seeds 1")["recommended"].take();
+    let saved = advice(&case, "--seeds 1 --verify --save-profile mine.toml")["recommended"].take();
+    assert_eq!(plain, saved);
+
+    let written: toml::Table = case.read("mine.toml").parse().unwrap();
+    let all = settings(&plain["changes"]);
+    for (name, value) in &all {
+        assert_eq!(&serde_json::json!(written[name]), value, "{name}");
+    }
+
+    let [first, second] = [0, 1].map(|place| settings(&plain["parts"][place]["changes"]));
+    let is_common = |name: &String| {
+        ["timeout", "interval", "batch", "linger", "pipeline"]
+            .iter()
+            .any(|word| name.contains(word))
+    };
+    assert!(!first.is_empty() && first.keys().all(is_common), "{first:?}");
+    assert!(all.iter().all(|(name, to)| second.get(name).or(first.get(name)) == Some(to)));
+
+    let saving = |choice: &Value| choice["saving"].as_f64().unwrap();
+    let sum = saving(&plain["parts"][0]) + saving(&plain["parts"][1]);
+    assert!((sum - saving(&plain)).abs() < 1e-9);
+
+    case.workdir.run("budget run --seeds 1 -o page.html");
+    let (changes, share) = (all.len(), (saving(&plain) * 100.0).round());
+    assert!(case.read("page.html").contains(&format!("{changes} changes can save {share} %")));
+}
+
+#[test]
+fn a_report_on_several_runs_advises_no_value_and_no_seeds_mean_no_reruns() {
+    let case = Case::new(SMALL);
+    case.simulate("textbook");
+    let several = advice(&case, "run");
+    assert!(several["searched"] == false && several["recommended"].is_null(), "{several}");
+    assert!(!case.text("budget run run --format html").contains("advised"));
+
+    assert!(advice(&case, "--seeds 0").is_null());
+    case.workdir.run("budget run --seeds 0 --verify").assert_refused(2, &["--seeds 0 skips"]);
+}

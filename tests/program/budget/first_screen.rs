@@ -1,0 +1,80 @@
+//! What a reader sees first: on a page, on the page of a difference, and at a terminal.
+
+use super::case::Case;
+
+const IDLE: &str = "idle.json --set lifetime=10";
+
+/// Checks that `page` has these `parts`, in this order.
+fn assert_in_order(page: &str, parts: &[&str]) {
+    let mut rest = page;
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("{part} is missing or too early")).1;
+    }
+}
+
+#[test]
+fn a_page_has_the_verdict_the_waterfall_the_price_and_then_the_curves_that_are_not_flat() {
+    let case = Case::new(IDLE);
+    case.simulate("textbook");
+    case.workdir.run("budget run --seeds 1 -o page.html");
+
+    let page = case.read("page.html");
+    let parts = [
+        "<section id=\"overview\" class=\"fair\">",
+        "is wasteful",
+        "Idle messages per second",
+        "the minimum at these timers",
+        "data-chart=\"waterfall\"",
+        "Timers and batching: −",
+        "With the advice",
+        "Minimum at the advised timers",
+        "The price",
+        "failover: leader freezes",
+        "Flat curves are left out: batch wait",
+        "data-chart=\"heartbeat_interval_us\"",
+    ];
+    assert_in_order(&page, &parts);
+    assert!(!page.contains("data-chart=\"linger_us\""));
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_run_with_nothing_to_gain_is_compared_with_textbook_raft() {
+    let case = Case::new("simple-2");
+    case.workdir.run("sim simple-2 --seed 1 --report page.html");
+    let parts = ["The run is good, with 80 % fewer", "Textbook Raft", "Relay along", "This run"];
+    assert_in_order(&case.read("page.html"), &parts);
+}
+
+#[test]
+fn a_difference_has_its_own_title_a_waterfall_and_the_changed_settings() {
+    let case = Case::new(IDLE);
+    case.simulate("textbook");
+    let longer = "--profile textbook --set heartbeat_interval_us=0.2s";
+    case.workdir.run(&format!("sim {IDLE} --seed 1 {longer} --out other"));
+
+    let page = case.text("budget diff run other --format html");
+    let parts =
+        ["<title>Before and after: idle", "fewer messages", "\"waterfall\"", "150 ms → 200 ms"];
+    assert_in_order(&page, &parts);
+    assert!(case.text("budget diff run other").contains("heartbeat_interval_us 150 ms 200 ms"));
+    assert_eq!(case.json("budget diff run other --format json")["settings"][0]["after"], 200_000);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn at_a_terminal_a_run_takes_few_lines_unless_all_are_asked_for() {
+    let case = Case::new(IDLE);
+    let at_terminal = |flags: &str| {
+        let command = format!("{} sim crash-4 --seed 1 {flags}", crate::workdir::PROGRAM);
+        let mut script = std::process::Command::new("script");
+        let output = script.args(["--quiet", "--command", &command, "/dev/null"]).output();
+        String::from_utf8(output.expect("util-linux has script").stdout).unwrap()
+    };
+
+    let short = at_terminal("");
+    assert!(short.lines().count() <= 28 && short.contains("Passed"), "{short}");
+    let piped = case.workdir.run("sim crash-4 --seed 1").out;
+    assert!(piped.contains("Leaders seen"));
+    assert_eq!(at_terminal("--full").lines().count(), piped.lines().count());
+}
