@@ -122,14 +122,20 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     if !expected.is_empty() {
         report.diagnosis = Diagnosis::expecting(&evidence, period, &expected);
     }
+
+    let is_json = arguments.json || arguments.format.as_deref() == Some("json");
+    let shows_findings = !is_for_prometheus && (is_json || arguments.full);
     let goals = report.settings.goals;
-    if evidence.etcd.is_none() && (goals.failover.is_none() || goals.heartbeat.is_some()) {
-        // Only replays say what pinned timers cost. The diagnosis stands if they fail.
+    let has_pinned_timers = goals.failover.is_none() || goals.heartbeat.is_some();
+    if shows_findings && has_pinned_timers && evidence.etcd.is_none() {
+        // Only replays say what pinned timers cost, and they take seconds. The diagnosis stands if
+        // they fail.
         let _ = report.replay(&evidence.observations(period), &evidence, &Question::default());
     }
+
     if is_for_prometheus {
         print(&prometheus(Some(&report.diagnosis), unix_now()))?;
-    } else if arguments.json || arguments.format.as_deref() == Some("json") {
+    } else if is_json {
         print(&format!("{}\n", doctor_json(&report)))?;
     } else {
         print_styled(&laconic_util::terminal::text(&doctor(&report, arguments.full)))?;

@@ -9,7 +9,7 @@ import pytest
 
 from budget import Report, names, observed
 from disks import frozen_at, mount_disk_on_disk
-from members import LACONIC, Lab, Member, Store, found, leader_first, page, run, until
+from members import LACONIC, ROOT, Lab, Member, Store, found, leader_first, page, run, until
 from network import Network
 from rpc import Watch
 from steady import steady_load
@@ -24,6 +24,8 @@ def text(*words: object, status: int = 0) -> str:
     return " ".join(run(LACONIC, *words, status=status).split())
 
 
+# On a disk that a build keeps busy, these short timers would never elect the first leader.
+@pytest.mark.usefixtures("undisturbed")
 def test_an_election_storm_gets_the_advice_that_ends_it(lab: Lab) -> None:
     network = Network(lab)
     leader, *others = found(network.members, "--heartbeat-interval=10", "--election-timeout=50")
@@ -39,6 +41,7 @@ def test_an_election_storm_gets_the_advice_that_ends_it(lab: Lab) -> None:
     assert report["replays"]["advised"]["failed_share"] == 0
 
 
+@pytest.mark.usefixtures("undisturbed")
 def test_the_saved_profile_keeps_a_stated_failover_goal(lab: Lab) -> None:
     leader, *_ = lab.cluster("--failover-goal=600ms", "--heartbeat-interval=20")
     with observed(lab, leader, "--save-profile=mine.toml") as report:
@@ -93,12 +96,13 @@ def timers(member: Member, *flags: object) -> Report:
     return dict(budget(f"--endpoints={member.url}", "--for=2s", *flags, status=None)["timers"])
 
 
+@pytest.mark.usefixtures("undisturbed")
 def test_timers_of_etcd_that_are_too_short_for_its_network_get_longer(lab: Lab) -> None:
     network = Network(lab, "etcd")
     member, *_ = found(network.members, "--heartbeat-interval", "10", "--election-timeout=50")
     network.spread(0.042)
-    until(lambda: timers(member)["verdict"] == "lengthen")
-    advice = timers(member)
+    # While the members have no leader, a sample can lack the round trip.
+    advice = until(lambda: it if (it := timers(member))["verdict"] == "lengthen" else None)
     assert (advice["present"]["election_timeout_us"], advice["measured"]["timers_origin"]) == (
         50_000,
         "known",
@@ -147,3 +151,13 @@ def test_stalls_of_etcd_are_found_in_running_members_and_in_saved_pages(
     assert "Keep the present timers" in text("budget", *pages, "--election-timeout=20000")
     assert "advised: " in text("budget", *pages, "--format=svg", "--chart=timers")
     assert "need Laconic's counters" in text("budget", *pages, "--set=members=5", status=2)
+
+
+def test_the_advice_on_timers_says_which_metrics_it_lacks(lab: Lab) -> None:
+    pages = sorted((ROOT / "tests/etcd/stalls").glob("*.txt"))
+    assert "They lack 2 of the 3 members" in text("budget", pages[0])
+    assert "They lack" not in text("budget", *pages)
+
+    alone = lab.folder / "alone.txt"
+    alone.write_text(page(lab.single(store="etcd").address, "/metrics")[1])
+    assert "A single member needs none" in text("budget", alone)

@@ -118,6 +118,8 @@ impl Stalls {
 pub struct Conditions {
     /// The members that vote.
     pub voters: u64,
+    /// Those of them whose stalls are not known.
+    pub unmeasured_voters: u64,
     /// For how long all of them were measured.
     #[serde(rename = "period_us")]
     pub period: Micros,

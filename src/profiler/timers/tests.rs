@@ -9,6 +9,7 @@ const DAY: Micros = Micros::from_seconds(86_400);
 fn calm(round_trip_ms: u64) -> Conditions {
     Conditions {
         voters: 3,
+        unmeasured_voters: 0,
         period: DAY,
         round_trip: Some(Micros::from_millis(round_trip_ms)),
         sync: Micros::from_millis(2),
@@ -57,6 +58,16 @@ fn the_timeout_just_outlasts_frequent_stalls_and_ignores_rare_ones() {
     let with = |stalls| advised(Conditions { stalls, ..calm(1) });
     assert_eq!(with(vec![stalls(2_048, 100.0)]), (Verdict::Lengthen, 2_200));
     assert_eq!(with(vec![stalls(512, 100.0), stalls(8_192, 0.01)]), (Verdict::Keep, 1_000));
+}
+
+#[test]
+fn the_advice_never_shortens_a_timeout_that_it_could_not_read() {
+    let is_conditional = |origin| {
+        let measured = Conditions { origin, ..calm(700) };
+        TimerAdvice::of(measured).unwrap().action().contains("if their timeout is shorter")
+    };
+    let origins = [Origin::Known, Origin::NotOnCommandLine, Origin::Assumed];
+    assert_eq!(origins.map(is_conditional), [false, true, true]);
 }
 
 #[test]

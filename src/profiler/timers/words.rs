@@ -61,7 +61,12 @@ impl TimerAdvice {
                 format!("Keep etcd's default timers, {flags}.")
             }
             Verdict::Keep => format!("Keep the present timers, {flags}."),
-            Verdict::Lengthen => format!("Restart the members one at a time with {flags}."),
+            Verdict::Lengthen => {
+                // The doctor quotes only this sentence, which must not shorten an unseen timeout.
+                let is_known = self.measured.origin == Origin::Known;
+                let condition = if is_known { "" } else { " if their timeout is shorter" };
+                format!("Restart the members one at a time with {flags}{condition}.")
+            }
             Verdict::NoTimeoutHelps => {
                 let longest = shown(LONGEST_USEFUL);
                 let remedy = match self.harmful_stalls().last() {
@@ -164,6 +169,12 @@ impl TimerAdvice {
         let harmful: u64 = self.harmful_stalls().iter().map(|stalls| stalls.count).sum();
 
         let mut words = format!("The measurements cover {length}.");
+        if self.measured.unmeasured_voters > 0 {
+            words += &format!(
+                " They lack {} of the {} members, whose stalls may need a longer timeout.",
+                self.measured.unmeasured_voters, self.measured.voters,
+            );
+        }
         if (1..MIN_TELLING_STALLS).contains(&harmful) {
             words += " With so few stalls, the number of elections is only a rough guess.";
         }

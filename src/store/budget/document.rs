@@ -137,7 +137,7 @@ pub fn document(report: &Report) -> Vec<Block> {
 /// The report about etcd. Its table of timers has all timeouts if it `is_full`.
 fn of_etcd(report: &Report, costs: &EtcdCosts, is_full: bool) -> Vec<Block> {
     let mut blocks = Vec::from_iter(harm(report).map(|words| Block::Paragraph(words.to_owned())));
-    blocks.extend(costs.timers.iter().flat_map(|advice| etcd_timers::document(advice, is_full)));
+    blocks.extend(etcd_timers::document(costs.timers.as_ref(), is_full));
     blocks.extend(costs.document());
     blocks
 }

@@ -10,6 +10,8 @@ use crate::curve::{Curve, Marks, Series};
 
 const STATE_THEM: &str =
     "If the timers are others, give this command --heartbeat-interval and --election-timeout.";
+const NO_ADVICE: &str = "There is no advice, because no metrics here show a second voter. A single \
+                         member needs none. For a cluster, give the metrics of all members.";
 
 fn row(name: &str, prediction: &Prediction) -> Vec<String> {
     vec![
@@ -42,10 +44,14 @@ pub fn reasons(advice: &TimerAdvice) -> Block {
     Block::List(items.into_iter().flatten().collect())
 }
 
-/// The whole advice.
-pub fn document(advice: &TimerAdvice, has_curve: bool) -> Vec<Block> {
-    let action = Block::Paragraph(advice.action());
-    vec![heading("Timers of etcd"), action, comparison(advice, has_curve), reasons(advice)]
+/// The whole advice, or why there is none.
+pub fn document(advice: Option<&TimerAdvice>, has_curve: bool) -> Vec<Block> {
+    let mut blocks = vec![heading("Timers of etcd")];
+    blocks.extend(match advice {
+        Some(it) => vec![Block::Paragraph(it.action()), comparison(it, has_curve), reasons(it)],
+        None => vec![Block::Paragraph(NO_ADVICE.to_owned())],
+    });
+    blocks
 }
 
 /// The needless elections and the failover against the election timeout.

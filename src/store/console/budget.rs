@@ -45,7 +45,7 @@ pub fn answer(report: &Report) -> Element {
 /// Where the messages went, and what to change.
 pub fn messages(report: &Report) -> Element {
     if let Some(costs) = &report.etcd {
-        let timers = costs.timers.iter().flat_map(|advice| etcd_timers::document(advice, true));
+        let timers = costs.timers.iter().flat_map(|it| etcd_timers::document(Some(it), true));
         return tables("messages", &Vec::from_iter(timers.chain(costs.document())));
     }
     let costs = report.costs;

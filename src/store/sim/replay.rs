@@ -136,6 +136,11 @@ fn sorted_times<'a>(requests: impl Iterator<Item = &'a Served>) -> Vec<Micros> {
     times
 }
 
+fn has_answered_all(cluster: &Cluster) -> bool {
+    let mut processes = cluster.hosts.iter().flat_map(|host| &host.process);
+    processes.all(|process| process.asked.is_empty())
+}
+
 impl Replay {
     /// A cluster whose leader and timers have settled.
     fn cluster(&self, seed: u64) -> Cluster {
@@ -246,21 +251,30 @@ impl Replay {
             cluster.counts.clear();
             cluster.served = Some(Vec::new());
             cluster.hosts.iter_mut().for_each(|host| host.sent_bytes = Default::default());
-            let passes = self.passes();
+            let (start, passes) = (cluster.now, self.passes());
             (0..passes).for_each(|_| self.pass(&mut cluster, Micros(0)));
 
-            let served = cluster.served.take().unwrap_or_default();
-            let writes = served.iter().filter(|it| it.kind == Some(RequestKind::Write));
             let leader = cluster.leader().unwrap_or(self.leader);
-            Replayed {
+            let spent = Replayed {
                 length: Micros(self.span.0 * passes),
                 messages: cluster.counted("messages"),
                 syncs: cluster.counted("syncs"),
                 bytes: self.bytes(&cluster, passes),
+                heartbeat: cluster.node(leader).raft().tuning().heartbeat_interval(),
+                ..Replayed::default()
+            };
+
+            // Without the requests that still wait, a cluster that serves nobody would seem fine.
+            cluster.run_until(LONGEST_WAIT, has_answered_all);
+            let mut served = cluster.served.take().unwrap_or_default();
+            served.retain(|request| request.asked_at >= start);
+
+            let writes = served.iter().filter(|it| it.kind == Some(RequestKind::Write));
+            Replayed {
                 latencies: sorted_times(served.iter()),
                 write_latencies: sorted_times(writes),
                 failed: served.iter().filter(|request| request.has_failed).count() as u64,
-                heartbeat: cluster.node(leader).raft().tuning().heartbeat_interval(),
+                ..spent
             }
         })
     }

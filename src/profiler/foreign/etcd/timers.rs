@@ -176,6 +176,7 @@ impl Timers {
         let elections = self.terms.len().saturating_sub(1) as u64;
         TimerAdvice::of(Conditions {
             voters: self.replicas as u64,
+            unmeasured_voters: 0,
             period: self.ended_at,
             round_trip: self.round_trip(),
             // The answers to entries include the follower's sync.

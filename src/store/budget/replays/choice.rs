@@ -30,7 +30,7 @@ const FAST_WRITES: f64 = 200.0;
 /// One election takes fewer messages than this.
 const MIN_STORM_MESSAGES: u64 = 30;
 /// A cluster fails its clients if this share of their requests times out.
-const FAILING_SHARE: f64 = 0.01;
+pub const FAILING_SHARE: f64 = 0.01;
 /// Another leader must shorten the median by this share and by this time.
 const MIN_LEADER_GAIN: (f64, Micros) = (0.25, Micros::from_millis(5));
 /// The p99 of two equal replays can differ by this factor.

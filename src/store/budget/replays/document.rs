@@ -6,6 +6,7 @@ use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{number, percent, size};
 
 use super::answer::Replays;
+use super::choice::FAILING_SHARE;
 use super::figures::Figures;
 use super::measure::Accuracy;
 use super::what_if::WhatIf;
@@ -78,9 +79,13 @@ impl Replays {
     /// `findings`.
     pub(crate) fn gain(&self, findings: usize) -> String {
         if let Some(WhatIf { changes, figures, .. }) = &self.what_if {
+            let changes = changes.join(", ");
+            if figures.failed_share >= FAILING_SHARE {
+                let share = percent(figures.failed_share);
+                return format!("With {changes}, {share} of the requests would fail.");
+            }
             return format!(
-                "With {}, the cluster would send {} messages and make {} syncs a second.",
-                changes.join(", "),
+                "With {changes}, the cluster would send {} messages and make {} syncs a second.",
                 number(figures.messages_per_second, 0),
                 number(figures.syncs_per_second, 0),
             );

@@ -200,6 +200,14 @@ fn slow_each_change_moves_the_figure_that_it_should() {
 }
 
 #[test]
+fn a_cluster_that_answers_nothing_fails_its_requests() {
+    // The replay ends before the first request has timed out.
+    let changes = "election-timeout=50ms heartbeat-interval=10ms round-trip=1s";
+    let figures = what_if(&cluster([1, 1, 1], 0), changes).unwrap();
+    assert!(figures.failed_share > 0.9, "{figures:?}");
+}
+
+#[test]
 fn a_change_that_cannot_be_built_is_refused() {
     let all = cluster([1, 1, 1], 0);
     for (changes, cause) in [

@@ -142,8 +142,10 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     }
 
     let (timers, origin) = present_timers(etcd, stated);
+    let voters = listed.max(probed.unwrap_or(0));
     TimerAdvice::of(Conditions {
-        voters: listed.max(probed.unwrap_or(0)) as u64,
+        voters: voters as u64,
+        unmeasured_voters: voters.saturating_sub(lives().count()) as u64,
         period,
         round_trip: round_trip(evidence, etcd),
         sync: lives().map(usual_sync).max()?,
