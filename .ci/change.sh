@@ -101,7 +101,7 @@ tests() {
 
 # The executables that have slow tests. To optimise all the others would take minutes. `laconic` is
 # among the packages so that the dependencies keep their features, and are not built again.
-slow_unit_tests=(--lib --package={laconic,laconic-doctor,laconic-store-sim,laconic-tune})
+slow_unit_tests=(--lib --package={laconic,laconic-doctor,laconic-store-{budget,sim},laconic-tune})
 slow_suites=(--test={budget,consensus,course,foreign,model,program,wrong_replicas})
 
 step slow_build "" "builds the slow tests, optimised"

@@ -148,7 +148,8 @@ pub struct DiffArguments {
 /// Output options for the difference between two runs.
 #[derive(Args)]
 pub struct DifferenceForm {
-    /// Output format; html has a chart of the change, and both reports [default: text, or html for -o FILE.html]
+    /// Output format; html has a chart of the change, and both reports [default: text, or html for
+    /// -o FILE.html]
     #[arg(long, value_enum)]
     format: Option<DiffFormat>,
     /// Write to this file instead of standard output

@@ -21,7 +21,7 @@ use laconic_util::text_file;
 use strum::{EnumString, IntoStaticStr, VariantNames};
 
 pub use course_files::{COURSE, names};
-pub use extensions::{ExtendedScenario, Extensions};
+pub use extensions::Extensions;
 pub use fault::{Fault, FaultKind, FaultTarget, Found};
 
 /// The default of `maximum_appends_batched_fraction`, which all the course's scenarios have.
@@ -168,6 +168,21 @@ pub struct Scenario {
     pub clock_drift_ppm: Vec<i32>,
     /// Our own key: what the run may spend. If it spends more, the exit status is 3.
     pub budget: Limits,
+}
+
+/// A scenario with all keys that a file can have.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ExtendedScenario {
+    /// The keys that the library knows.
+    pub scenario: Scenario,
+    /// The other keys.
+    pub extensions: Extensions,
+}
+
+impl From<Scenario> for ExtendedScenario {
+    fn from(scenario: Scenario) -> ExtendedScenario {
+        ExtendedScenario { scenario, extensions: Extensions::default() }
+    }
 }
 
 /// Why a scenario cannot be loaded. Each prints as one line.

@@ -9,7 +9,8 @@ use serde_json::Value;
 use strum::VariantNames;
 
 use super::distinct_keys::DistinctKeys;
-use super::fault_json::{LONGEST_DELAY_MS, faults};
+use super::extensions::Links;
+use super::fault_json::{LONGEST_DELAY_MS, faults, members, milliseconds};
 use super::fields::{Asked, Fields, not};
 use super::{
     Event, EventKind, ExtendedScenario, Extensions, Fault, Network, Scenario, ScenarioError, Tests,
@@ -23,6 +24,8 @@ const MAX_PACKETS: u64 = 900_000;
 const LONGEST_LIFETIME_SECONDS: u64 = 1_000_000;
 /// Our own limit: a put that is longer fits into no append.
 const LONGEST_VALUE: u64 = 60_000;
+/// Our own limit: a replica refuses more waiting requests than this, by default.
+const MAX_CLIENTS: u64 = 1_024;
 /// Our own limit: a clock must not stand still or run backwards.
 const MAX_DRIFT_PPM: i64 = 500_000;
 
@@ -98,6 +101,26 @@ impl ExtendedScenario {
             scenario.tests = Tests::UNGRADED;
         }
         Ok(ExtendedScenario { scenario, extensions })
+    }
+}
+
+impl Extensions {
+    fn parse(top: &Fields, replicas: usize) -> Result<Extensions, ScenarioError> {
+        let clients = top.value("clients").map(|_| top.integer("clients", 1..=MAX_CLIENTS));
+        let links = top.optional_object("network")?.objects("links")?;
+        let links = links.iter().map(|fields| Links::parse(fields, replicas));
+        Ok(Extensions { clients: clients.transpose()?, links: links.collect::<Result<_, _>>()? })
+    }
+}
+
+impl Links {
+    fn parse(fields: &Fields, replicas: usize) -> Result<Links, ScenarioError> {
+        let side = |key| {
+            let side = members(fields, key, replicas)?;
+            if side.is_empty() { Err(fields.refuse(key, "must name a rank")) } else { Ok(side) }
+        };
+        let (between, and) = (side("between")?, side("and")?);
+        Ok(Links { between, and, one_way: milliseconds(fields, "one_way_ms")? })
     }
 }
 
@@ -290,4 +313,50 @@ fn clock_drift(top: &Fields, replicas: usize) -> Result<Vec<i32>, ScenarioError>
         })
     };
     rates.iter().enumerate().map(read).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use laconic_raft::Member;
+
+    use super::*;
+
+    fn parse(keys: &str) -> Result<ExtendedScenario, ScenarioError> {
+        let text = format!(r#"{{"lifetime": 5, "replicas": 3, "requests": 9, {keys}}}"#);
+        let (scenario, warnings) = ExtendedScenario::parse("own", "own.json", &text)?;
+        assert_eq!(warnings, []);
+        Ok(scenario)
+    }
+
+    #[test]
+    fn a_link_has_the_delay_of_its_last_entry_in_both_directions() {
+        let links = r#"[{"between": [0, 1], "and": [2], "one_way_ms": 40},
+            {"between": [2], "and": [1], "one_way_ms": 0.5}]"#;
+        let parsed = parse(&format!(r#""clients": 4, "network": {{"links": {links}}}"#)).unwrap();
+        let delay = |from, to| parsed.extensions.one_way(Member(from), Member(to)).map(|it| it.0);
+        let delays = [delay(0, 2), delay(2, 0), delay(1, 2), delay(0, 1)];
+        assert_eq!(delays, [Some(40_000), Some(40_000), Some(500), None]);
+
+        let again = ExtendedScenario::parse("own", "own.json", &parsed.to_json().to_string());
+        assert_eq!(again.unwrap().0, parsed);
+    }
+
+    #[test]
+    fn a_wrong_value_is_refused_with_its_key() {
+        for (keys, error) in [
+            (r#""clients": 0"#, "clients: must be an integer from 1 to 1024, not 0"),
+            (r#""network": {"links": [{"between": [0]}]}"#, "links[0].and: must name a rank"),
+            (r#""network": {"links": [{"between": [3]}]}"#, "ranks below 3, not 3"),
+        ] {
+            let refused = parse(keys).unwrap_err().to_string();
+            assert!(refused.ends_with(error), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_librarys_scenario_warns_of_the_keys_that_it_cannot_hold() {
+        let text = r#"{"lifetime": 5, "replicas": 3, "requests": 9, "clients": 2}"#;
+        let (_, warnings) = Scenario::parse_noting("own", "own.json", text).unwrap();
+        assert_eq!(warnings[0].to_string(), "own.json: clients: unknown scenario key");
+    }
 }

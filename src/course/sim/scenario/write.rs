@@ -3,7 +3,9 @@
 
 use serde_json::{Value, json};
 
-use super::{Event, Scenario, Tests, fault_json};
+use super::extensions::Links;
+use super::fault_json::{as_ms, ranks};
+use super::{Event, ExtendedScenario, Extensions, Scenario, Tests, fault_json};
 
 impl Scenario {
     /// The scenario as a scenario file with every key.
@@ -54,6 +56,34 @@ impl Scenario {
             scenario["seed"] = json!(seed);
         }
         scenario
+    }
+}
+
+impl ExtendedScenario {
+    /// The scenario as a file with every key.
+    pub fn to_json(&self) -> Value {
+        let mut file = self.scenario.to_json();
+        self.extensions.add_to(&mut file);
+        file
+    }
+}
+
+impl Extensions {
+    /// Adds the keys that are in use to the content of a scenario `file`.
+    pub fn add_to(&self, file: &mut Value) {
+        if let Some(clients) = self.clients {
+            file["clients"] = json!(clients);
+        }
+        if !self.links.is_empty() {
+            file["network"]["links"] = self.links.iter().map(|links| links.to_json()).collect();
+        }
+    }
+}
+
+impl Links {
+    fn to_json(self) -> Value {
+        let (between, and) = (ranks(self.between), ranks(self.and));
+        json!({ "between": between, "and": and, "one_way_ms": as_ms(self.one_way) })
     }
 }
 
