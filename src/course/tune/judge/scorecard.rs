@@ -55,8 +55,8 @@ impl Measure {
     /// Every figure, in the order of the table.
     pub const ALL: &'static [Measure] = Measure::VARIANTS;
 
-    /// The figures that can be a price. Those that need the least work come first, because the first
-    /// price already rules settings out.
+    /// The figures that can be a price. Those that need the least work come first, because the
+    /// first price already rules settings out.
     pub(super) const PRICES: [Measure; 11] = [
         Measure::AnswersPerSecond,
         Measure::P50LatencyUs,
