@@ -254,7 +254,7 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
     for name in ["run/records/0003.bin", "run/simulator.bin"] {
         let whole = fs::read(workdir.path().join(name)).unwrap();
         fs::remove_file(workdir.path().join(name)).unwrap();
-        for words in ["records run", "budget run", "trace run -o t.json"] {
+        for words in ["records run", "budget run --seeds 0", "trace run -o t.json"] {
             let done = workdir.run(words);
             assert_eq!(done.status, 2, "{words}");
             assert_eq!(done.err, format!("laconic: {name}: is missing\n"), "{words}");
@@ -272,7 +272,8 @@ fn a_record_file_that_is_missing_is_named_by_every_reader() {
 #[test]
 fn written_files_are_named_with_how_to_open_them() {
     let workdir = Workdir::new();
-    let done = workdir.run("sim simple-1 --seed 1 --out run --report r.html --trace t.json");
+    let done = workdir
+        .run("sim simple-1 --seed 1 --set requests=0 --out run --report r.html --trace t.json");
     let wanted = "Written: run (next: laconic budget run)\nWritten: r.html (open it in a browser)\n\
                   Written: t.json (open it at https://ui.perfetto.dev)\n";
     assert!(done.out.ends_with(wanted), "{}", done.out);

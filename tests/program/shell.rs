@@ -60,14 +60,15 @@ fn a_page_opens_in_the_program_that_the_user_has_and_is_there_without_one() {
         fs::remove_file(&file).unwrap();
         text
     };
-    let done = run("sim simple-1 --seed 1 --out run --report page.html --open", "bin");
+    let done =
+        run("sim simple-1 --seed 1 --set requests=0 --out run --report page.html --open", "bin");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     assert_eq!(opened(), "page.html\n");
     let done = run("budget run --format html --output other.html --open --seeds 0", "bin");
     assert_eq!((done.status, done.err.as_str()), (0, ""));
     assert_eq!(opened(), "other.html\n");
 
-    let done = run("sim simple-1 --seed 1 --report none.html --open", "");
+    let done = run("sim simple-1 --seed 1 --set requests=0 --report none.html --open", "");
     assert_eq!((done.status, done.err.lines().count()), (0, 1), "{done:?}");
     let line = format!(
         "laconic: --open: {name}: No such file or directory (os error 2); the page is none.html\n"

@@ -66,7 +66,7 @@ fn a_profile_overwrites_nothing_of_the_run_and_is_not_mistaken_for_the_report() 
     refused("budget run --save-profile same -o same", "would overwrite");
     refused("budget run run --save-profile mine.toml", "needs a single run");
     assert_eq!(fs::read(workdir.path().join("run/run.json")).unwrap(), kept);
-    assert!(workdir.run("budget run -o mine.toml").err.contains("use --save-profile"));
+    assert!(workdir.run("budget run -o mine.toml --seeds 0").err.contains("use --save-profile"));
 }
 
 fn check_reports(runs: &[(&str, &str)]) {

@@ -1,21 +1,8 @@
-//! The advice is one answer, and holds outside the habits of the course's simulator.
+//! The advice holds outside the habits of the course's simulator.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::case::Case;
-
-const SMALL: &str = "loss.json --set lifetime=5 --set requests=60 --set replicas=3 --set drops=0";
-
-fn advice(case: &Case, flags: &str) -> Value {
-    case.json(&format!("budget run --format json {flags}"))[0]["advice"].take()
-}
-
-/// The new value of each setting that `changes` names.
-fn settings(changes: &Value) -> Map<String, Value> {
-    let entry =
-        |change: &Value| (change["knob"].as_str().unwrap().to_owned(), change["to"].clone());
-    changes.as_array().unwrap().iter().map(entry).collect()
-}
 
 /// The median time from the start of the `fault` to the next election, in seconds.
 fn failover(case: &Case, profile: &str, fault: &str) -> f64 {
@@ -51,7 +38,7 @@ fn slow_the_advice_replaces_a_silent_leader_about_as_soon_as_before() {
 
 #[test]
 fn a_comparison_shows_that_a_quiet_cluster_overlooks_a_silent_leader() {
-    let case = Case::new(SMALL);
+    let case = Case::new("simple-2");
     let flags = "--scenario simple-2 --set requests=20 --repeat 1 --set quiet=true --json";
     let compared = case.json(&format!("compare profiles course course {flags}"));
     let figures = &compared["variants"][0]["figures"];
@@ -61,7 +48,7 @@ fn a_comparison_shows_that_a_quiet_cluster_overlooks_a_silent_leader() {
 
 #[test]
 fn only_a_short_pause_makes_an_election_needless() {
-    let case = Case::new(SMALL);
+    let case = Case::new("simple-2");
     let needless = |seconds: f64| {
         let pause =
             format!(r#"[{{"type":"pause","replica":"leader","time":1,"lasts":{seconds}}}]"#);
@@ -77,7 +64,7 @@ fn only_a_short_pause_makes_an_election_needless() {
 fn slow_a_steady_load_gets_no_batch_wait_that_only_suits_the_courses_clumps() {
     let case = Case::new("steady.json");
     case.simulate("course");
-    let advice = advice(&case, "--seeds 3");
+    let advice = case.json("budget run --format json --seeds 3")[0]["advice"].take();
     let [before, after] = [&advice["before"], &advice["recommended"]["after"]]
         .map(|figures| figures["exact_p50_latency_us"].as_f64().unwrap());
     assert!(after < 1.25 * before, "{advice}");
@@ -94,48 +81,4 @@ fn the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
     let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;
     let margin = tuning.lease_margin_us as f64 / tuning.promise_us as f64;
     assert!(margin > 1.0 - 0.85 / 1.15, "{}", case.read("mine.toml"));
-}
-
-#[test]
-fn every_form_of_the_report_gives_one_answer_in_two_parts() {
-    let case = Case::new(SMALL);
-    case.simulate("textbook");
-    let plain = advice(&case, "--seeds 1")["recommended"].take();
-    let saved = advice(&case, "--seeds 1 --verify --save-profile mine.toml")["recommended"].take();
-    assert_eq!(plain, saved);
-
-    let written: toml::Table = case.read("mine.toml").parse().unwrap();
-    let all = settings(&plain["changes"]);
-    for (name, value) in &all {
-        assert_eq!(&serde_json::json!(written[name]), value, "{name}");
-    }
-
-    let [first, second] = [0, 1].map(|place| settings(&plain["parts"][place]["changes"]));
-    let is_common = |name: &String| {
-        ["timeout", "interval", "batch", "linger", "pipeline"]
-            .iter()
-            .any(|word| name.contains(word))
-    };
-    assert!(!first.is_empty() && first.keys().all(is_common), "{first:?}");
-    assert!(all.iter().all(|(name, to)| second.get(name).or(first.get(name)) == Some(to)));
-
-    let saving = |choice: &Value| choice["saving"].as_f64().unwrap();
-    let sum = saving(&plain["parts"][0]) + saving(&plain["parts"][1]);
-    assert!((sum - saving(&plain)).abs() < 1e-9);
-
-    case.workdir.run("budget run --seeds 1 -o page.html");
-    let (changes, share) = (all.len(), (saving(&plain) * 100.0).round());
-    assert!(case.read("page.html").contains(&format!("{changes} changes can save {share} %")));
-}
-
-#[test]
-fn a_report_on_several_runs_advises_no_value_and_no_seeds_mean_no_reruns() {
-    let case = Case::new(SMALL);
-    case.simulate("textbook");
-    let several = advice(&case, "run");
-    assert!(several["searched"] == false && several["recommended"].is_null(), "{several}");
-    assert!(!case.text("budget run run --format html").contains("advised"));
-
-    assert!(advice(&case, "--seeds 0").is_null());
-    case.workdir.run("budget run --seeds 0 --verify").assert_refused(2, &["--seeds 0 skips"]);
 }

@@ -63,7 +63,7 @@ fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
     }
     assert_eq!([fate(&report, "dropped"), fate(&report, "cut_off")], [&Value::Null; 2]);
     for flags in ["", "--full", "--format markdown", "--format html"] {
-        let done = workdir.run(&format!("budget course {flags} --seeds 1"));
+        let done = workdir.run(&format!("budget course {flags} --seeds 0"));
         assert_eq!(done.status, 0, "{done:?}");
         assert!(done.out.contains("Only the simulator knows"), "{flags}");
         assert!(!done.out.contains("seed 0"), "{flags}");
@@ -127,7 +127,7 @@ fn records_that_disagree_with_the_counters_are_reported() {
     let path = workdir.path().join("course/records/0000.bin");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() - 64 * 200]).unwrap();
-    let done = workdir.run("budget course");
+    let done = workdir.run("budget course --seeds 0");
     assert!(done.status == 1 && done.out.contains("The counts do not match"), "{done:?}");
 }
 

@@ -139,36 +139,6 @@ fn slow_a_search_takes_no_tiny_gain_at_a_large_price() {
 }
 
 #[test]
-fn a_higher_price_needs_its_flag() {
-    let case = Case::new("loss.json --set lifetime=5 --set requests=100 --set replicas=3");
-    case.simulate("textbook");
-    let advice = case.json("budget run --format json --seeds 2")[0]["advice"].take();
-    assert_eq!(advice["recommended"]["prices"].as_array().unwrap().len(), 0);
-    assert_ne!(advice["second_choice"]["prices"].as_array().unwrap().len(), 0);
-
-    let accepted = case.json("budget run --format json --accept-price --seeds 2");
-    let saving = |choice: &Value| choice["saving"].as_f64().unwrap();
-    let accepted = &accepted[0]["advice"]["recommended"];
-    assert!((saving(accepted) - saving(&advice["second_choice"])).abs() < 0.02, "{accepted}");
-    assert_ne!(accepted["prices"].as_array().unwrap().len(), 0);
-}
-
-#[test]
-fn advice_says_what_it_cannot_repair() {
-    let case = Case::new("no-majority.json");
-    assert_eq!(case.simulate("course"), 1);
-    case.workdir.run("budget run -o page.html --seeds 2");
-    let page = case.read("page.html");
-    assert!(page.contains("the run still fails: too few") && !page.contains("at a low price"));
-    assert!(page.contains("Election timeout: every value fails") && !page.contains("now, advised"));
-
-    let case = Case::new("idle.json --set lifetime=5 --set budget.leaderless_us=1");
-    assert_eq!(case.simulate("textbook"), 3);
-    let report = case.text("budget run --seeds 2");
-    assert!(report.contains("the run still exceeds the limit"), "{report}");
-}
-
-#[test]
 #[ignore = "slow"]
 fn slow_a_curve_marks_the_value_that_the_page_recommends() {
     let case = Case::new("simple-2 --set drops=0.6");

@@ -1,6 +1,7 @@
 //! `laconic budget`: its advice, and its reports on damaged, external and real runs.
 
 mod advice;
+mod answer;
 mod case;
 mod conditions;
 mod damage;
