@@ -42,7 +42,7 @@ impl Count {
 #[derive(Default)]
 struct Results {
     harmless: Count,
-    /// The first choices that name each of their prices, at least as a risk.
+    /// The first choices that name each of their prices.
     first_shows_price: Count,
     /// The same for the second choices.
     second_shows_price: Count,
@@ -68,7 +68,7 @@ fn main() -> ExitCode {
     for (aim, Count { met, all }, percent) in [
         ("choices that break no check and no limit", results.harmless, 100),
         ("first choices that hide no price", results.first_shows_price, 100),
-        ("second choices that hide no price", results.second_shows_price, 90),
+        ("second choices that hide no price", results.second_shows_price, 100),
         ("savings that are right within 5 % of the messages", results.saving_right, 95),
         ("wasteful profiles that end within 10 % of the best built-in", results.near_best, 90),
     ] {
@@ -182,11 +182,11 @@ impl Results {
                 .prices(fresh.base(), &choice.tuning)
                 .filter(|price| price.exceeds_tolerance() && !is_among(price, &choice.prices)),
         );
-        let hidden = unnamed.iter().find(|price| !is_among(price, &choice.risks));
+        let were_risks = unnamed.iter().all(|price| is_among(price, &choice.risks));
 
-        self.only_as_risk += u32::from(!unnamed.is_empty() && hidden.is_none());
+        self.only_as_risk += u32::from(!unnamed.is_empty() && were_risks);
         self.with_risk += u32::from(!choice.risks.is_empty());
-        hidden.map(|price| format!("hides {price}"))
+        unnamed.first().map(|price| format!("hides {price}"))
     }
 
     fn check_distance(&mut self, fresh: &Judge, advice: &Advice) {
