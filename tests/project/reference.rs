@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::{env, fs};
 
-use laconic::tuning_file::{self, EMBEDDED};
+use laconic::tuning_file;
 
 use crate::conventions::files_below;
 use crate::documents::{first_cells, table};
@@ -39,8 +39,14 @@ fn literals(source: &str) -> Vec<&str> {
 fn the_metrics_are_those_that_the_code_declares() {
     use laconic_instruments::metrics::family::{markdown_table, table_of};
 
+    // The families with etcd's names are only listed, because etcd documents them.
     let of_server = table_of(laconic_server::SERVER_FAMILIES);
-    let parts = [("families", markdown_table()), ("server", of_server)];
+    let is_ours = |row: &&str| !row.starts_with("| `") || row.starts_with("| `laconic_");
+    let (ours, of_etcd): (Vec<&str>, Vec<&str>) = of_server.lines().partition(is_ours);
+    let names = Vec::from_iter(of_etcd.iter().filter_map(|row| row.split(' ').nth(1)));
+
+    let parts =
+        [("families", markdown_table()), ("server", ours.join("\n")), ("etcd", names.join(",\n"))];
     check_generated("docs/reference/metrics.md", &parts);
 }
 
@@ -90,22 +96,19 @@ fn numbers_are_written_with_commas() {
     }
 }
 
-/// A setting's meaning and limits are written by hand, and its values are generated.
+/// A setting's meaning and limits are written by hand, and its default value is generated.
 #[test]
-fn the_settings_have_the_values_of_every_profile() {
+fn the_settings_have_the_values_of_the_default_profile() {
     let page = read("profiles/README.md");
-    let names = EMBEDDED.map(|(name, _)| name);
-    let load = |name| toml::Table::try_from(tuning_file::load(name).unwrap().tuning).unwrap();
-    let profiles = names.map(load);
-    assert_eq!(first_cells(&table(&page, "setting")), profiles[0].keys().cloned().collect());
+    let course = toml::Table::try_from(tuning_file::load("course").unwrap().tuning).unwrap();
+    assert_eq!(first_cells(&table(&page, "setting")), course.keys().cloned().collect());
 
-    let mut text = format!("| setting | meaning | limits | {} |\n", names.join(" | "));
-    text += &format!("|{}\n", " --- |".repeat(3 + names.len()));
+    let mut text =
+        "| setting | meaning | limits | course |\n| --- | --- | --- | --- |\n".to_owned();
     for row in page.lines().filter(|line| line.starts_with("| `")) {
         let by_hand = Vec::from_iter(row.trim_end_matches(" |").split(" | ").take(3));
         let knob = by_hand[0].trim_matches(['|', ' ', '`']);
-        let values = profiles.each_ref().map(|profile| written(profile, knob));
-        text += &format!("{} | {} |\n", by_hand.join(" | "), values.join(" | "));
+        text += &format!("{} | {} |\n", by_hand.join(" | "), written(&course, knob));
     }
     check_generated("profiles/README.md", &[("settings", text)]);
 }
