@@ -1,11 +1,11 @@
 //! What a follower does with an append (§5.3), and what a hop of a chain does (rule R14).
 
-use super::core::{Context, Core};
 use super::event::{Disposition, Event};
-use super::inquiry;
-use super::mark::Mark;
 use super::message::{Append, AppendReply, Cause, Message, Refusal, Repeated, Route, Transfer};
 use super::types::{Index, MemberSet, Micros};
+use crate::election::inquiry;
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
 
 /// Handles an append of the current term. The caller has made this replica a follower.
 pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Disposition {

@@ -1,35 +1,32 @@
 //! The entry point of the core. It dispatches each input to the code that handles it.
 
-use super::configuration::Configuration;
-use super::core::{Context, Core};
-use super::estimate::RoundTrip;
+mod validation;
+
+use self::validation::is_plausible;
 use super::event::{Deposed, Disposition, Event, Handled, Input, Output, Ticket};
-use super::fingerprint::Incidental;
-use super::incarnation::{Incarnations, Objection};
-use super::leader::Leader;
 use super::log::Log;
-use super::loss::Integrity;
-use super::mark::{Mark, Marks};
+use super::message::PreVote;
 use super::message::{Append, Cause, Message, Transfer};
-use super::plausible::is_plausible;
-use super::policy::Policies;
-use super::random::Random;
-use super::role::Role;
 use super::status::{FollowerStatus, RoleName, Status};
 use super::tuning::Tuning;
 use super::types::{Index, Member, MemberSet, Micros, Round, Term};
-use super::{coverage, disk_check, election, follower, inquiry, joining, recovery, roll_call};
-
-/// A member of a Raft cluster: the protocol's state, and nothing else.
-///
-/// The caller owns time and the network. The [crate documentation](crate) has an example.
-///
-/// A clone behaves like the original. [`Hash`] covers the protocol state, for model checking.
-#[derive(Clone, Debug, Hash)]
-pub struct Raft {
-    pub(super) core: Core,
-    pub(super) role: Role,
-}
+use crate::checks::coverage;
+use crate::election::{inquiry, voting};
+use crate::follower;
+use crate::log::configuration::Configuration;
+use crate::membership::requests;
+use crate::message::incarnation::{Incarnations, Objection};
+use crate::message::question::Question;
+use crate::node::{Raft, Role};
+use crate::recovery::{disk_check, lost_entries, roll_call};
+use crate::replication::leader::Leader;
+use crate::state::estimate::RoundTrip;
+use crate::state::loss::Integrity;
+use crate::state::mark::{Mark, Marks};
+use crate::state::random::Random;
+use crate::state::unhashed::Incidental;
+use crate::state::{Context, Core};
+use crate::tuning::policy::Policies;
 
 impl Raft {
     /// A member of rank `me` of `count`, with an empty log, in term 0. `tuning` must have been
@@ -143,6 +140,39 @@ impl Raft {
             },
         }
         None
+    }
+
+    /// Handles the membership part of a pre-vote from `member`. A leader readmits the sender (rule
+    /// R39) or removes a member (rule R41). Any member checks the disk of a restarted sender (rule
+    /// R43). Call this before [`Raft::step`] for the same message.
+    pub fn change_members(
+        &mut self,
+        now: Micros,
+        member: Member,
+        asked: PreVote,
+        out: &mut Vec<Output>,
+    ) {
+        let decides_members = !self.core.policies.caller_decides_members();
+        match (asked.asks(), &mut self.role) {
+            (Some(Question::Started(incarnation)), _) => {
+                self.check_disk_of(now, member, incarnation, asked, out);
+            }
+            (Some(Question::Remove(other)), _) if decides_members => {
+                self.remove_member(now, other, asked.last, out)
+            }
+            (Some(Question::Join(incarnation)), Role::Leader(leader)) if decides_members => {
+                leader.add_learner(
+                    &mut Context { core: &mut self.core, now, out },
+                    member,
+                    incarnation,
+                );
+            }
+            // In a quiet cluster, only a request reveals that the leader is gone (rule R30).
+            (Some(Question::Join(_)), role) if self.core.tuning.quiet => {
+                inquiry::on_leader_wanted(role, &mut Context { core: &mut self.core, now, out });
+            }
+            _ => {}
+        }
     }
 
     /// Another member named `leader` as the leader of `term`. A follower that knows no leader in
@@ -367,13 +397,13 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
     } else if context.now >= context.core.asks_others_at() {
         disk_check::ask(context);
     } else if context.now >= context.core.asks_at {
-        joining::ask(context);
+        requests::ask(context);
     } else if inquiry::is_due(context) {
         inquiry::proceed(role, context);
     } else if context.now >= context.core.candidacy_at() {
         inquiry::on_election_timeout(role, context);
     } else {
-        election::maybe_ask_again(role, context);
+        voting::maybe_ask_again(role, context);
     }
 }
 
@@ -399,20 +429,20 @@ fn on_message(
         return Disposition::Stale;
     }
     if matches!(message, Message::Vote(_)) {
-        election::note_outsider(role, context.core, from);
+        voting::note_outsider(role, context.core, from);
     }
     match &message {
         Message::PreVote(request) => return inquiry::on_pre_vote(role, context, from, *request),
         Message::Vote(request) if context.core.is_promised(context.now) => {
             context.mark(Mark::VoteRefusedByPromise);
-            return election::refuse_vote(context, from, request.cause);
+            return voting::refuse_vote(context, from, request.cause);
         }
         // A pre-vote does not change the voter's term, so a grant may come from any lower term.
         Message::PreVoteReply(reply) if reply.term <= context.core.term => {
             if reply.cause == Cause::Inquiry {
                 return inquiry::on_refusal(context, from, *reply);
             }
-            let disposition = election::on_pre_vote_reply(role, context, from, *reply);
+            let disposition = voting::on_pre_vote_reply(role, context, from, *reply);
             if matches!(role, Role::PreCandidate(_)) {
                 inquiry::on_named(context, *reply);
             }
@@ -436,8 +466,8 @@ fn on_message(
             Role::Leader(leader) => leader.on_append_reply(context, from, &reply),
             _ => Disposition::Stale,
         },
-        Message::Vote(request) => election::on_vote(context, from, request),
-        Message::VoteReply(reply) => election::on_vote_reply(role, context, from, reply),
+        Message::Vote(request) => voting::on_vote(context, from, request),
+        Message::VoteReply(reply) => voting::on_vote_reply(role, context, from, reply),
         // Pre-votes are handled above. An answer of a higher term has ended the candidacy.
         Message::PreVote(_) | Message::PreVoteReply(_) => Disposition::Stale,
     }
@@ -450,7 +480,7 @@ fn on_lower_term(context: &mut Context<'_>, from: Member, message: &Message) -> 
             follower::refuse_lower_term(context, append);
             Disposition::Rejected
         }
-        Message::Vote(request) => election::refuse_vote(context, from, request.cause),
+        Message::Vote(request) => voting::refuse_vote(context, from, request.cause),
         _ => Disposition::Stale,
     }
 }
@@ -467,15 +497,15 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     }
     // After a transfer the sender has stepped down, so it needs no reply.
     append.wants_answer &= transfer.is_none();
-    recovery::on_append(context, &append);
+    lost_entries::on_append(context, &append);
     let through = append.through();
     let disposition = follower::on_append(context, append);
-    recovery::on_compared(context.core, through, disposition);
-    recovery::on_log_grown(context);
+    lost_entries::on_compared(context.core, through, disposition);
+    lost_entries::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);
         if transfer != Transfer::StartElection {
-            election::reconsider_pre_vote(role, context);
+            voting::reconsider_pre_vote(role, context);
         }
     }
     disposition

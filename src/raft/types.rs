@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn recent_rounds_are_remembered_once_and_older_ones_are_never_new() {
         for seed in 0..200 {
-            let mut random = crate::random::Random::new(seed, 0);
+            let mut random = crate::state::random::Random::new(seed, 0);
             let mut recent = RecentRounds::default();
             let mut all = std::collections::BTreeSet::new();
             let mut newest = 0;

@@ -2,7 +2,7 @@
 //! and on states that no cluster can reach.
 
 use laconic_campaign::test_seeds;
-use laconic_raft::grounds::Grounds;
+use laconic_raft::safety_checks::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::message::Append;
 use laconic_raft::{Entry, Event, Input, Member, Message, Micros, Output, Raft, RoleName, Term};

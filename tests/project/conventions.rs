@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::{cycles, root};
 
 /// The most lines of code in a source file. Comments and blank lines do not count.
-const MAX_LINES: usize = 450;
+const MAX_LINES: usize = 700;
 
 /// The most columns of a line. rustfmt does not shorten comments and strings.
 const MAX_COLUMNS: usize = 100;

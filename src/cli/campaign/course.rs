@@ -12,7 +12,7 @@ impl Printed for Options {
     fn results(found: &Found<Tally>) -> String {
         let tally = &found.tally;
         let columns = Columns::of(&[11, 0], 2);
-        let mut text = columns.row(&["runs with", "a branch of the core (src/raft/mark.rs)"]);
+        let mut text = columns.row(&["runs with", "a branch of the core (src/raft/state/mark.rs)"]);
         for (mark, count) in tally.rarest_first() {
             text += &columns.row(&[HumanCount(count).to_string().as_str(), mark.name()]);
         }

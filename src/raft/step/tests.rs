@@ -13,7 +13,7 @@ mod watching;
 
 use super::*;
 use crate::Entry;
-use crate::progress::{Leg, SentRound};
+use crate::replication::progress::{Leg, SentRound};
 use crate::tuning::{Control, FanOut, HeartbeatTo, NOT_WATCHING, Reads, ResendFrom, inquiry_gap};
 use driven::Driven;
 
@@ -312,7 +312,7 @@ fn a_leader_tells_its_name_and_what_it_has_measured() {
     assert_eq!((follower.status().role.name(), follower.loss_at_most_ppm()), ("follower", None));
     let mut leading = Driven::leading(5, course());
     assert_eq!(leading.raft.status().role.name(), "leader");
-    let unknown = crate::estimate::Loss::default().at_most_ppm();
+    let unknown = crate::state::estimate::Loss::default().at_most_ppm();
     assert_eq!(leading.raft.loss_at_most_ppm(), Some(unknown));
     leading.leader().loss.lost();
     assert!(leading.raft.loss_at_most_ppm().is_some_and(|ppm| ppm > unknown));

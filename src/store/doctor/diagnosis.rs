@@ -4,22 +4,24 @@ use laconic_history::{Contents, Evidence, Period, PrefixLimit};
 use laconic_raft::Micros;
 use serde::Serialize;
 
+use crate::causes::trouble::Trouble;
+use crate::causes::verdict::Verdict;
+use crate::causes::{blame, effects, groups, own_settings, triggers};
 use crate::changes::{self, Change};
-use crate::context::{Context, DAY, HOUR};
+use crate::cluster::{client_links, links, outages, settings, split_brain};
+use crate::etcd;
 use crate::etcd::remarks::{MessageCount, other_messages};
 use crate::etcd::unseen::unseen;
-use crate::expected::Expected;
+use crate::members::{cpu, downtime};
+use crate::model::context::{Context, DAY, HOUR};
+use crate::model::expected::Expected;
+use crate::model::suspect::Suspect;
+use crate::model::symptoms;
+use crate::model::symptoms::Symptom;
+use crate::storage::{disks, space};
 use crate::summary::{LevelRow, MemberRow, SymptomRow};
-use crate::suspect::Suspect;
-use crate::symptoms::{self, Symptom};
 use crate::timeline::{Moment, timeline};
-use crate::trouble::Trouble;
-use crate::verdict::Verdict;
-use crate::{
-    absence, blame, bursts, client_links, disks, effects, etcd, groups, links, load, locks, losses,
-    outages, own_settings, piles, processor, refusals, settings, silence, space, splits, stalls,
-    triggers, watches,
-};
+use crate::workload::{bursts, deletions, leaks, load, locks, refusals, silence, stalls, watches};
 
 /// What is wrong with a cluster in a period.
 #[derive(Clone, Debug, Serialize)]
@@ -56,17 +58,17 @@ pub struct Diagnosis {
 
 /// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
 const FINDERS: [fn(&Context) -> Vec<Suspect>; 12] = [
-    absence::suspects,
-    processor::suspects,
+    downtime::suspects,
+    cpu::suspects,
     disks::suspects,
     links::suspects,
     client_links::suspects,
     load::suspects,
     bursts::suspects,
-    piles::suspects,
+    leaks::suspects,
     locks::suspects,
     stalls::suspects,
-    losses::suspects,
+    deletions::suspects,
     watches::suspects,
 ];
 
@@ -78,7 +80,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     suspects.retain(|suspect| suspect.was_seen_in(context.period));
     own_settings::excuse_learners(context, &mut suspects);
     // A split replaces the members that seem missing, before they absorb any effect.
-    splits::add_suspects(context, &mut suspects);
+    split_brain::add_suspects(context, &mut suspects);
     effects::fold(context, &mut suspects);
     // These are troubles of their own only if none of the causes above explains them.
     outages::add_suspects(context, &mut suspects);

@@ -9,11 +9,11 @@ use laconic_history::{
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use crate::containment;
-use crate::context::Context;
-use crate::piles::lease_holder;
-use crate::trend::{growth, lasting_growth};
-use crate::verdict::served;
+use crate::causes::verdict::served;
+use crate::model::context::Context;
+use crate::model::trend::{growth, lasting_growth};
+use crate::workload::containment;
+use crate::workload::leaks::lease_holder;
 
 /// What the clients of one member suffered in one operation.
 #[derive(Clone, Debug, Default, Serialize)]

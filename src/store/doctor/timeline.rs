@@ -5,10 +5,10 @@ use laconic_history::{Act, Ending, Event};
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use crate::context::Context;
-use crate::kind::Kind;
-use crate::phrases::about;
-use crate::trouble::Trouble;
+use crate::causes::trouble::Trouble;
+use crate::model::context::Context;
+use crate::model::kind::Kind;
+use crate::model::phrases::about;
 
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -74,7 +74,7 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// The crate's folder: `src/raft` of `src/raft/log.rs`.
+    /// The crate's folder: `src/raft` of `src/raft/log/mod.rs`.
     pub fn folder(&self) -> &str {
         let is_nested = ["src/course/", "src/profiler/", "src/store/"]
             .iter()

@@ -55,7 +55,7 @@ struct Places {
     bodies: HashSet<usize>,
     /// Where a field begins: the literal that it is part of.
     fields: HashMap<usize, Bytes>,
-    /// What decides nothing: it is asked only to note a rare branch (src/raft/mark.rs).
+    /// What decides nothing: it is asked only to note a rare branch (src/raft/state/mark.rs).
     idle: Vec<Bytes>,
     /// The word `const` before a function: its bytes, and the function's name.
     constant: Vec<(Bytes, String)>,

@@ -139,7 +139,7 @@ pub(super) fn names(expression: &str) -> BTreeSet<String> {
 /// Whether `name` is a series of the server or its doctor, which are not in the registry.
 pub(super) fn is_of_server(name: &str) -> bool {
     let families = include_str!("../../../src/store/server/telemetry/metrics/families.rs");
-    let of_doctor = include_str!("../../../src/store/doctor/prometheus.rs");
+    let of_doctor = include_str!("../../../src/store/doctor/report/prometheus.rs");
     let family = name.strip_suffix("_bucket").unwrap_or(name);
     let is_in_registry = FAMILIES.iter().any(|known| known.name == family);
     let quoted = format!("\"{family}\"");

@@ -6,7 +6,7 @@ mod outages;
 
 use laconic_basis::faults::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
-use laconic_raft::grounds::Grounds;
+use laconic_raft::safety_checks::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::{Member, MemberSet, Micros, Raft};
 use laconic_records::archive::RecordFileError;

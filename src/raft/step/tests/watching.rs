@@ -2,7 +2,7 @@
 
 use super::driven::{Driven, events, receivers};
 use super::*;
-use crate::route::Route;
+use crate::message::route::Route;
 
 #[test]
 fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {

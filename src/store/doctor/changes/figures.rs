@@ -4,7 +4,7 @@ use laconic_history::{Operation, Slice, Stock, Use};
 use laconic_util::words::{number, percent, size};
 use serde::Serialize;
 
-use crate::phrases::time;
+use crate::model::phrases::time;
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

@@ -10,8 +10,8 @@ use laconic_history::{Ending, Event, MemberHistory, Operation, Period, time_of_d
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use crate::context::{Context, MINUTE};
-use crate::phrases::{about, few, under};
+use crate::model::context::{Context, MINUTE};
+use crate::model::phrases::{about, few, under};
 pub use figures::{Figure, Unit};
 use figures::{Group, Subject};
 use series::{AllSeries, Axis};

@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
 use super::figures::{self, Figure, Sample, Subject};
-use crate::context::{Context, DAY, HOUR};
+use crate::model::context::{Context, DAY, HOUR};
 
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
 /// A step is this many times shorter than its age, much as a slice of the history is.

@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 
 use super::figures::{Group, Nature};
 use super::series::{Axis, Series};
-use crate::context::{DAY, HOUR, LEAD};
+use crate::model::context::{DAY, HOUR, LEAD};
 
 /// A change needs this many steps before it, and this many of its own.
 pub const MIN_STEPS_BEFORE: usize = 6;

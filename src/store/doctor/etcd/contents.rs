@@ -6,7 +6,7 @@ use laconic_history::{Contents, Stored};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, counted, size};
 
-use crate::phrases::subject;
+use crate::model::phrases::subject;
 
 /// How many rows each table has without `--full`.
 const FEW_ROWS: usize = 3;

@@ -8,13 +8,14 @@ use laconic_raft::Micros;
 use laconic_util::words::{count, percent, size};
 
 use super::procedures::{Procedure, TEST_CPU, TEST_DISK};
-use crate::advice::Advice;
-use crate::context::{Context, SECOND};
-use crate::kind::Kind;
-use crate::phrases::{largest, time, under};
-use crate::suspect::{Occurrence, Severity, Suspect, span};
-use crate::symptoms::{self, Symptom};
-use crate::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};
+use crate::model::advice::Advice;
+use crate::model::context::{Context, SECOND};
+use crate::model::kind::Kind;
+use crate::model::phrases::{largest, time, under};
+use crate::model::suspect::{Occurrence, Severity, Suspect, span};
+use crate::model::symptoms;
+use crate::model::symptoms::Symptom;
+use crate::model::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};
 
 /// Slow syncs since the start matter if they have taken this long together.
 const MIN_SPELL_US: u64 = 5_000_000;

@@ -8,11 +8,11 @@ use laconic_history::{Etcd, Event, Period, Remark};
 use super::messages::{Effect, Row};
 use super::procedures::Procedure;
 use super::remarks::{during, goes_on, have_others_a_leader, period_of, quotation};
-use crate::advice::Advice;
-use crate::context::{Context, GAP};
-use crate::kind::Kind;
-use crate::phrases::list;
-use crate::suspect::{Occurrence, Resource, Severity, Suspect, runs, span};
+use crate::model::advice::Advice;
+use crate::model::context::{Context, GAP};
+use crate::model::kind::Kind;
+use crate::model::phrases::list;
+use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, runs, span};
 
 const CHECK_NETWORK: &str = "Check the peer URLs, and that no firewall blocks the peer ports.";
 

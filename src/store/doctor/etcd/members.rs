@@ -6,12 +6,12 @@ use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, Stock};
 use laconic_raft::Micros;
 use laconic_util::words::count;
 
-use crate::advice::Advice;
-use crate::context::{Context, GAP};
-use crate::kind::Kind;
-use crate::phrases::{list, time};
-use crate::suspect::{Occurrence, Severity, Suspect, span};
-use crate::thresholds::{BACKLOG_ENTRIES, BACKLOG_SECONDS};
+use crate::model::advice::Advice;
+use crate::model::context::{Context, GAP};
+use crate::model::kind::Kind;
+use crate::model::phrases::{list, time};
+use crate::model::suspect::{Occurrence, Severity, Suspect, span};
+use crate::model::thresholds::{BACKLOG_ENTRIES, BACKLOG_SECONDS};
 
 /// etcd gives up on a probe after this time.
 const LONGEST_PROBE_US: u64 = 5_000_000;

@@ -7,7 +7,7 @@ use laconic_history::{LogLevel, Remark};
 use serde::Deserialize;
 
 use super::procedures::Procedure;
-use crate::kind::Kind;
+use crate::model::kind::Kind;
 
 /// A shorter part of a pattern can end any line.
 const MIN_PART_BYTES: usize = 6;

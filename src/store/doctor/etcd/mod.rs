@@ -22,10 +22,10 @@ use laconic_history::{Ending, Etcd, Period, time_of_day};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, size};
 
-use crate::context::Context;
-use crate::phrases::{about, list, time};
-use crate::restarts::last_words;
-use crate::suspect::Suspect;
+use crate::members::restarts::last_words;
+use crate::model::context::Context;
+use crate::model::phrases::{about, list, time};
+use crate::model::suspect::Suspect;
 
 /// Adds the suspects that only the sources of etcd show.
 pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {

@@ -5,8 +5,8 @@ use laconic_history::Setup;
 use laconic_history::counts::bytes_of;
 use serde::Deserialize;
 
-use crate::advice::{Advice, quoted};
-use crate::context::Context;
+use crate::model::advice::{Advice, quoted};
+use crate::model::context::Context;
 
 /// A series of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::Display, strum::EnumIter)]

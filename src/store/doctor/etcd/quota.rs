@@ -7,14 +7,13 @@ use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, percent, size};
 
-use crate::advice::{Advice, DISARM, REVISION, argument, quoted};
-use crate::context::Context;
-use crate::culprits::Culprits;
-use crate::kind::Kind;
-use crate::phrases::about;
-use crate::suspect::Suspect;
-use crate::thresholds::Percent;
-use crate::trend::USUAL_COMPACTION;
+use crate::model::advice::{Advice, DISARM, REVISION, argument, quoted};
+use crate::model::context::Context;
+use crate::model::kind::Kind;
+use crate::model::phrases::about;
+use crate::model::suspect::{Culprits, Suspect};
+use crate::model::thresholds::Percent;
+use crate::model::trend::USUAL_COMPACTION;
 
 /// A smaller part of the file is not worth a sentence.
 const NOTABLE: Percent = Percent(10);

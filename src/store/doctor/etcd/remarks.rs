@@ -10,11 +10,11 @@ use serde::Serialize;
 
 use super::messages::{Effect, Row};
 use super::procedures::fill_for;
-use crate::advice::Advice;
-use crate::context::{Context, GAP, MINUTE, SECOND};
-use crate::kind::Kind;
-use crate::suspect::{Occurrence, Resource, Severity, Suspect};
-use crate::thresholds::UNKNOWN_WARNINGS;
+use crate::model::advice::Advice;
+use crate::model::context::{Context, GAP, MINUTE, SECOND};
+use crate::model::kind::Kind;
+use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
+use crate::model::thresholds::UNKNOWN_WARNINGS;
 
 /// The remarks of the period.
 pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a Remark> {

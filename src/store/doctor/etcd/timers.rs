@@ -6,9 +6,9 @@ use laconic_history::{Etcd, Evidence, Lifetime, Period, TimerFlags, Work};
 use laconic_raft::Micros;
 use laconic_timers::{Conditions, Origin, Stalls, TimerAdvice, Timers, Verdict};
 
-use crate::context::Context;
-use crate::kind::Kind;
-use crate::suspect::Suspect;
+use crate::model::context::Context;
+use crate::model::kind::Kind;
+use crate::model::suspect::Suspect;
 
 /// The first and the last bound of etcd's histograms of syncs and commits.
 const FIRST_BOUND_US: u64 = 1_000;

@@ -3,9 +3,9 @@
 use laconic_history::Etcd;
 use laconic_util::words::counted;
 
-use crate::advice::quoted;
-use crate::context::Context;
-use crate::phrases::{about, list};
+use crate::model::advice::quoted;
+use crate::model::context::Context;
+use crate::model::phrases::{about, list};
 
 const SAVE_LOG: &str = "Save each member's log, as with `journalctl -u etcd > etcd-1.log` or \
                         kubectl logs, and run `laconic doctor etcd-*.log`.";

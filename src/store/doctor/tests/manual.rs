@@ -4,8 +4,9 @@ use std::fs;
 
 use strum::IntoEnumIterator;
 
-use crate::kind::Kind::{self, *};
-use crate::thresholds::*;
+use crate::model::kind::Kind;
+use crate::model::kind::Kind::*;
+use crate::model::thresholds::*;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference");
 const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";

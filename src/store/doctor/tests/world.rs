@@ -6,7 +6,7 @@ use laconic_history::counts::{Observation, Peer, Tally};
 use laconic_history::*;
 use laconic_raft::Micros;
 
-use crate::answer::SCREEN_LINES;
+use crate::report::answer::SCREEN_LINES;
 use crate::*;
 
 /// A midnight.

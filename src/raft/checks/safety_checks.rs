@@ -1,0 +1,230 @@
+//! Checks that each member's decisions are justified by what the others really did. A leader needs
+//! votes, a commit needs copies, a lease needs promises, and a promise forbids votes. A violation
+//! can go unnoticed by clients for a long time, so every step is checked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::invariants::Broken;
+use crate::event::{Deposed, Event};
+use crate::node::Raft;
+use crate::types::{Index, Member, MemberSet, Micros, Round, Term};
+
+/// What must be remembered of the cluster's past.
+#[derive(Clone, Debug, Default)]
+pub struct Grounds {
+    /// Each member's vote in each term. A readmitted member counts as a new voter (rule R39), so
+    /// the key includes the incarnation in which it joined.
+    votes: BTreeMap<(Term, Member, u32), Member>,
+    /// Until when each member has ever promised not to vote, by its own clock.
+    promised: Vec<Micros>,
+    /// Each member's promise, term and newest round at its last complete sync. It may never have
+    /// sent anything later (rule R34).
+    told: Vec<(Micros, Term, Round)>,
+    /// The newest round of each term that each member had accepted before a restart.
+    accepted: BTreeMap<(Member, Term), Round>,
+    /// The members that crashed with unsynced state.
+    untold: MemberSet,
+    /// The members that restarted with an old copy of their disk.
+    outdated: MemberSet,
+    /// The terms whose leaders transferred leadership (rule R38).
+    handed_over: BTreeSet<Term>,
+}
+
+impl Grounds {
+    /// For a cluster of `count` members that has done nothing yet.
+    pub fn new(count: usize) -> Grounds {
+        Grounds {
+            votes: BTreeMap::new(),
+            promised: vec![Micros(0); count],
+            told: vec![(Micros(0), 0, 0); count],
+            accepted: BTreeMap::new(),
+            untold: MemberSet::EMPTY,
+            outdated: MemberSet::EMPTY,
+            handed_over: BTreeSet::new(),
+        }
+    }
+
+    /// `before` crashed and will restart from its disk. Its actions still count, except an unsynced
+    /// vote or promise (rule R34).
+    pub fn note_end(&mut self, before: &Raft) {
+        let member = before.member();
+        let (promised, term, round) = self.told[member.rank()];
+        for (term, round) in [(term, round), (before.term(), before.promised_round())] {
+            let accepted = self.accepted.entry((member, term)).or_default();
+            *accepted = round.max(*accepted);
+        }
+        if before.is_stored() {
+            self.untold.remove(member);
+        } else {
+            self.untold.insert(member);
+            self.promised[member.rank()] = promised;
+        }
+    }
+
+    /// `member` restarted from an old copy of its disk. Call this after [`Grounds::note_begin`].
+    pub fn note_outdated(&mut self, member: Member) {
+        self.outdated.insert(member);
+    }
+
+    /// `after` restarted from its disk.
+    pub fn note_begin(&mut self, after: &Raft) {
+        let member = after.member();
+        self.outdated.remove(member);
+        if self.untold.contains(member) {
+            let stored = (after.term(), after.has_voted());
+            let joined_in = after.joined_in();
+            self.votes.retain(|(term, voter, incarnation), _| {
+                (*voter, *incarnation) != (member, joined_in) || (*term, true) <= stored
+            });
+        }
+        if !after.may_vote() {
+            self.promised[member.rank()] = Micros(0);
+        }
+    }
+
+    /// Checks `event`, which `raft` reported at `now` on its own clock.
+    ///
+    /// # Errors
+    /// The violated rule.
+    pub fn observe(&mut self, raft: &Raft, now: Micros, event: &Event) -> Result<(), Broken> {
+        let member = raft.member();
+        match *event {
+            Event::Voted { candidate, term } => {
+                self.keeps_promise(member, now)?;
+                self.on_vote(raft, candidate, term)
+            }
+            Event::BecameCandidate { term } => {
+                self.keeps_promise(member, now)?;
+                self.on_vote(raft, member, term)
+            }
+            Event::BecamePreCandidate { .. } => self.keeps_promise(member, now),
+            Event::BecameLeader { term, .. } => self.on_leader(raft, term),
+            Event::SteppedDown { term, reason: Deposed::NoQuorum } => {
+                self.handed_over.insert(term);
+                Ok(())
+            }
+            Event::SteppedDown { term, reason: Deposed::HandedOver } => {
+                self.handed_over.insert(term);
+                self.promised[member.rank()] = now;
+                Ok(())
+            }
+            // The promise may have been released. If not, `after_step` records it again.
+            Event::LeaderGivenUp { term, .. } if self.handed_over.contains(&term) => {
+                self.promised[member.rank()] = now;
+                Ok(())
+            }
+            Event::Committed { through } if raft.is_leader() => on_leaders_commit(raft, through),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the state of `raft` after a step. `other` looks up the other members. `now` is the
+    /// common time of all clocks. If it is `None`, the clocks differ and leases are not checked.
+    ///
+    /// # Errors
+    /// The violated rule.
+    pub fn after_step<'a>(
+        &mut self,
+        raft: &Raft,
+        now: Option<Micros>,
+        other: impl Fn(Member) -> Option<&'a Raft>,
+    ) -> Result<(), Broken> {
+        let rank = raft.member().rank();
+        self.promised[rank] = raft.promise_until().max(self.promised[rank]);
+        if raft.is_stored() {
+            self.told[rank] = (self.promised[rank], raft.term(), raft.promised_round());
+        }
+        self.check_counted(raft, &other)?;
+        now.map_or(Ok(()), |now| self.check_lease(raft, now, other))
+    }
+
+    /// While a leader may answer reads under its lease, a majority is bound by a promise, itself
+    /// included (rules R7 to R9, R31).
+    fn check_lease<'a>(
+        &self,
+        leader: &Raft,
+        now: Micros,
+        other: impl Fn(Member) -> Option<&'a Raft>,
+    ) -> Result<(), Broken> {
+        let Some(until) = leader.lease_until().filter(|until| now < *until) else {
+            return Ok(());
+        };
+        let voters = leader.voters();
+        let others = voters.iter().filter(|member| *member != leader.member());
+        // A member that lost its promise with its disk may not vote, so it is bound too.
+        let is_bound = |raft: &Raft| raft.is_bound(now);
+        let others_bound = others.filter_map(other).filter(|raft| is_bound(raft)).count();
+        let bound = others_bound + usize::from(is_bound(leader));
+        if bound * 2 > voters.len() {
+            return Ok(());
+        }
+        Err(Broken::LeaseWithoutPromises { leader: leader.member(), until, now, bound })
+    }
+
+    /// Rule R7: no vote and no candidacy while a promise is in force, whatever became of it.
+    fn keeps_promise(&self, member: Member, now: Micros) -> Result<(), Broken> {
+        let until = self.promised[member.rank()];
+        if now < until { Err(Broken::Promise { member, now, until }) } else { Ok(()) }
+    }
+
+    /// A member has one vote in each term (§5.2).
+    fn on_vote(&mut self, voter: &Raft, candidate: Member, term: Term) -> Result<(), Broken> {
+        let member = voter.member();
+        let one = *self.votes.entry((term, member, voter.joined_in())).or_insert(candidate);
+        if one == candidate {
+            return Ok(());
+        }
+        Err(Broken::VotedTwice { member, term, one, other: candidate })
+    }
+
+    /// A majority has voted for a leader (§5.2).
+    fn on_leader(&self, leader: &Raft, term: Term) -> Result<(), Broken> {
+        let of_term = self.votes.range((term, Member(0), 0)..=(term, Member(u8::MAX), u32::MAX));
+        let for_it = of_term.filter(|(_, candidate)| **candidate == leader.member());
+        let from: MemberSet = for_it.map(|((_, member, _), _)| *member).collect();
+        let voters = leader.voters();
+        let votes = MemberSet(from.0 & voters.0).len();
+        if votes * 2 > voters.len() {
+            return Ok(());
+        }
+        Err(Broken::TooFewVotes { leader: leader.member(), term, votes })
+    }
+
+    /// Each follower must hold the entries and have accepted the round that its leader recorded
+    /// (rules R9, R13, R32). A follower in a higher term may have dropped entries since.
+    fn check_counted<'a>(
+        &self,
+        leader: &Raft,
+        other: impl Fn(Member) -> Option<&'a Raft>,
+    ) -> Result<(), Broken> {
+        for (member, matched, round) in leader.counted() {
+            // A member with an outdated disk is stopped soon (rule R43).
+            let is_stopped_soon = self.outdated.contains(member);
+            let is_counted = |other: &&Raft| {
+                let asks = is_stopped_soon && other.is_checking_its_disk();
+                other.term() <= leader.term() && other.may_vote() && !asks
+            };
+            let Some(follower) = other(member).filter(is_counted) else {
+                continue;
+            };
+            let leader_name = leader.member();
+            if follower.log().term_at(matched) != leader.log().term_at(matched) {
+                return Err(Broken::NotHeld { leader: leader_name, member, matched });
+            }
+            let now = if follower.term() == leader.term() { follower.promised_round() } else { 0 };
+            let before = self.accepted.get(&(member, leader.term())).copied();
+            if round > now.max(before.unwrap_or(0)) {
+                return Err(Broken::RoundNotAccepted { leader: leader_name, member, round });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What a leader commits ends in an entry of its own term (§5.4.2, figure 8).
+fn on_leaders_commit(leader: &Raft, through: Index) -> Result<(), Broken> {
+    if leader.log().term_at(through) == Some(leader.term()) {
+        return Ok(());
+    }
+    Err(Broken::OldTermCounted { leader: leader.member(), index: through })
+}

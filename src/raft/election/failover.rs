@@ -1,0 +1,62 @@
+//! What a follower concludes from the state of its connection to the leader (rule R91).
+
+use super::inquiry;
+use crate::event::Event;
+use crate::state::{Context, Core};
+use crate::types::{Member, Micros};
+
+/// The connection to the leader has closed. The leader may be alive, and a new connection takes
+/// longer than an inquiry. So the follower supports no election for the length of a promise.
+pub(crate) fn on_closed(context: &mut Context<'_>) {
+    let Context { core, now, .. } = context;
+    // The failover goal still holds, however often a connection closes.
+    let reconnected_by = (*now + core.tuning.promise()).min(core.election_at);
+    core.promise_until = core.promise_until.max(reconnected_by);
+    inquiry::begin(context);
+}
+
+/// The machine of `leader` has refused a new connection, so its process has probably ended. A lease
+/// may rely on this member's promises until `leased_until`.
+pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until: Micros) {
+    let Context { core, now, .. } = context;
+    core.promise_until = core.promise_until.min(leased_until.max(*now));
+
+    // If another member waits for the result of the inquiry, that member campaigns first.
+    let inquiries = core.inquiries();
+    if let Some(inquiry) = &mut core.inquiry
+        && (!inquiry.answer_to.is_empty() || inquiry.replaces.is_some())
+    {
+        inquiry.asked = inquiries;
+        inquiry.next_at = *now;
+        return;
+    }
+
+    // All followers get their refusals at the same moment. They take turns, or votes would split.
+    let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
+    core.inquiry = None;
+    core.election_at = core.election_at.min(core.bound_until().max(*now) + wait);
+    if !std::mem::replace(&mut core.given_up, true) {
+        let term = core.term;
+        context.emit(Event::LeaderGivenUp { leader, term });
+    }
+}
+
+impl Core {
+    /// How many followers have their turn before this one, if the turns begin after `first`.
+    pub fn voters_ahead(&self, first: Member) -> u64 {
+        let place = |member: Member| (member.rank() + self.count - first.rank() - 1) % self.count;
+        if !self.policies.has_streams() {
+            return place(self.me) as u64;
+        }
+
+        // Most ranks of the store have no member.
+        let followers = self.others().iter().filter(|member| Some(*member) != self.leader);
+        followers.filter(|member| place(*member) < place(self.me)).count() as u64
+    }
+
+    /// The time between two turns to campaign: two or three round trips on a fast network, so that
+    /// each member hears the previous one in time.
+    pub fn candidate_spacing(&self) -> Micros {
+        Micros(self.tuning.resend_timeout_us / 4).max(self.usual_round_trip)
+    }
+}

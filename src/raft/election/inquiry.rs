@@ -1,0 +1,321 @@
+//! Inquiries: a follower checks that its silent leader is really gone, before it starts or supports
+//! an election (rule R28).
+
+use super::voting;
+use crate::event::{Disposition, Event};
+use crate::message::question::{LossReport, Question};
+use crate::message::{Cause, Message, PreVote, PreVoteReply};
+use crate::node::Role;
+use crate::state::mark::Mark;
+use crate::state::{Context, Core, Inquiry};
+use crate::tuning::{Control, MIN_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
+use crate::types::{Member, Micros};
+
+/// Handles a pre-vote request. A leader replies with an append. A follower first checks on its
+/// leader and replies later.
+pub(crate) fn on_pre_vote(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    request: PreVote,
+) -> Disposition {
+    if let Some(report) = LossReport::decode(request.question) {
+        let Role::Leader(leader) = role else { return Disposition::Stale };
+        return leader.on_loss_report(context, from, report);
+    }
+    let core = &context.core;
+    if matches!(request.asks(), Some(Question::Started(new)) if new != core.incarnations.of(from)) {
+        // The objection was sent already (rule R43). A second reply would look like an approval.
+        return Disposition::Rejected;
+    }
+    let leader_is_asked_first = core.inquiries() > 0;
+    // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
+    let is_outside = core.is_outside(from);
+    // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
+    let awaits_probe = core.tuning.probe_interval_us > 0
+        && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].suspect);
+    if let Role::Leader(leader) = role
+        && (leader_is_asked_first || awaits_probe || request.cause == Cause::Inquiry || is_outside)
+    {
+        leader.answer_inquiry(context, from, request);
+        return Disposition::Accepted;
+    }
+    if leader_is_asked_first && must_ask_first(role, context, from, request) {
+        return answer_later(context, from, request);
+    }
+    voting::on_pre_vote(role, context, from, request)
+}
+
+/// Whether the request challenges a leader that this member still trusts or has promised to
+/// support.
+fn must_ask_first(role: &Role, context: &Context<'_>, from: Member, request: PreVote) -> bool {
+    let core = &context.core;
+    matches!(role, Role::Follower)
+        && request.cause != Cause::Inquiry
+        && core.leader.is_some_and(|leader| leader != from)
+        && (!core.given_up || core.is_promised(context.now))
+}
+
+/// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
+/// at once.
+fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
+    let is_late = request.term <= context.core.term;
+    if is_late || voting::is_behind(context.core, request.last) {
+        context.mark(Mark::PreVoteRefusedEarly);
+        if !is_late {
+            begin(context).replaces.get_or_insert(from);
+        }
+        voting::refuse_pre_vote(context, from, request);
+        return Disposition::Rejected;
+    }
+    context.mark(Mark::PreVoteAnsweredLate);
+    let waiting = &mut begin(context).answer_to;
+    waiting.retain(|(member, _)| *member != from);
+    waiting.push((from, request));
+    Disposition::Accepted
+}
+
+/// The inquiry under way, or a new one.
+pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
+    let Context { core, now, .. } = context;
+    // After giving up on the leader, only wait for the promise to expire.
+    let (asked, next_at) =
+        if core.given_up { (core.inquiries(), core.bound_until()) } else { (0, *now) };
+    core.inquiry.get_or_insert(Inquiry { asked, next_at, answer_to: Vec::new(), replaces: None })
+}
+
+/// A refused pre-vote names the leader of this term.
+pub(crate) fn on_named(context: &mut Context<'_>, refusal: PreVoteReply) {
+    let is_of_term = !refusal.granted && refusal.term == context.core.term;
+    if let Some(leader) = refusal.leader.filter(|_| is_of_term && context.core.inquiries() > 0) {
+        adopt_leader(context, leader);
+    }
+}
+
+/// Adopts the leader that another member named, if none is known in this term. An inquiry then
+/// fetches the missing entries. A wrong name is harmless: it only affects inquiries and redirects.
+/// Without inquiries, the leader counts as just heard.
+pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
+    let Context { core, now, .. } = context;
+    if core.leader.is_some() || !core.peers().contains(leader) {
+        return;
+    }
+    core.marks.add(Mark::LeaderNamed);
+    core.leader = Some(leader);
+    if core.inquiries() > 0 {
+        begin(context);
+    } else {
+        core.heard_at = *now;
+    }
+}
+
+/// A client waits for a leader. If the leader has been silent for longer than an answer takes, it
+/// is asked.
+pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
+    let core = &context.core;
+    let is_silent = context.now >= core.heard_at + core.usual_timeout();
+    if is_silent && has_a_leader_to_ask(role, core) {
+        context.mark(Mark::LeaderAskedForClient);
+        begin(context);
+    }
+}
+
+fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
+    core.inquiries() > 0
+        && matches!(role, Role::Follower)
+        && core.leader.is_some()
+        && !core.given_up
+}
+
+/// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
+/// Before each further election the old leader is asked once more. The partition may have healed,
+/// and one question is cheaper than an election.
+pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
+    let core = &mut context.core;
+    if has_a_leader_to_ask(role, core) {
+        begin(context);
+        proceed(role, context);
+    } else if core.met.is_some() && core.leader.is_some() && core.inquiries() > 0 {
+        core.marks.add(Mark::LeaderAskedOnceMore);
+        let asked = core.inquiries() - 1;
+        let now = context.now;
+        let inquiry = begin(context);
+        inquiry.asked = asked;
+        inquiry.next_at = now;
+        context.core.inquired_at.clear();
+        proceed(role, context);
+    } else {
+        voting::begin(role, context);
+    }
+}
+
+/// Whether the inquiry under way has something to do.
+pub(crate) fn is_due(context: &Context<'_>) -> bool {
+    context.core.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
+}
+
+/// Asks the leader again, or gives up on it.
+pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
+    let Context { core, now, .. } = context;
+    let (Some(leader), Some(mut inquiry)) = (core.leader, core.inquiry.take()) else {
+        return;
+    };
+    if inquiry.asked < core.inquiries() {
+        inquiry.asked += 1;
+        if inquiry.asked == 1 {
+            core.inquired_at.clear();
+        }
+        core.inquired_at.push(*now);
+        let question = core.inquired_at.len() as u64;
+        let timeout = core.inquiry_timeout(leader);
+        let is_last = inquiry.asked == core.inquiries();
+        inquiry.next_at = *now
+            + if is_last { timeout } else { inquiry_gap(timeout, core.inquiries(), inquiry.asked) };
+        core.inquiry = Some(inquiry);
+        let term = core.term + 1;
+        let last = core.log.last();
+        let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
+        return context.send(leader, message);
+    }
+    if core.told_timeout > core.tuning.election_timeout_min() {
+        // The old leader's timeout no longer applies.
+        core.told_timeout = Micros(0);
+    }
+    if !std::mem::replace(&mut core.given_up, true) {
+        let term = core.term;
+        context.emit(Event::LeaderGivenUp { leader, term });
+    }
+    let Context { core, now, .. } = context;
+    if inquiry.answer_to.is_empty() && inquiry.replaces.is_none() {
+        core.election_at = *now;
+        return voting::begin(role, context);
+    }
+    if core.is_promised(*now) {
+        // Rule R7: only time ends a promise, so the answer waits for that.
+        core.marks.add(Mark::PreVoteHeldByPromise);
+        inquiry.next_at = core.bound_until();
+        core.inquiry = Some(inquiry);
+        return;
+    }
+    core.reset_election(*now);
+    if let Some(other) = inquiry.replaces.filter(|_| inquiry.answer_to.is_empty()) {
+        // No waiting pre-candidate can win, so this member starts the election instead (rule R18).
+        context.mark(Mark::StoodForOthers);
+        return voting::campaign_soon(role, context, other);
+    }
+    for (from, request) in inquiry.answer_to {
+        voting::on_pre_vote(role, context, from, request);
+    }
+}
+
+/// The leader sent a new round, perhaps in reply to inquiry number `question`. Ends the inquiry and
+/// refuses the waiting pre-votes.
+pub(crate) fn on_heard(context: &mut Context<'_>, question: u64) {
+    let Context { core, now, .. } = context;
+    core.given_up = false;
+    core.met = None;
+    // A reply after giving up is still a sample. It makes the next inquiry wait longer.
+    let place = (question as usize).checked_sub(1);
+    if let Some(began) = place.and_then(|place| core.inquired_at.get(place).copied())
+        && let Some(leader) = core.leader
+    {
+        core.inquired_at.clear();
+        core.round_trips[leader.rank()].sample(began, *now, 2);
+    }
+    let Some(inquiry) = core.inquiry.take() else {
+        return;
+    };
+    core.marks.add_if(inquiry.asked > 0, Mark::LeaderKept);
+    core.marks.add_if(!inquiry.answer_to.is_empty(), Mark::PreVoteRefusedForLeader);
+    for (from, request) in inquiry.answer_to {
+        voting::refuse_pre_vote(context, from, request);
+    }
+}
+
+/// The presumed leader replied that it does not lead.
+pub(crate) fn on_refusal(
+    context: &mut Context<'_>,
+    from: Member,
+    reply: PreVoteReply,
+) -> Disposition {
+    let Context { core, now, .. } = context;
+    let of_leader = core.leader == Some(from) && reply.term == core.term;
+    let most = core.inquiries();
+    match &mut core.inquiry {
+        Some(inquiry) if of_leader => {
+            core.marks.add(Mark::LeaderDenied);
+            inquiry.asked = most;
+            inquiry.next_at = *now;
+            core.meet(from);
+            Disposition::Accepted
+        }
+        _ => Disposition::Stale,
+    }
+}
+
+impl Core {
+    /// The number of questions in an inquiry: this member's setting or the leader's, whichever is
+    /// higher. With the setting 0, a member asks only if it is not a watcher, because its leader is
+    /// then silent on purpose.
+    pub fn inquiries(&self) -> u64 {
+        match self.tuning.inquiries {
+            0 => u64::from(self.told_timeout >= NOT_WATCHING),
+            own => own.max(self.told_inquiries),
+        }
+    }
+
+    /// The number of inquiries that this leader sets for its followers. It sets one only under
+    /// adaptive control, where only the leader measures loss.
+    pub fn stated_inquiries(&self) -> u64 {
+        if self.tuning.control == Control::Adaptive { self.tuning.inquiries } else { 0 }
+    }
+
+    /// The duration of an inquiry over the slowest link; zero without inquiries.
+    pub fn longest_inquiry(&self) -> Micros {
+        let inquiries = self.inquiries();
+        if inquiries == 0 {
+            return Micros(0);
+        }
+        inquiries_take(self.slowest_inquiry_timeout(), inquiries)
+    }
+
+    /// How often this leader asks all followers before it steps down.
+    pub fn everyone_questions(&self) -> u64 {
+        self.stated_inquiries().max(1)
+    }
+
+    /// The pause between two questions to all followers: half the timeout of the slowest link.
+    pub fn everyone_gap(&self) -> Micros {
+        Micros(self.slowest_inquiry_timeout().0 / 2)
+    }
+
+    fn slowest_inquiry_timeout(&self) -> Micros {
+        self.others().iter().map(|member| self.inquiry_timeout(member)).max().unwrap_or_default()
+    }
+
+    /// How long this leader keeps asking all followers before it steps down. If it sets no number
+    /// of inquiries, it waits as long as their inquiry would take.
+    pub fn asking_everyone_takes(&self) -> Micros {
+        match self.stated_inquiries() {
+            0 => self.longest_inquiry(),
+            asked => Micros(self.everyone_gap().0 * (asked + 1)),
+        }
+    }
+
+    /// The duration of an inquiry over this member's link to `leader`.
+    pub fn inquiry_takes(&self, leader: Member) -> Micros {
+        inquiries_take(self.inquiry_timeout(leader), self.inquiries())
+    }
+
+    /// How long one question waits for the leader: the measured round trip plus a margin, or the
+    /// usual timeout. With few samples the margin is one round trip, not the two of RFC 6298. An
+    /// early question is cheap, and a crash should be noticed quickly anyway.
+    fn inquiry_timeout(&self, leader: Member) -> Micros {
+        let fixed = self.tuning.resend_timeout();
+        let trip = &self.round_trips[leader.rank()];
+        let doubled = trip.smoothed().map(|smoothed| smoothed + smoothed);
+        let measured = if trip.is_sure() { trip.timeout() } else { doubled };
+        let least = Micros(fixed.0 / 2).max(MIN_INQUIRY_TIMEOUT);
+        measured.unwrap_or(self.usual_timeout()).max(least).min(self.tuning.heartbeat_interval())
+    }
+}

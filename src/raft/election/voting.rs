@@ -1,0 +1,537 @@
+//! Pre-votes and votes, until a candidate becomes the leader (§5.2, §5.4.1). A promise takes
+//! precedence over both (rule R7).
+
+use crate::checks::coverage;
+use crate::event::{Disposition, Event, Output, To};
+use crate::membership::requests;
+use crate::membership::requests::ask_leader;
+use crate::message::question::Question;
+use crate::message::{Cause, Message, Position, PreVote, PreVoteReply, Vote, VoteReply, Why};
+use crate::node::{Candidacy, Role};
+use crate::replication::leader::Leader;
+use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, all_arrive, silences_by_loss};
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::tuning::ResendFrom;
+use crate::types::{Member, MemberSet, Micros};
+
+/// The most retries while no member has replied. All of them may be down.
+const MAX_RETRIES_IN_SILENCE: u8 = 3;
+/// The most retries after some member has replied. Loss may then explain the other silences.
+const MAX_RETRIES: u8 = 4;
+/// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
+const MAX_RESENDS_FOR_AN_INQUIRY: u64 = 4;
+
+/// Postpones the election until this member's promise (rule R7) and startup silence have ended.
+/// Returns whether it was postponed.
+fn postpone(core: &mut Core, now: Micros) -> bool {
+    let earliest = core.bound_until().max(core.silent_until);
+    if now < earliest {
+        core.marks.add_if(now < core.promise_until, Mark::CandidacyPutOffByPromise);
+        core.election_at = earliest;
+    }
+    now < earliest
+}
+
+/// The election timeout has run out: asks for pre-votes, or for votes. This replica's own promise
+/// can forbid its candidacy too (rule R7).
+pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
+    let Context { core, now, .. } = context;
+    if core.loss().is_some() {
+        // It could not send the entries that it has lost (rule R67).
+        return core.reset_election(*now);
+    }
+    if !core.may_lead() {
+        // With a new disk it may lack entries that it acknowledged, so it waits until it is
+        // readmitted (rule R39).
+        core.reset_election(*now);
+        if core.is_gone(core.me) {
+            // It was removed, but does not know whether that is committed (rule R41).
+            let question = Question::Remove(core.me);
+            ask_leader(context, question);
+        } else {
+            requests::ask(context);
+        }
+        return;
+    }
+    let in_turn = core.early_candidacy_at.take().is_some_and(|at| *now >= at);
+    if postpone(core, *now) {
+        return;
+    }
+    // The old leader's timeout no longer applies to the next attempt.
+    core.marks.add_if(in_turn, Mark::StoodInTurn);
+    if core.told_timeout > core.tuning.election_timeout_min() {
+        core.marks.add(Mark::StatedTimeoutDropped);
+        core.told_timeout = Micros(0);
+    }
+    core.reset_election(*now);
+    if core.is_alone() {
+        // With a slow disk, a new term at each timeout would never be stored in time.
+        if !matches!(role, Role::Candidate(_)) {
+            become_candidate(role, context, MemberSet::EMPTY);
+        }
+        return lead_if_alone(role, context);
+    }
+    // Too few members replied in the last election, so ask the others first.
+    let met_before = core.met.filter(|met| met.len() < core.others_needed());
+    let spared = core.leader.filter(|leader| !core.has_met(*leader));
+    // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
+    // candidate may have lost time on a crashed member.
+    let is_blind = !core.tuning.pre_vote && core.term > 0 && core.leader.is_none();
+    let asked = match met_before {
+        Some(met) => not_met(core, met, spared),
+        None if is_blind => core.others(),
+        None => first_asked(core, spared),
+    };
+    if core.tuning.pre_vote {
+        core.met = Some(met_before.unwrap_or_default());
+        let suspect = core.leader.filter(|_| core.given_up);
+        let new = new_candidacy(core, *now, asked);
+        // The voters check on the old leader first (rule R28). Estimate that time from this
+        // member's own link.
+        let most = Micros(core.usual_timeout().0 * MAX_RESENDS_FOR_AN_INQUIRY);
+        let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_takes(leader).min(most));
+        // Retry before the next election, which would ask the same members first.
+        let latest = *now + Micros(core.election_at.since(*now).0 / 2);
+        let retry_at = new.retry_at.map(|at| (at + inquiry).min(latest));
+        *role = Role::PreCandidate(Candidacy { met_before, retry_at, spared, suspect, ..new });
+        let term = core.term + 1;
+        context.emit(Event::BecamePreCandidate { term });
+        ask(role, context, asked, Cause::Campaign);
+    } else {
+        become_candidate(role, context, asked);
+    }
+}
+
+/// The members to ask first. If batches go to all followers, all are asked, as in the paper.
+/// Otherwise f are asked, and the rest only on a retry: 2f messages instead of 2(n-1). Members
+/// known to be reachable come first, then the next in rank. `spared`, the silent leader, is left
+/// out.
+fn first_asked(core: &Core, spared: Option<Member>) -> MemberSet {
+    if !core.tuning.fan_out.is_to_a_quorum() {
+        return core.others();
+    }
+    let count = core.count as u8;
+    let others = core.others();
+    let after = (1..count).map(|distance| Member((core.me.0 + distance) % count));
+    let is_asked = |member: &Member| others.contains(*member) && Some(*member) != spared;
+    let mut alive: Vec<Member> = after.filter(is_asked).collect();
+    alive.sort_by_key(|member| !core.has_met(*member));
+    let asked: MemberSet = alive.into_iter().take(core.others_needed()).collect();
+    // With two members there is only one other to ask, so it is asked in any case.
+    if asked.len() < core.others_needed() { core.others() } else { asked }
+}
+
+/// The members to ask first after a failed election: those that did not reply. The silent leader is
+/// left out, because the inquiry has just asked it (rule R28).
+fn not_met(core: &Core, met: MemberSet, spared: Option<Member>) -> MemberSet {
+    let unmet = core.others().without(met);
+    let alive = unmet.without(spared.map_or(MemberSet::EMPTY, MemberSet::only));
+    if alive.is_empty() { unmet } else { alive }
+}
+
+fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
+    let timeout = asked.iter().map(|member| core.resend_timeout(member, 1)).max();
+    Candidacy {
+        granted: MemberSet::only(core.me),
+        heard: MemberSet::only(core.me),
+        began_at: now,
+        retry_at: Some(now + timeout.unwrap_or(core.usual_timeout())),
+        asked_at: now,
+        ..Candidacy::default()
+    }
+}
+
+/// Enters a new term, votes for itself (§5.2) and asks `asked` for their votes.
+fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
+    let term = context.core.term + 1;
+    let (spared, suspect) = match role {
+        Role::PreCandidate(asking) => (asking.spared, asking.suspect),
+        _ => (None, None),
+    };
+    let new = new_candidacy(context.core, context.now, asked);
+    *role = Role::Candidate(Candidacy { spared, suspect, ..new });
+    context.core.reset_election(context.now);
+    context.start_term(term);
+    context.core.voted_for = Some(context.core.me);
+    context.emit(Event::BecameCandidate { term });
+    ask(role, context, asked, Cause::Campaign);
+}
+
+fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
+    let term = context.core.term;
+    let last = context.core.log.last();
+    let message = match role {
+        Role::PreCandidate(_) => {
+            Message::PreVote(PreVote { term: term + 1, last, cause, question: 0 })
+        }
+        _ => Message::Vote(Vote { term, last, cause }),
+    };
+    if asked == context.core.peers() && cause == Cause::Campaign {
+        context.out.push(Output::Send { to: To::Everyone, message, why: Why::Own(cause) });
+        return;
+    }
+    asked.iter().for_each(|member| context.send(member, message.clone()));
+}
+
+/// The number of retries: as many as the last reported loss can explain, and at least one.
+fn max_retries(core: &Core, is_silent: bool) -> u8 {
+    let most = if is_silent { MAX_RETRIES_IN_SILENCE } else { MAX_RETRIES };
+    let by_loss = |loss_ppm| {
+        let questions = silences_by_loss(all_arrive(loss_ppm, 2), CHANCE_OF_SILENCE_BY_LOSS);
+        (questions - 1).clamp(1, most)
+    };
+    core.told_loss_ppm.map_or(most, by_loss)
+}
+
+/// Asks all that have not answered, if it is time: one lost datagram must not fail an election.
+pub(crate) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
+    let Context { core, now, .. } = &context;
+    // A quorum has just answered the pre-vote, so it is reachable.
+    let was_answered = matches!(role, Role::Candidate(_)) && core.tuning.pre_vote;
+    let (Role::PreCandidate(candidacy) | Role::Candidate(candidacy)) = role else {
+        return;
+    };
+    if candidacy.retry_at.is_none_or(|at| *now < at) {
+        return;
+    }
+    let is_news = |met| candidacy.heard.without(met).len() > 1;
+    if candidacy.met_before.is_some_and(|met| !is_news(met)) {
+        // No new member has replied since the last failed election.
+        candidacy.retry_at = None;
+        return context.mark(Mark::RepeatedCandidacyEnded);
+    }
+    let is_silent = !was_answered && candidacy.heard.len() == 1;
+    let most = max_retries(core, is_silent);
+    candidacy.retries += 1;
+    candidacy.asked_at = *now;
+    let next = *now + Micros(core.usual_timeout().0 << candidacy.retries);
+    // Stop retrying when the next election is due.
+    let is_last = candidacy.retries >= most || next >= core.election_at;
+    candidacy.retry_at = (!is_last).then_some(next);
+    let gave_up = candidacy.retry_at.is_none();
+    let mut silent = core.others().without(candidacy.heard);
+    // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
+    // stepped down, or if a quorum needs it.
+    if let Some(leader) = candidacy.spared.filter(|_| !gave_up) {
+        let spared = silent.without(MemberSet::only(leader));
+        if spared.len() + candidacy.granted.len() > core.others_needed() {
+            silent = spared;
+        }
+    }
+    ask(role, context, silent, Cause::Retry);
+}
+
+/// Replies whether this replica would vote for the sender. This changes nothing here except the
+/// time of its own election (rules R18 and R25).
+pub(crate) fn on_pre_vote(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    request: PreVote,
+) -> Disposition {
+    let seems_not_to_know = request.takes_in().is_none() && context.core.is_outside(from);
+    // Two removed members would otherwise report each other without end.
+    let is_report = request.takes_out().is_some_and(|member| member != from);
+    // A caller that decides about members also tells the removed ones.
+    let can_ask_leader =
+        context.core.leader.is_some() && !context.core.policies.caller_decides_members();
+    if seems_not_to_know && !is_report && can_ask_leader {
+        // Only the leader can notify a removed member, which may never ask the leader itself (rule
+        // R41).
+        ask_leader(context, Question::Remove(from));
+    }
+    let core = &mut context.core;
+    if matches!(request.asks(), Some(Question::Vote | Question::Inquiry(_))) {
+        core.meet(from);
+    }
+    let promised = core.is_promised(context.now);
+    let ahead = request.term > core.term;
+    let up_to_date = !is_behind(core, request.last);
+    let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
+    if is_election && !core.may_answer_candidate(request.last) {
+        // Stay silent (rules R39, R67). A refusal would suggest that a leader or a better candidate
+        // exists.
+        return Disposition::Stale;
+    }
+    let may = is_election && !promised;
+    let first = has_priority(role, core, context.now, from, request.last);
+    let granted = may && ahead && up_to_date && !first;
+    if is_election && !granted {
+        coverage::on_refused_pre_vote(core, context.now, request);
+    }
+    answer_pre_vote(context, from, request, granted);
+    if granted {
+        yield_to_another(role, context, from);
+        return Disposition::Accepted;
+    }
+    if may && !up_to_date {
+        campaign_soon(role, context, from);
+    }
+    Disposition::Rejected
+}
+
+/// Whether a log that ends in `last` is less up to date than the own (§5.4.1).
+pub(crate) fn is_behind(core: &Core, last: Position) -> bool {
+    last < core.log.last()
+}
+
+/// Refuses a pre-vote.
+pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) {
+    if context.core.policies.has_streams() {
+        context.core.refused_pre_vote = Some((from, request));
+    }
+    answer_pre_vote(context, from, request, false);
+}
+
+/// The leader has transferred its role. Its successor's pre-vote may have overtaken that news, and
+/// would not be repeated before the next election timeout (rule R38).
+pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
+    let refused = context.core.refused_pre_vote.take();
+    if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
+        on_pre_vote(role, context, from, request);
+    }
+}
+
+fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, granted: bool) {
+    let term = context.core.term;
+    let campaign_term = request.term;
+    let cause = request.cause;
+    let reply = PreVoteReply { term, campaign_term, granted, cause, leader: context.core.leader };
+    context.send(from, Message::PreVoteReply(reply));
+}
+
+/// Whether this pre-candidate has priority over `other`, whose log ends at `last` (rule R25). The
+/// longer log wins, then the lower rank.
+fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Position) -> bool {
+    match role {
+        Role::PreCandidate(candidacy) => {
+            let may_be_answered = now < candidacy.asked_at + core.usual_timeout();
+            let is_asking = candidacy.retry_at.is_some() || may_be_answered;
+            is_asking && (core.log.last(), other) > (last, core.me)
+        }
+        _ => false,
+    }
+}
+
+/// Lets `other` try first after granting its pre-vote (rule R25). If this replica must start an
+/// election later, the attempt of `other` counts as a failed election (rule R28).
+fn yield_to_another(role: &mut Role, context: &mut Context<'_>, other: Member) {
+    let core = &mut context.core;
+    core.met.get_or_insert_default().insert(other);
+    if matches!(role, Role::PreCandidate(_)) {
+        context.mark(Mark::PreCandidateYielded);
+        *role = Role::Follower;
+    }
+    // Cancel an inquiry that no other member waits for, or it would start an election here.
+    context.core.inquiry.take_if(|inquiry| inquiry.answer_to.is_empty());
+    context.core.defer_election(context.now);
+}
+
+/// `from` cannot win and no promise is active, so members with longer logs start an election (rule
+/// R18). They start in the order of rank (rule R25).
+pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Member) {
+    let is_free = match role {
+        Role::Follower => true,
+        Role::PreCandidate(candidacy) => candidacy.retry_at.is_none(),
+        _ => false,
+    };
+    if !is_free {
+        return;
+    }
+    let core = &mut context.core;
+    let before = core.voters_ahead(from);
+    if before == 0 {
+        context.mark(Mark::StoodAtOnce);
+        return begin(role, context);
+    }
+    let at = context.now + Micros(before * core.candidate_spacing().0);
+    let earlier = core.early_candidacy_at.map_or(at, |other| other.min(at));
+    core.early_candidacy_at = Some(earlier);
+}
+
+/// Remembers a candidate that is not a member, so that it learns of its removal (rule R41). Without
+/// pre-votes its term may be higher. Its reply then deposes this leader, and the next leader
+/// notifies it.
+pub(crate) fn note_outsider(role: &mut Role, core: &mut Core, from: Member) {
+    if !core.is_outside(from) {
+        return;
+    }
+    core.outsider = Some(from);
+    if let Role::Leader(leader) = role {
+        leader.schedule_removal_notice(from);
+    }
+}
+
+/// RequestVote (§5.2, §5.4.1). The promise and the term have been checked.
+pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) -> Disposition {
+    let core = &mut context.core;
+    if !core.may_answer_candidate(request.last) {
+        return Disposition::Stale;
+    }
+    let free = core.voted_for.is_none_or(|candidate| candidate == from);
+    if !free || core.leader.is_some() || is_behind(core, request.last) {
+        return refuse_vote(context, from, request.cause);
+    }
+    let term = core.term;
+    let heard_commit = core.heard_commit;
+    if core.voted_for.is_none() {
+        core.voted_for = Some(from);
+        // Only the first request renews the timer, or copies could delay an election (rule R21).
+        core.reset_election(context.now);
+        context.emit(Event::Voted { candidate: from, term });
+    }
+    let reply = VoteReply { term, granted: true, heard_commit, cause: request.cause };
+    context.send(from, Message::VoteReply(reply));
+    Disposition::Accepted
+}
+
+/// Refuses a vote.
+pub(crate) fn refuse_vote(context: &mut Context<'_>, from: Member, cause: Cause) -> Disposition {
+    let term = context.core.term;
+    let heard_commit = context.core.heard_commit;
+    let reply = VoteReply { term, granted: false, heard_commit, cause };
+    context.send(from, Message::VoteReply(reply));
+    Disposition::Rejected
+}
+
+/// Handles a pre-vote reply. With a quorum, the election starts. It first asks the members that
+/// granted the pre-vote.
+pub(crate) fn on_pre_vote_reply(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    reply: PreVoteReply,
+) -> Disposition {
+    let candidacy = match role {
+        Role::PreCandidate(asking) if reply.campaign_term == context.core.term + 1 => asking,
+        _ => {
+            context.mark(Mark::AnswerToOldCampaign);
+            return Disposition::Stale;
+        }
+    };
+    let is_news = !candidacy.granted.contains(from);
+    note_answer(context, candidacy, from, reply.granted, reply.cause);
+    if !reply.granted {
+        // Either a leader is alive, or the voter has a longer log and will start an election.
+        context.mark(Mark::PreCandidateWaited);
+        candidacy.retry_at = None;
+    }
+    if reply.granted && candidacy.met_before.is_some() && candidacy.retries == 0 {
+        // This member may complete a quorum with those that replied last time, so ask them too.
+        candidacy.retry_at = Some(context.now);
+    } else if reply.granted && is_news && candidacy.retry_at.is_none() {
+        // The grant was late because a promise had to expire. The other promises may have expired
+        // too.
+        context.mark(Mark::AskedAgainAfterLateYes);
+        candidacy.retries = MAX_RETRIES - 1;
+        candidacy.retry_at = Some(context.now + context.core.usual_timeout());
+    }
+    if candidacy.granted.len() > context.core.others_needed() {
+        // An append of an old round may have come meanwhile. It ends no candidacy (rule R21), but
+        // its leader was given a promise (rule R7).
+        if postpone(context.core, context.now) {
+            *role = Role::Follower;
+            return Disposition::Accepted;
+        }
+        let mut asked = candidacy.granted;
+        asked.remove(context.core.me);
+        // A vote needs a sync, and a member with a stalled disk still grants pre-votes (rule R54).
+        if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.policies.has_streams() {
+            asked = context.core.others();
+        }
+        become_candidate(role, context, asked);
+    }
+    Disposition::Accepted
+}
+
+/// An answer to a request for a vote.
+pub(crate) fn on_vote_reply(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    reply: VoteReply,
+) -> Disposition {
+    let Role::Candidate(candidacy) = role else {
+        context.mark(Mark::AnswerToOldCampaign);
+        return Disposition::Stale;
+    };
+    note_answer(context, candidacy, from, reply.granted, reply.cause);
+    let core = &mut context.core;
+    core.heard_commit = core.heard_commit.max(reply.heard_commit);
+    // A stream loses no request, so a former leader that has stayed silent will not vote.
+    let is_one_gone = core.policies.has_streams()
+        && candidacy.suspect.is_some_and(|leader| core.others().contains(leader));
+    let refused = candidacy.heard.without(candidacy.granted).len() + usize::from(is_one_gone);
+    if candidacy.granted.len() > core.others_needed() {
+        let suspect = candidacy.suspect;
+        lead(role, context, suspect);
+    } else if core.others().len() - refused < core.others_needed() && core.tuning.pre_vote {
+        try_again_soon(role, context);
+    } else if !reply.granted && candidacy.retries == 0 {
+        // One of those that were asked is missing now, so the others are asked, too.
+        core.marks.add(Mark::OthersAskedForVotes);
+        candidacy.retry_at = Some(context.now);
+    }
+    Disposition::Accepted
+}
+
+/// Notes an answer, and its round trip if it certainly answers the first request.
+fn note_answer(
+    context: &mut Context<'_>,
+    candidacy: &mut Candidacy,
+    from: Member,
+    granted: bool,
+    cause: Cause,
+) {
+    if !context.core.others().contains(from) {
+        return;
+    }
+    if cause == Cause::Campaign && !candidacy.heard.contains(from) {
+        let core = &mut context.core;
+        core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
+        // There are no promises before the first leader, so the reply was not delayed.
+        let trip = context.now.since(candidacy.began_at);
+        let is_news = core.told_loss_ppm.is_none() && trip > core.usual_timeout();
+        if is_news && core.tuning.resend_from == ResendFrom::RoundTrip {
+            core.take_round_trip(trip);
+        }
+    }
+    candidacy.heard.insert(from);
+    context.core.meet(from);
+    candidacy.suspect = candidacy.suspect.filter(|leader| *leader != from);
+    if granted {
+        candidacy.granted.insert(from);
+    }
+}
+
+/// The votes are split, so this candidate cannot win. A quorum had no leader a moment ago, so it
+/// tries again soon, without waiting for an election timeout (rule R25).
+fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
+    let core = &mut context.core;
+    core.marks.add(Mark::SplitVoteGivenUp);
+    let timeout = core.usual_timeout().0;
+    core.election_at = context.now + Micros(core.random.between(timeout, 6 * timeout));
+    *role = Role::Follower;
+}
+
+/// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
+/// in this term, for a member that it had promoted (rule R35).
+pub(crate) fn lead_if_alone(role: &mut Role, context: &mut Context<'_>) {
+    let Core { storing, term, voted_for, .. } = &*context.core;
+    let is_stored = storing.as_ref().is_none_or(|it| it.has_state(*term, *voted_for));
+    if matches!(role, Role::Candidate(_)) && context.core.is_alone() && is_stored {
+        lead(role, context, None);
+    }
+}
+
+/// Becomes the leader. `suspect` is the previous leader, if it fell silent.
+fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
+    let term = context.core.term;
+    let heard_commit = context.core.heard_commit;
+    assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
+    let opened = context.core.log.last_index() + 1;
+    context.emit(Event::BecameLeader { term, heard_commit, opened });
+    context.core.leader = Some(context.core.me);
+    *role = Role::Leader(Box::new(Leader::open(context, suspect)));
+}

@@ -1,0 +1,82 @@
+//! Lets a follower of three voters commit before its leader does (rule R93).
+//!
+//! The leader and one follower are a majority. So the leader *announces* how far its own log is
+//! synced, and the follower counts the two copies itself. The caller carries the announced index
+//! beside the append, and must make its reads wait for that index.
+
+use crate::event::Output;
+use crate::node::Raft;
+use crate::state::Context;
+use crate::tuning::Reads;
+use crate::types::{Index, Member, Micros};
+
+const VOTERS: usize = 3;
+
+impl Raft {
+    /// Whether this member leads, no change of members is in progress, and all voters keep up.
+    #[doc(hidden)]
+    pub fn leads_healthy_cluster(&self) -> bool {
+        let Some(leader) = self.leadership() else { return false };
+        let keeps_up = |member: Member| {
+            let progress = &leader.progress[member.rank()];
+            progress.is_healthy() && !progress.stream.is_stalled
+        };
+        self.core.others().iter().all(keeps_up) && leader.settled(&self.core).is_some()
+    }
+
+    /// Whether this member may call [`Raft::announce`].
+    #[doc(hidden)]
+    pub fn may_announce(&self) -> bool {
+        // A read under a lease would have to wait for the announced entries, and so be slower.
+        let confirms_reads = self.core.tuning.reads == Reads::Confirm;
+        self.core.voters().len() == VOTERS && confirms_reads && self.leads_healthy_cluster()
+    }
+
+    /// Decides whether this leader sends each batch to all healthy followers. Each then syncs the
+    /// entries while the leader does, and an entry that one has served has a third copy.
+    #[doc(hidden)]
+    pub fn set_third_copy(&mut self, is_sent: bool) {
+        if let Some(leader) = self.leadership_mut() {
+            *leader.sends_third_copy = is_sent;
+        }
+    }
+
+    /// Announces the synced `index` to `member`, with the entries that it lacks. Does nothing if
+    /// that member is catching up.
+    #[doc(hidden)]
+    pub fn announce(&mut self, now: Micros, member: Member, index: Index, out: &mut Vec<Output>) {
+        self.as_leader(now, out, |leader, context| {
+            let is_voter = context.core.others().contains(member);
+            if is_voter && leader.is_near(context.core, member) {
+                leader.progress[member.rank()].stream.announced = index;
+                leader.send_notice(context, member, index);
+            }
+        });
+    }
+
+    /// The last index that this leader has announced to `member`; 0: none.
+    #[doc(hidden)]
+    pub fn announced_to(&self, member: Member) -> Index {
+        self.leadership().map_or(0, |leader| leader.progress[member.rank()].stream.announced)
+    }
+
+    /// Whether this member is a voter that has caught up since its start, and whose log is whole.
+    #[doc(hidden)]
+    pub fn is_sound_voter(&self) -> bool {
+        let core = &self.core;
+        core.may_lead() && core.loss().is_none() && core.roll_call.is_none() && !core.has_diverged
+    }
+
+    /// Commits the synced entries up to `announced`, which the leader of this term has named.
+    #[doc(hidden)]
+    pub fn commit_announced(&mut self, now: Micros, announced: Index, out: &mut Vec<Output>) {
+        let Some(synced) = self.synced_through() else { return };
+        let held_by_both = announced.min(synced);
+
+        // The term shows that the entry is the leader's. Older entries never commit by counting.
+        let is_of_term = self.core.log.term_at(held_by_both) == Some(self.core.term);
+        if is_of_term && self.is_sound_voter() {
+            Context { core: &mut self.core, now, out }.commit_through(held_by_both);
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! How a leader adds members (rules R39, R40), removes them (R41), refills a damaged one (R67) and
+//! transfers leadership (R38).
+
+use crate::event::Disposition;
+use crate::log::configuration::Configuration;
+use crate::message::question::LossReport;
+use crate::message::{Cause, Position, Route, Transfer};
+use crate::replication::leader::{AppendPlan, Leader};
+use crate::replication::lease::Lease;
+use crate::replication::progress::{Progress, SentRound};
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::types::{Index, Member, MemberSet, Micros};
+
+/// After this many consecutive timeouts a learner is suspected and probed less often.
+const MAX_TIMEOUTS: u8 = 5;
+
+impl Leader {
+    /// Makes `member`, which got a new disk in incarnation `joined_in`, the learner. There is one
+    /// learner at a time, so a member repeats its request until it knows that it is a voter.
+    pub fn add_learner(&mut self, context: &mut Context<'_>, member: Member, joined_in: u32) {
+        let Some((_, members)) = self.settled(context.core) else {
+            return;
+        };
+        let next = members.taking_in(member, joined_in);
+        if members.since(member) < joined_in && context.core.is_viable(&next) {
+            context.mark(Mark::LearnerBegun);
+            let counts_from = self.rounds.newest + 1;
+            let progress = Progress::new(1, context.now);
+            self.progress[member.rank()] = Progress { counts_from, ..progress };
+            self.configure(context, &next);
+        }
+    }
+
+    /// Forgets which entries `member` has acknowledged, because it has lost some.
+    pub fn forget_log_of(&mut self, member: Member) {
+        self.progress[member.rank()].forget_log(self.batched_through + 1, self.rounds.newest + 1);
+    }
+
+    /// Answers a `member` that has lost entries with the last entry that it can have had from this
+    /// leader.
+    pub fn on_loss_report(
+        &mut self,
+        context: &mut Context<'_>,
+        member: Member,
+        report: LossReport,
+    ) -> Disposition {
+        // The rank may still belong to the sender's predecessor, for which it must not count.
+        let (_, members) = context.core.configuration(Index::MAX);
+        if members.since(member) != report.joined_in {
+            return Disposition::Stale;
+        }
+        let last = self.batched_through;
+        self.forget_log_of(member);
+        let plan = AppendPlan {
+            route: Route::direct(member),
+            first: last + 1,
+            last,
+            cause: Cause::Inquiry,
+            wants_answer: true,
+            question: report.encode_answer(),
+        };
+        self.send_append(context, plan);
+        self.maybe_widen(context);
+        Disposition::Accepted
+    }
+
+    /// The latest configuration and its index, if it may be changed now. The term's first entry and
+    /// the previous change must be committed (rule R40).
+    pub fn settled(&self, core: &Core) -> Option<(Index, Configuration)> {
+        let found = core.configuration(Index::MAX);
+        (core.commit >= self.opened.max(found.0)).then_some(found)
+    }
+
+    /// Appends a new configuration to the log.
+    pub fn configure(&mut self, context: &mut Context<'_>, next: &Configuration) {
+        if context.core.is_alone() {
+            // Check-quorum starts when there is a second voter.
+            self.lease = Lease::new(context.now);
+        }
+        self.propose(context, next.encode());
+        context.emit(next.event());
+        let core = &context.core;
+        self.watchers = core.others().iter().take(core.others_needed()).collect();
+        // The promise of a former voter no longer supports the lease.
+        self.limit_lease(core);
+    }
+
+    /// `from` accepted `round` up to `through`, but reports that its copy does not count yet.
+    pub fn on_uncounted(
+        &mut self,
+        context: &mut Context<'_>,
+        from: Member,
+        round: &SentRound,
+        through: Index,
+    ) -> Disposition {
+        if context.core.log.members().is_none_or(|members| members.learner != Some(from)) {
+            // If it was removed, it knows that now.
+            self.dismissed.take_if(|member| *member == from);
+            self.on_forgotten(context, from);
+            return Disposition::Stale;
+        }
+        self.progress[from.rank()].stream.on_heard(context.now);
+        let is_news = self.accept(context, round, MemberSet::only(from), through);
+        self.update_non_voter(context);
+        if is_news { Disposition::Accepted } else { Disposition::Duplicate }
+    }
+
+    /// The non-voter that needs the log, and when: the learner or a removed member. Its
+    /// configuration entry and the term's first entry must be committed first (rule R40).
+    fn next_non_voter(&self, core: &Core) -> Option<(Micros, Member)> {
+        let (index, found) = core.log.configuration(Index::MAX)?;
+        let dismissed = self.dismissed.filter(|member| !found.has(*member));
+        let is_settled = core.commit >= self.opened.max(*index);
+        let member = found.learner.or(dismissed).filter(|_| is_settled)?;
+        let overdue = self.overdue_at(core, member, false);
+        let progress = &self.progress[member.rank()];
+        let has_all = progress.next > self.batched_through && progress.knows(core.commit);
+        let stays = found.learner == Some(member) && !core.may_promote(member, found);
+        let is_idle = progress.needs_snapshot || (stays && has_all);
+        let idle_until = is_idle.then(|| progress.addressed_at + core.tuning.heartbeat_interval());
+        Some((overdue.or(idle_until).unwrap_or_default(), member))
+    }
+
+    /// When that non-voter needs its next append.
+    pub fn non_voter_due_at(&self, core: &Core) -> Micros {
+        self.next_non_voter(core).map_or(Micros::NEVER, |(at, _)| at)
+    }
+
+    /// Sends that non-voter its missing entries. Promotes a learner that has nearly caught up.
+    pub fn update_non_voter(&mut self, context: &mut Context<'_>) {
+        if context.core.policies.has_streams() {
+            self.stream_to_learner(context);
+        }
+        let Some((_, member)) =
+            self.next_non_voter(context.core).filter(|(at, _)| context.now >= *at)
+        else {
+            return;
+        };
+        let Some((index, found)) = context.core.log.configuration(Index::MAX) else {
+            return;
+        };
+        let index = *index;
+        let is_learner = found.learner == Some(member);
+        let progress = &mut self.progress[member.rank()];
+        if let Some(awaiting) = &mut progress.awaiting {
+            awaiting.attempts = awaiting.attempts.saturating_add(1);
+            awaiting.since = context.now;
+            awaiting.resent = self.rounds.newest + 1;
+            if awaiting.attempts <= MAX_TIMEOUTS {
+                return self.resend_to(context, &[member]);
+            }
+            if !is_learner {
+                progress.awaiting = None;
+                self.dismissed = None;
+                return;
+            }
+            self.suspect(context, member);
+            return self.probe(context, member, Cause::Probe);
+        }
+        if !is_learner {
+            return self.send_removal_notice(context, member, index);
+        }
+        // A voter must be able to vote, which requires knowing that its readmission is committed.
+        let lag = context.core.tuning.lag_most_entries;
+        let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
+        // Only its answer shows that it has stored that knowledge (rule R40).
+        let is_admitted = progress.stream.known_commit >= index;
+        if is_ready && is_admitted && context.core.may_promote(member, found) {
+            self.promote(context, &found.taken_in());
+        } else {
+            self.send_append_to(context, member, Cause::CatchUp, true);
+        }
+    }
+
+    fn promote(&mut self, context: &mut Context<'_>, next: &Configuration) {
+        context.mark(Mark::LearnerTakenIn);
+        self.configure(context, next);
+    }
+
+    /// Keeps the learner's window full. Under load a distant learner always owes an answer, so it
+    /// is promoted as soon as nearly all entries are on their way to it.
+    fn stream_to_learner(&mut self, context: &mut Context<'_>) {
+        let learner = context.core.log.members().and_then(|members| members.learner);
+        let Some(member) = learner.filter(|member| self.progress[member.rank()].is_healthy())
+        else {
+            return;
+        };
+        let Some((index, members)) = self.settled(context.core) else { return };
+        self.fill_window(context, member);
+        let progress = &self.progress[member.rank()];
+        let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
+        // It must have synced its admission, or it could not vote after a restart (rule R40).
+        let is_admitted = progress.stream.known_commit >= index;
+        if keeps_up && is_admitted && context.core.may_promote(member, &members) {
+            self.promote(context, &members.taken_in());
+        }
+    }
+
+    /// Appends the removal of `member`, or notifies it again. The requester's log ends at `known`.
+    /// This exposes a duplicate of an old request that arrives after the member has rejoined.
+    pub fn remove_member(&mut self, context: &mut Context<'_>, member: Member, known: Position) {
+        let core = &context.core;
+        let Some((index, members)) = self.settled(core) else {
+            return;
+        };
+        let is_news = known.index >= index && core.log.holds(known);
+        let next = members.without(member).filter(|next| is_news && core.is_viable(next));
+        if let Some(next) = &next {
+            context.mark(Mark::MemberLetGo);
+            self.configure(context, next);
+        }
+        if next.is_some() || !members.has(member) {
+            self.schedule_removal_notice(member);
+        }
+    }
+
+    /// Schedules a notice to `member` that it was removed. It may have lost an earlier one.
+    pub fn schedule_removal_notice(&mut self, member: Member) {
+        self.dismissed = Some(member);
+        self.progress[member.rank()].told_commit = 0;
+    }
+
+    /// Sends `member` the log up to its removal at `index`. A member that does not reply is
+    /// notified when it next asks.
+    pub fn send_removal_notice(&mut self, context: &mut Context<'_>, member: Member, index: Index) {
+        if self.progress[member.rank()].knows(index) {
+            self.dismissed = None;
+        } else {
+            self.send_append_to(context, member, Cause::CatchUp, true);
+        }
+    }
+
+    /// Sends each follower this leader's last append, which releases its promise (rule R38). The
+    /// most up-to-date of `members` becomes the successor. The caller must then step down. Returns
+    /// false, and sends nothing, if `members` is empty.
+    pub fn transfer_leadership(&mut self, context: &mut Context<'_>, members: MemberSet) -> bool {
+        let matched = |member: &Member| self.progress[member.rank()].matched;
+        let Some(successor) = members.iter().max_by_key(matched) else {
+            return false;
+        };
+        // The successor gets its append last, when the others are free to vote.
+        let last = context.core.log.last_index();
+        let lacks_from = matched(&successor) + 1;
+        for member in context.core.others().without(MemberSet::only(successor)).iter() {
+            self.send_last(context, member, last + 1, Transfer::Release);
+        }
+        self.send_last(context, successor, lacks_from, Transfer::StartElection);
+        true
+    }
+
+    /// Sends `member` the last append, with all entries from `first` on (`Append::transfer`).
+    fn send_last(
+        &mut self,
+        context: &mut Context<'_>,
+        member: Member,
+        first: Index,
+        transfer: Transfer,
+    ) {
+        let route = Route::direct(member);
+        let last = context.core.log.last_index();
+        let cause = Cause::Campaign;
+        let wants_answer = transfer == Transfer::StartElection;
+        let what = AppendPlan { route, first, last, cause, wants_answer, question: 0 };
+        self.send_append(context, what);
+    }
+}

@@ -1,0 +1,156 @@
+//! The incarnations of a member, and their encoding in messages (rule R43). They reuse existing
+//! fields, so that earlier versions can read these messages.
+
+use std::sync::Arc;
+
+use crate::types::{Index, Member, MemberSet, Micros, Term};
+
+/// The offset of [`Objection::Used`] in a term field. No real term is this high. The incarnation is
+/// added from bit 30 on, and the mark below that.
+const USED: Term = 1 << 62;
+/// The offset of [`Objection::Held`] in a term field.
+const HELD: Term = 1 << 61;
+const ANNOUNCED: Term = HELD + (1 << 60);
+
+/// One run of a member's process on its disk, from a start to an exit or crash.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Incarnation {
+    /// How often the member has started, including this time; 0: unknown.
+    pub number: u32,
+    /// A random number below 2^30. A member restored from a backup reuses an incarnation's number,
+    /// but with a different mark.
+    pub mark: u32,
+}
+
+/// Evidence that a member's disk is outdated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Objection {
+    /// The member has used this incarnation already. `asked` is the mark in the request, which may
+    /// be a late one from an earlier process.
+    Used {
+        /// The incarnation.
+        incarnation: u32,
+        /// The mark.
+        asked: u32,
+    },
+    /// The member acknowledged the log up to this committed index.
+    Held(Index),
+    /// The member has all that it acknowledged, but may have committed up to this index (rule R93).
+    Announced(Index),
+}
+
+impl Objection {
+    /// Encodes the objection as a term.
+    pub const fn to_term(self) -> Term {
+        match self {
+            Objection::Used { incarnation, asked } => {
+                USED + ((incarnation as Term) << 30) + asked as Term
+            }
+            Objection::Held(index) => HELD + index,
+            Objection::Announced(index) => ANNOUNCED + index,
+        }
+    }
+
+    /// Decodes an objection; `None` if `term` is a real term.
+    pub fn of_term(term: Term) -> Option<Objection> {
+        match term.checked_sub(USED) {
+            Some(found) => {
+                let asked = (found % (1 << 30)) as u32;
+                u32::try_from(found >> 30)
+                    .ok()
+                    .map(|incarnation| Objection::Used { incarnation, asked })
+            }
+            None if term >= ANNOUNCED => Some(Objection::Announced(term - ANNOUNCED)),
+            None => term.checked_sub(HELD).map(Objection::Held),
+        }
+    }
+}
+
+/// This member's incarnation and the known incarnations of the others.
+#[derive(Clone, Debug, Default, Hash)]
+pub struct Incarnations {
+    /// The incarnation that this member announces; the number is 0 without a disk.
+    pub own: Incarnation,
+    /// The incarnation of this process. A managed member may announce an earlier one (rule R80).
+    pub process: Incarnation,
+    /// By rank, what a managed member announces in place of `own`.
+    pub announced: Vec<Incarnation>,
+    /// The members whose latest announcement was refused, and until when they are ignored.
+    refused: MemberSet,
+    refused_until: Micros,
+    /// By rank, the latest incarnation heard of each member.
+    pub known: Arc<[Incarnation]>,
+    /// The members that have not confirmed this incarnation yet.
+    pub silent: MemberSet,
+    /// The ranks that no voter had at the start. Each is asked when it is first heard.
+    pub unasked: MemberSet,
+    /// How often the others were asked, and when last.
+    pub asked: u8,
+    pub asked_at: Micros,
+    /// When this member may vote even without all confirmations.
+    votes_from: Micros,
+    /// The member that found this disk outdated, and the latest incarnation that it knows.
+    pub outdated: Option<(Member, u32)>,
+}
+
+impl Incarnations {
+    /// Starts the incarnation `own`. The `others` are asked to confirm it at `asked_at`.
+    pub fn begin(
+        own: Incarnation,
+        known: Arc<[Incarnation]>,
+        others: MemberSet,
+        asked_at: Micros,
+        votes_from: Micros,
+    ) -> Incarnations {
+        let silent = if own.number > 0 { others } else { MemberSet::EMPTY };
+        Incarnations {
+            own,
+            process: own,
+            known,
+            silent,
+            asked_at,
+            votes_from,
+            ..Incarnations::default()
+        }
+    }
+
+    /// Until when this member waits for objections to its disk.
+    pub fn unsure_until(&self) -> Micros {
+        if self.silent.is_empty() { Micros(0) } else { self.votes_from }
+    }
+
+    /// The start that this member announces to `member`.
+    pub fn announced_to(&self, member: Member) -> Incarnation {
+        self.announced.get(member.rank()).copied().unwrap_or(self.own)
+    }
+
+    /// The members that are ignored, because their folders are outdated.
+    pub fn refused(&self, now: Micros) -> MemberSet {
+        if now < self.refused_until { self.refused } else { MemberSet::EMPTY }
+    }
+
+    /// Ignores `member`, but only for a `span`: an earlier process may have made the announcement.
+    pub fn refuse(&mut self, member: Member, now: Micros, span: Micros) {
+        self.refused = self.refused(now);
+        self.refused.insert(member);
+        self.refused_until = now + span;
+    }
+
+    /// Stops ignoring `member`.
+    pub fn accept(&mut self, member: Member) {
+        self.refused.remove(member);
+    }
+
+    /// The latest incarnation heard of `member`.
+    pub fn of(&self, member: Member) -> Incarnation {
+        self.known.get(member.rank()).copied().unwrap_or_default()
+    }
+
+    /// Records `incarnation` as the latest incarnation of `member`.
+    pub fn note(&mut self, member: Member, incarnation: Incarnation) {
+        let mut known = self.known.to_vec();
+        known.resize(known.len().max(member.rank() + 1), Incarnation::default());
+        known[member.rank()] = incarnation;
+        self.known = known.into();
+    }
+}

@@ -1,0 +1,115 @@
+//! The requests that a pre-vote message can carry.
+//!
+//! Released replicas read them from ranges of one number, the `question` field. Only this file
+//! knows those ranges. They must stay, so that a cluster can be upgraded one replica at a time.
+
+use super::incarnation::Incarnation;
+use crate::types::{MAX_RANKS, Member};
+
+const JOIN: u64 = 1 << 32;
+const REMOVE: u64 = 1 << 33;
+const LOST: u64 = 1 << 61;
+const LOSS_ANSWERED: u64 = LOST + (1 << 60);
+const LOSS_MARKS: u64 = 1 << 28;
+const STARTED: u64 = 1 << 62;
+const MARKS: u64 = 1 << 30;
+
+/// What the sender of a pre-vote message asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    /// Would you vote for me?
+    Vote,
+    /// Are you still the leader? The questions of one inquiry are numbered from 1 (rule R28).
+    Inquiry(u32),
+    /// Readmit me. I got a new disk in this incarnation (rule R39).
+    Join(u32),
+    /// Remove this member (rule R41).
+    Remove(Member),
+    /// I started this incarnation. Is my disk up to date (rule R43)?
+    Started(Incarnation),
+}
+
+impl Question {
+    /// The value of the `question` field.
+    pub const fn encode(self) -> u64 {
+        match self {
+            Question::Vote => 0,
+            Question::Inquiry(number) => number as u64,
+            Question::Join(incarnation) => JOIN + incarnation as u64,
+            Question::Remove(member) => REMOVE + member.0 as u64,
+            Question::Started(incarnation) => {
+                STARTED + incarnation.number as u64 * MARKS + incarnation.mark as u64 % MARKS
+            }
+        }
+    }
+
+    /// Decodes the `question` field; `None` for an unknown value.
+    pub fn decode(field: u64) -> Option<Question> {
+        match field {
+            0 => Some(Question::Vote),
+            1..JOIN => Some(Question::Inquiry(field as u32)),
+            JOIN..REMOVE => Some(Question::Join((field - JOIN) as u32)),
+            REMOVE..STARTED => {
+                let rank = field - REMOVE;
+                (rank < MAX_RANKS as u64).then_some(Question::Remove(Member(rank as u8)))
+            }
+            STARTED.. => {
+                let number = u32::try_from((field - STARTED) / MARKS).ok()?;
+                Some(Question::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
+            }
+        }
+    }
+}
+
+/// My log has lost entries. Forget what I have acknowledged (rule R67). It is not a [`Question`],
+/// because the library promises that type's variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LossReport {
+    /// The incarnation in which the sender joined.
+    pub joined_in: u32,
+    /// Tells the answer from one that was meant for an earlier process.
+    mark: u64,
+}
+
+impl LossReport {
+    /// The report of a member that runs as `incarnation`.
+    pub const fn new(joined_in: u32, incarnation: Incarnation) -> LossReport {
+        LossReport { joined_in, mark: incarnation.mark as u64 % LOSS_MARKS }
+    }
+
+    /// The value of the `question` field.
+    pub const fn encode(self) -> u64 {
+        LOST + self.joined_in as u64 * LOSS_MARKS + self.mark
+    }
+
+    /// The value of that field in the leader's answer. It differs from the report, which a leader
+    /// of an earlier version echoes without understanding it.
+    pub const fn encode_answer(self) -> u64 {
+        self.encode() - LOST + LOSS_ANSWERED
+    }
+
+    /// Decodes the `question` field; `None` if it is no report.
+    pub fn decode(field: u64) -> Option<LossReport> {
+        let joined_in = u32::try_from(field.checked_sub(LOST)? / LOSS_MARKS).ok()?;
+        Some(LossReport { joined_in, mark: field % LOSS_MARKS })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn questions_keep_their_released_numbers() {
+        for (question, field) in [
+            (Question::Vote, 0),
+            (Question::Inquiry(2), 2),
+            (Question::Join(7), 4_294_967_303),
+            (Question::Remove(Member(3)), 8_589_934_595),
+            (Question::Started(Incarnation { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
+        ] {
+            assert_eq!((question.encode(), Question::decode(field)), (field, Some(question)));
+        }
+        assert_eq!([REMOVE + 32, u64::MAX].map(Question::decode), [None, None]);
+    }
+}

@@ -1,0 +1,56 @@
+//! A Raft node: the state that all roles share, and its role with the state that only that role
+//! has.
+
+use crate::replication::leader::Leader;
+use crate::state::Core;
+use crate::types::{Member, MemberSet, Micros};
+
+/// A member of a Raft cluster: the protocol's state, and nothing else.
+///
+/// The caller owns time and the network. The [crate documentation](crate) has an example.
+///
+/// A clone behaves like the original. [`Hash`] covers the protocol state, for model checking.
+#[derive(Clone, Debug, Hash)]
+pub struct Raft {
+    pub(crate) core: Core,
+    pub(crate) role: Role,
+}
+
+/// An election that this replica started.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Candidacy {
+    /// Members that said yes, this replica included.
+    pub granted: MemberSet,
+    /// Members that answered yes or no.
+    pub heard: MemberSet,
+    /// When the election began. The time to an answer that comes before anyone is
+    /// asked again is a round trip.
+    pub began_at: Micros,
+    /// When to ask again those who have not answered; `None`: not any more.
+    pub retry_at: Option<Micros>,
+    /// How often those were asked again.
+    pub retries: u8,
+    /// When anyone was asked last.
+    pub asked_at: Micros,
+    /// The members that were reachable in a failed election of this term. `None`: this is the first
+    /// election since a leader was heard (rule R28).
+    pub met_before: Option<MemberSet>,
+    /// The silent previous leader. It is asked last (rule R25).
+    pub spared: Option<Member>,
+    /// The previous leader, unless it has replied since the inquiry. If this replica wins, it
+    /// starts as a suspect (rules R16, R28).
+    pub suspect: Option<Member>,
+}
+
+/// A replica's role, with the state that only this role has.
+#[derive(Clone, Debug, Hash)]
+pub(super) enum Role {
+    /// Follows a leader, or waits for one.
+    Follower,
+    /// Asks whether it would get votes (§9.6 of the dissertation).
+    PreCandidate(Candidacy),
+    /// Asks for votes (§5.2).
+    Candidate(Candidacy),
+    /// Leads.
+    Leader(Box<Leader>),
+}

@@ -1,0 +1,216 @@
+//! A starting member checks that its disk is not outdated (rule R43). It sends the others its
+//! incarnation and the end of its log. A member that knows a later state objects, and the starting
+//! member must stop.
+//!
+//! A managed member announces an incarnation to each peer separately (rule R80). The number for a
+//! peer rises only after that peer has confirmed the last one. So a folder that a peer would refuse
+//! stays refused, however often the member starts, and whoever else accepts it.
+//!
+//! The announcements are stored in the list of the others' incarnations. This member's own place
+//! has its first one. Behind the last rank follow the later ones, by the rank of their receiver.
+
+use crate::event::{Output, To};
+use crate::message::incarnation::{Incarnation, Incarnations, Objection};
+use crate::message::question::Question;
+use crate::message::{Cause, Message, Position, PreVote, Why};
+use crate::node::Role;
+use crate::state::loss::Loss;
+use crate::state::{Context, Core};
+use crate::types::{Index, Member, Micros, Term};
+
+/// How often the others are asked during one minimum election timeout. After that time this member
+/// may vote. A member that has not replied is asked again when it sends something.
+const ASKS_A_TIMEOUT: u8 = 4;
+
+/// Replaces the mark of an announcement that its receiver has confirmed. No mark is this high.
+const CONFIRMED: u32 = u32::MAX;
+
+impl Core {
+    /// When to ask the others again.
+    pub fn asks_others_at(&self) -> Micros {
+        let Incarnations { silent, asked, asked_at, .. } = &self.incarnations;
+        let between = self.tuning.election_timeout_min_us / u64::from(ASKS_A_TIMEOUT);
+        if silent.is_empty() || *asked >= ASKS_A_TIMEOUT {
+            Micros::NEVER
+        } else if *asked == 0 {
+            *asked_at
+        } else {
+            *asked_at + Micros(between)
+        }
+    }
+
+    /// The place of the announcement to `member` in the stored list.
+    const fn place_for(&self, member: Member) -> Member {
+        Member(self.count as u8 + member.0)
+    }
+
+    /// Chooses the announcements of this start. They are stored before any is sent.
+    pub fn choose_announcements(&mut self) {
+        let Incarnation { mark, .. } = self.incarnations.process;
+        let first = self.incarnations.of(self.me);
+        // A list that stays empty shows a repair that this member has always been alone.
+        let is_lone_founder = self.joined_in == 0 && self.others().is_empty();
+        if is_lone_founder && self.incarnations.known.is_empty() {
+            self.incarnations.own = Incarnation { number: 1, mark };
+            return;
+        }
+        if first.number == 0 {
+            // The folder is new, repaired, or of an earlier version. No announcement has exceeded
+            // its incarnation.
+            let known = &mut self.incarnations.known;
+            *known = known.iter().take(self.count).copied().collect();
+            return self.store_first_announcement();
+        }
+        self.incarnations.own = first;
+        for member in (0..self.count as u8).map(Member) {
+            let place = self.place_for(member);
+            let announced = match self.incarnations.of(place) {
+                Incarnation { number: 0, .. } => first,
+                Incarnation { number, mark: CONFIRMED } => {
+                    let next = Incarnation { number: number + 1, mark };
+                    self.store_announcement(place, next);
+                    next
+                }
+                unanswered => unanswered,
+            };
+            self.incarnations.announced.push(announced);
+        }
+    }
+
+    /// Stores what this member announces to those that it has never told anything.
+    pub fn store_first_announcement(&mut self) {
+        self.store_announcement(self.me, self.incarnations.own);
+    }
+
+    /// `member` has confirmed this start, so it will hear a higher number from the next. Returns
+    /// whether it must hear one now: a repeated announcement does not tell this start from a copy
+    /// of the folder that was made before it.
+    pub fn on_confirmed(&mut self, member: Member) -> bool {
+        let Incarnation { mark, .. } = self.incarnations.process;
+        let mut announced = self.incarnations.announced_to(member);
+        let is_repeated = announced.mark != mark;
+        if is_repeated {
+            announced = Incarnation { number: announced.number + 1, mark };
+            self.incarnations.announced[member.rank()] = announced;
+        }
+        let confirmed = Incarnation { mark: CONFIRMED, ..announced };
+        self.store_announcement(self.place_for(member), confirmed);
+        is_repeated
+    }
+
+    fn store_announcement(&mut self, place: Member, announcement: Incarnation) {
+        if self.policies.has_snapshots() && self.incarnations.of(place) != announcement {
+            self.incarnations.note(place, announcement);
+            self.store_soon();
+        }
+    }
+}
+
+/// Asks all that have not answered.
+pub(crate) fn ask(context: &mut Context<'_>) {
+    let Context { core, now, out } = context;
+    let Incarnations { silent, asked, asked_at, .. } = &mut core.incarnations;
+    *asked += 1;
+    *asked_at = *now;
+    let silent = *silent;
+    if silent == core.peers() && core.incarnations.announced.is_empty() {
+        let why = Why::Own(Cause::Inquiry);
+        out.push(Output::Send { to: To::Everyone, message: question(core, core.me), why });
+    } else {
+        silent.iter().for_each(|member| context.send(member, question(context.core, member)));
+    }
+}
+
+/// Announces this member's start to `member`, and the end of its log.
+pub(crate) fn question(core: &Core, member: Member) -> Message {
+    let term = core.term + 1;
+    let last = core.log.last();
+    let cause = Cause::Inquiry;
+    Message::PreVote(PreVote {
+        term,
+        last,
+        cause,
+        question: Question::Started(core.incarnations.announced_to(member)).encode(),
+    })
+}
+
+/// Notes a confirmation from `from`. Any other message shows that it is reachable now, so it is
+/// asked again.
+pub(crate) fn on_heard(context: &mut Context<'_>, from: Member, message: &Message) {
+    let Context { core, now, .. } = context;
+    if core.incarnations.unasked.contains(from) {
+        core.incarnations.unasked.remove(from);
+        core.incarnations.silent.insert(from);
+        core.store_first_announcement();
+        core.incarnations.asked_at = *now;
+        let question = question(core, from);
+        return context.send(from, question);
+    }
+    if !core.incarnations.silent.contains(from) {
+        return;
+    }
+    let answers = match message {
+        Message::PreVoteReply(reply) => reply.cause == Cause::Inquiry,
+        Message::Append(append) => {
+            append.question == Question::Started(core.incarnations.announced_to(from)).encode()
+        }
+        _ => false,
+    };
+    if answers {
+        core.incarnations.silent.remove(from);
+        if let Some(call) = &mut core.roll_call {
+            call.news_at = *now;
+            call.answered_at = *now;
+        }
+        if core.on_confirmed(from) {
+            context.send(from, question(context.core, from));
+        }
+    } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
+        core.incarnations.asked_at = *now;
+        let question = question(core, from);
+        context.send(from, question);
+    }
+}
+
+/// Handles an objection to this member's disk from a member in `term`. A joining member expects to
+/// lack the log until it is readmitted (rule R39).
+pub(crate) fn on_objection(
+    role: &mut Role,
+    context: &mut Context<'_>,
+    from: Member,
+    term: Term,
+    objection: Objection,
+) {
+    let core = &mut context.core;
+    let Incarnation { number: own, mark } = core.incarnations.announced_to(from);
+    let known = match objection {
+        Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
+        Objection::Held(index) if core.policies.has_snapshots() => {
+            return recover_if_lost(role, core, term, index);
+        }
+        Objection::Announced(index) if core.policies.has_snapshots() => {
+            return core.wait_for_announced(context.now, Position { term, index });
+        }
+        Objection::Announced(_) => None,
+        Objection::Held(index) if core.log.last_index() >= index => None,
+        Objection::Held(_) => core.may_vote().then_some(own),
+    };
+    if let Some(incarnation) = known.filter(|_| own > 0) {
+        core.incarnations.outdated.get_or_insert((from, incarnation));
+    }
+}
+
+/// The leader of `term` relies on this managed member's log up to `held`. If the member lacks that,
+/// it recovers as it does after damage (rule R67).
+fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
+    let last = core.log.last();
+    // The objection may answer a question from before those acknowledgements.
+    let has_same_log = last.term == term || (core.term == term && core.promised_round > 0);
+    let is_late = term < core.term || (has_same_log && last.index >= held);
+    if is_late || !core.may_vote() || core.loss().is_some() || matches!(role, Role::Leader(_)) {
+        return;
+    }
+    *role = Role::Follower;
+    core.begin_recovery(Loss { through: Loss::end_of_term(term), fragments: Vec::new() });
+    core.store_soon();
+}

@@ -1,0 +1,118 @@
+//! A member whose disk has lost entries that it may have acknowledged (rule R67).
+//!
+//! This follows protocol-aware recovery (Alagappan et al., FAST 2018). The member still knows its
+//! term, and a position that its log did not exceed. It votes as if its log reached that position,
+//! so every leader still has all that was committed with its help. It does not lead, because it
+//! cannot supply those entries.
+//!
+//! A leader sends it the entries again. Without a leader, another member's snapshot can close the
+//! gap before the entries that are still readable.
+
+use crate::event::{Disposition, Event};
+use crate::message::question::LossReport;
+use crate::message::{Append, Cause, Message, Position, PreVote};
+use crate::state::loss::{Fragment, Integrity, Loss};
+use crate::state::{Context, Core};
+use crate::types::{Index, Micros};
+
+/// How often a loss is reported during one minimum election timeout, until the leader answers.
+const REPORTS_A_TIMEOUT: u64 = 4;
+
+impl Core {
+    /// What the log has lost, until it has recovered.
+    pub const fn loss(&self) -> Option<&Loss> {
+        match &self.integrity {
+            Integrity::Lost { loss, .. } => Some(loss),
+            Integrity::Whole => None,
+        }
+    }
+
+    /// Begins the recovery from `loss`.
+    pub fn begin_recovery(&mut self, loss: Loss) {
+        self.integrity = Integrity::Lost { loss, answered_in: 0, reports_from: Micros(0) };
+    }
+
+    /// Whether this member may answer a candidate whose log ends at `last`. A candidate that may
+    /// lack a lost entry gets no answer: a refusal would suggest that this member will campaign.
+    pub fn may_answer_candidate(&self, last: Position) -> bool {
+        self.may_vote() && self.loss().is_none_or(|loss| last >= loss.through)
+    }
+
+    /// Whether this member's acknowledgements count. Its log may have lost the entry that admitted
+    /// it (rule R39), but a leader answers a report only if that entry exists.
+    pub fn is_counted(&self) -> bool {
+        let is_answered = matches!(
+            self.integrity,
+            Integrity::Lost { answered_in, .. } if answered_in == self.term
+        );
+        is_answered || self.may_vote()
+    }
+
+    /// Asks for a write, because the loss or an incarnation has changed.
+    pub fn store_soon(&mut self) {
+        self.storing.iter_mut().for_each(|storing| storing.has_news = true);
+    }
+}
+
+/// Reports a loss to the leader that has sent `append`, or takes its answer. That answer follows
+/// the last entry which the leader has sent to any member, so no later one was acknowledged.
+pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
+    let Context { core, now, .. } = context;
+    let report = LossReport::new(core.joined_in, core.incarnations.process);
+    let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_A_TIMEOUT);
+    let Integrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else { return };
+    if append.question == report.encode_answer() {
+        *answered_in = append.term;
+        loss.through = loss.through.min(append.previous);
+        core.store_soon();
+    } else if *answered_in != append.term && *now >= *reports_from {
+        *reports_from = *now + pause;
+        let term = core.term + 1;
+        let last = core.log.last();
+        let request = PreVote { term, last, cause: Cause::Inquiry, question: report.encode() };
+        context.send(append.leader, Message::PreVote(request));
+    }
+}
+
+/// Notes whether the leader's log, which an append has shown up to `through`, has all that is
+/// committed here (rule R81).
+pub(crate) fn on_compared(core: &mut Core, through: Index, disposition: Disposition) {
+    match disposition {
+        Disposition::Implausible => core.has_diverged = core.policies.has_snapshots(),
+        Disposition::Accepted if through >= core.commit => core.has_diverged = false,
+        _ => {}
+    }
+}
+
+/// Appends the fragments that the log has reached, and ends the recovery if nothing is missing.
+pub(crate) fn on_log_grown(context: &mut Context<'_>) {
+    let Integrity::Lost { loss, .. } = &mut context.core.integrity else { return };
+    let through = loss.through;
+    let mut fragments = std::mem::take(&mut loss.fragments);
+    fragments.retain(|fragment| {
+        append_rest(context, fragment);
+        fragment.last_index() > context.core.log.last_index()
+    });
+    let core = &mut context.core;
+    if core.log.last() >= through {
+        core.integrity = Integrity::Whole;
+        core.store_soon();
+    } else if let Integrity::Lost { loss, .. } = &mut core.integrity {
+        loss.fragments = fragments;
+    }
+}
+
+/// Appends what `fragment` has beyond the log, if it continues the log. An undamaged member would
+/// still have these entries too.
+fn append_rest(context: &mut Context<'_>, fragment: &Fragment) {
+    let core = &mut context.core;
+    let Some(rest) = fragment.continuing(&core.log, core.commit) else { return };
+    let Some(newest) = rest.last() else { return };
+    let first = core.log.last_index() + 1;
+    for entry in rest {
+        core.log.push(entry.clone());
+    }
+    let last = core.log.last_index();
+    context.emit(Event::Appended { first, last, term: newest.term });
+    context.commit_through(fragment.commit.min(last));
+}

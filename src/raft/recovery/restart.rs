@@ -1,0 +1,226 @@
+//! Durable members, which sync their state before they reply and can therefore restart (rules R34
+//! to R36). A member made by [`Raft::new`] must never restart under its ID (R20).
+
+use std::sync::Arc;
+
+use crate::election::voting;
+use crate::event::Output;
+use crate::message::incarnation::{Incarnation, Incarnations, Objection};
+use crate::message::{Cause, Message, PreVote, PreVoteReply};
+use crate::node::{Raft, Role};
+use crate::state::Context;
+use crate::state::mark::Mark;
+use crate::state::storage::{Stored, Storing, Unstored};
+use crate::tuning::Tuning;
+use crate::types::{Entry, Index, Member, Micros};
+
+impl Raft {
+    /// Restores a member from `stored`, which is empty for a new disk. The caller must write what
+    /// [`Raft::take_unstored`] returns. Until it calls [`Raft::on_stored`], it may send only this
+    /// member's own appends.
+    ///
+    /// The member may have crashed right after its longest promise. It waits that long before it
+    /// votes or starts an election (rule R36).
+    pub fn restore(
+        me: Member,
+        count: usize,
+        tuning: Tuning,
+        seed: u64,
+        now: Micros,
+        stored: Stored,
+    ) -> Raft {
+        let mut raft = Raft::new(me, count, tuning, seed, now);
+        let core = &mut raft.core;
+        let storing = Storing::of(&stored, stored.log.last_index());
+        let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
+            stored;
+        core.term = term;
+        core.voted_for = voted_for;
+        core.log = log;
+        core.commit = commit.min(core.log.last_index());
+        core.heard_commit = core.commit;
+        core.promise(now, longest_promise);
+        // Members that restart together must not start elections at the same moment.
+        let spread = core.election_at.since(core.silent_until);
+        if term > 0 {
+            // The others are running already.
+            core.silent_until = now;
+        }
+        core.election_at = core.silent_until.max(core.promise_until) + spread;
+        core.storing = Some(storing);
+        core.joined_in = joined_in;
+        core.begun_with = if begun_with == 0 { count } else { begun_with };
+        core.asks_at = if core.may_lead() { Micros::NEVER } else { core.silent_until };
+        raft
+    }
+
+    /// The first valid incarnation of `member` (rule R39); 0: all are valid. The caller must drop
+    /// messages from earlier incarnations.
+    pub fn counts_since(&self, member: Member) -> u32 {
+        self.core.log.members().map_or(0, |members| members.since(member))
+    }
+
+    /// Whether all state that a reply could reveal is synced (rule R34). Always true without a
+    /// disk.
+    pub fn is_stored(&self) -> bool {
+        let term = self.core.term;
+        let voted_for = self.core.voted_for;
+        let last = self.needed_through();
+        let waits = |one: &Storing| one.is_under_way() || one.lacks(term, voted_for, last);
+        !self.core.storing.as_ref().is_some_and(waits)
+    }
+
+    /// The last index that must be synced. A leader syncs entries when it sends their batch, so
+    /// that a batch costs one sync.
+    fn needed_through(&self) -> Index {
+        match &self.role {
+            Role::Leader(leader) => leader.batched_through,
+            _ => self.core.log.last_index(),
+        }
+    }
+
+    /// The state to write now. `None` if there is none, or while a write is in progress. Call
+    /// [`Raft::on_stored`] after the sync, and not before.
+    pub fn take_unstored(&mut self) -> Option<Unstored> {
+        let last = self.needed_through();
+        let core = &mut self.core;
+        let term = core.term;
+        let voted_for = core.voted_for;
+        let commit = core.commit;
+        let storing = core.storing.as_mut().filter(|storing| !storing.is_under_way())?;
+        if !storing.lacks(term, voted_for, last) {
+            return None;
+        }
+        let (first, longest_promise) = storing.take(term, voted_for, last);
+        let entries = core.log.range(first, last);
+        Some(Unstored { term, voted_for, longest_promise, commit, after: first - 1, entries })
+    }
+
+    /// Cleans the log up to `through`: entries that are not `needed` any more become empty (rule
+    /// R37). Only what is committed and stored can be cleaned. Returns up to where that was done.
+    pub fn clean(&mut self, through: Index, needed: impl Fn(&Entry) -> bool) -> Index {
+        let core = &mut self.core;
+        let through = through.min(core.commit).min(core.own_copy_through());
+        core.log.clean(through, needed);
+        core.log.cleaned_through()
+    }
+
+    /// Reports that the last write is synced. A leader's own copy of its entries counts from now on
+    /// (rule R35).
+    pub fn on_stored(&mut self, now: Micros, out: &mut Vec<Output>) {
+        let Raft { core, role } = self;
+        let is_news = core.storing.as_mut().is_some_and(Storing::finish);
+        if let Role::Leader(leader) = role
+            && is_news
+        {
+            leader.on_own_copy(&mut Context { core, now, out });
+        }
+        voting::lead_if_alone(role, &mut Context { core, now, out });
+    }
+
+    /// Makes a restored member ask the others whether its disk is outdated, before it votes (rule
+    /// R43). Call this before the first step. `incarnation` counts its starts, `seed` must differ
+    /// between them, and `known` is the last stored value of [`Raft::lives`].
+    pub fn check_disk(&mut self, incarnation: u32, seed: u64, known: Arc<[Incarnation]>) {
+        let core = &mut self.core;
+        let own = Incarnation { number: incarnation, mark: (seed % (1 << 30)) as u32 };
+        let votes_from = core.silent_until + core.tuning.election_timeout_min();
+        core.incarnations =
+            Incarnations::begin(own, known, core.peers(), core.silent_until, votes_from);
+    }
+
+    /// The latest known incarnation of each member, by rank. Store it with each [`Unstored`] (rule
+    /// R43).
+    pub fn lives(&self) -> &Arc<[Incarnation]> {
+        &self.core.incarnations.known
+    }
+
+    /// Checks the incarnation and log position that a restarted `member` reports. Sends an
+    /// objection if this member knows a later state.
+    pub(crate) fn check_disk_of(
+        &mut self,
+        now: Micros,
+        member: Member,
+        incarnation: Incarnation,
+        asked: PreVote,
+        out: &mut Vec<Output>,
+    ) {
+        let Raft { core, role } = self;
+        if !core.peers().contains(member) {
+            return;
+        }
+        let (matched, announced) = match role {
+            Role::Leader(leader) => {
+                let progress = &leader.progress[member.rank()];
+                (progress.matched, progress.stream.announced)
+            }
+            _ => (0, 0),
+        };
+
+        // Only a later leader can have replaced acknowledged entries, and only uncommitted ones.
+        let must_have_all = core.policies.has_snapshots() && asked.term <= core.term + 1;
+        let held = if must_have_all { matched } else { matched.min(core.commit) };
+        let has_older_log = must_have_all && asked.last < core.log.position(held);
+        let lacks_held = asked.last.index < held || has_older_log;
+
+        // Until this leader commits an announced entry, the member's copy may be half its majority.
+        let is_relied_on = must_have_all && announced > core.commit;
+        let lacks_announced = is_relied_on && asked.last < core.log.position(announced);
+
+        let known = core.incarnations.of(member);
+        let since = core.log.members().map_or(0, |members| members.since(member));
+        let objection = if incarnation == known {
+            // The request is a repeat or a duplicate.
+            None
+        } else if incarnation.number <= known.number || incarnation.number < since {
+            Some(Objection::Used { incarnation: known.number.max(since), asked: incarnation.mark })
+        } else {
+            core.incarnations.note(member, incarnation);
+            // A new cluster has nothing to lose yet. First incarnations are synced with the first
+            // entries.
+            let is_first = incarnation.number == 1;
+            core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
+            None
+        };
+        if objection.is_some() && core.policies.has_snapshots() {
+            core.incarnations.refuse(member, now, core.tuning.election_timeout_min());
+        } else {
+            core.incarnations.accept(member);
+        }
+        if let Role::Leader(leader) = role
+            && must_have_all
+            && (lacks_held || lacks_announced)
+        {
+            // Lost copies must stop counting, even if the objection never arrives.
+            leader.forget_log_of(member);
+        }
+        let objection = objection.or(lacks_held.then_some(Objection::Held(held)));
+        let objection = objection.or(lacks_announced.then_some(Objection::Announced(announced)));
+        if let Some(objection) = objection {
+            core.marks.add(Mark::OldDiskObjectedTo);
+            let term = core.term;
+            let leader = core.leader;
+            let campaign_term = objection.to_term();
+            let granted = false;
+            let cause = Cause::Inquiry;
+            let reply = PreVoteReply { term, campaign_term, granted, cause, leader };
+            Context { core, now, out }.send(member, Message::PreVoteReply(reply));
+        }
+    }
+
+    /// Whether this member must not vote or start an election at `now`.
+    pub(crate) fn is_bound(&self, now: Micros) -> bool {
+        self.core.is_promised(now) || !self.core.may_vote()
+    }
+
+    /// Whether some member has not confirmed this member's disk yet.
+    pub(crate) fn is_checking_its_disk(&self) -> bool {
+        !self.core.incarnations.silent.is_empty()
+    }
+
+    /// The member that found this disk outdated, and the latest incarnation that it knows. The disk
+    /// is then an old copy or damaged, and this member must stop (rule R43).
+    pub fn outdated(&self) -> Option<(Member, u32)> {
+        self.core.incarnations.outdated
+    }
+}

@@ -1,0 +1,128 @@
+//! A managed member from its start until it has caught up with a leader (rules R79 and R80).
+//!
+//! Its folder may have forgotten entries without showing it: the disk has lost a write, or the
+//! folder is an old copy. Raft's election is then no longer safe. But the members tell each other
+//! where their logs end when they start (rule R43). So this one supports only the longest log that
+//! it has heard of, and only members that have had the chance to object to its folder.
+
+use super::disk_check;
+use crate::message::question::Question;
+use crate::message::{Cause, Message, Position};
+use crate::node::Role;
+use crate::state::loss::{Awaited, RollCall};
+use crate::state::{Context, Core};
+use crate::types::{Member, Micros};
+
+/// How many election timeouts the member with the longest log gets to win. It may have gone.
+const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
+/// How long a member in doubt waits for the next of the others to appear.
+const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
+
+impl Core {
+    /// Ends the roll call if this member has all that a leader has committed.
+    pub fn maybe_end_roll_call(&mut self, leads: bool) {
+        let Some(RollCall { is_in_doubt, .. }) = self.roll_call else { return };
+        let follows = self.promised_round > 0 && self.commit >= self.heard_commit;
+        let has_commit_of_term = self.log.term_at(self.commit) == Some(self.term);
+        if (leads || follows) && has_commit_of_term && self.loss().is_none() {
+            self.roll_call = None;
+            if is_in_doubt {
+                // The next write ends the doubt on disk too.
+                self.store_soon();
+            }
+        }
+    }
+
+    /// This member may have committed the entries `through` a position, and lost them (rule R93).
+    ///
+    /// An ordinary restart leaves the same log, and the leader's copy may never return. So the wait
+    /// must end, or two healthy members would be without a leader for ever.
+    pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
+        if through.term >= self.term {
+            self.awaited = Some(Awaited { through, since: now });
+        }
+    }
+
+    /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
+    fn awaits_announced(&self, now: Micros, last: Position) -> bool {
+        let Some(Awaited { through, since }) = self.awaited else { return false };
+        let leader_heard_at = since.max(self.heard_at);
+        last < through && now < leader_heard_at + self.tuning.election_timeout_min()
+    }
+
+    /// Whether the roll call has ended, or `other` has confirmed this member's start.
+    fn is_accepted_by(&self, other: Member) -> bool {
+        self.roll_call.is_none() || !self.incarnations.silent.contains(other)
+    }
+
+    /// Whether the roll call lets this member help to elect a log that ends at `last`, together
+    /// with the member `other`.
+    fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
+        if self.awaits_announced(now, last) {
+            return false;
+        }
+
+        let Some(RollCall { is_in_doubt, longest, news_at, answered_at }) = self.roll_call else {
+            return true;
+        };
+        let silent = self.incarnations.silent;
+        if !self.is_accepted_by(other) || last.index < self.heard_commit {
+            return false;
+        }
+        let mut patience = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
+        if is_in_doubt {
+            patience = patience.max(PATIENCE_IN_DOUBT);
+        }
+        let waits_for_longer_log = last < longest && now < news_at + patience;
+        // A log that grows after the wait for the absent voters must not begin that wait again.
+        let lacks_answer = self.others().iter().any(|voter| silent.contains(voter));
+        let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + patience;
+        !waits_for_longer_log && !waits_for_voter
+    }
+}
+
+/// Learns from `message`. Returns false if it must be ignored, because this member may have
+/// forgotten something that speaks against it.
+pub(crate) fn admits(
+    role: &Role,
+    context: &mut Context<'_>,
+    from: Member,
+    message: &Message,
+) -> bool {
+    if !context.core.policies.has_snapshots() || matches!(role, Role::Leader(_)) {
+        return true;
+    }
+    if context.core.incarnations.refused(context.now).contains(from) {
+        // It is about to stop, and may have another history with the same terms.
+        return false;
+    }
+    let own = context.core.log.last();
+    if let Message::PreVote(request) = message {
+        note_log(context, from, request.last);
+        if matches!(request.asks(), Some(Question::Started(_))) && request.last < own {
+            // The confirmation that follows has no room for the end of this log.
+            context.send(from, disk_check::question(context.core, from));
+        }
+    }
+    let candidate = match message {
+        Message::PreVote(request) if request.cause != Cause::Inquiry => request.last,
+        Message::Vote(request) => request.last,
+        Message::PreVoteReply(reply) if reply.granted => own,
+        Message::VoteReply(reply) if reply.granted => own,
+        // An outdated folder may have forgotten a later term, and repeats its requests' numbers.
+        Message::Append(_) => return context.core.is_accepted_by(from),
+        _ => return true,
+    };
+    context.core.may_elect(context.now, from, candidate)
+}
+
+fn note_log(context: &mut Context<'_>, from: Member, last: Position) {
+    let is_voter = context.core.others().contains(from);
+    if let Some(call) = &mut context.core.roll_call
+        && is_voter
+        && last > call.longest
+    {
+        call.longest = last;
+        call.news_at = context.now;
+    }
+}

@@ -1,0 +1,438 @@
+//! The first half of a put, in order: append it, form a batch, choose a quorum, and send (§5.3).
+
+use std::sync::Arc;
+
+use super::leader::{AppendPlan, Leader, append};
+use super::progress::Leg;
+use crate::event::{Event, Output, To};
+use crate::message::{Append, Cause, Message, Route, Why};
+use crate::state::estimate::MAX_LOSS_TOLD;
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::tuning::{FanOut, ResendFrom, SHORTEST_RESEND};
+use crate::types::{Index, Member, MemberSet, Micros, Round};
+
+/// The minimum chance that a chain gets through, in parts per million. Below it, direct sends cost
+/// no more messages and are faster.
+const MIN_CHANCE_OF_A_CHAIN: u64 = 100_000;
+
+impl Leader {
+    /// Appends a command to the log. It is sent with the next batch.
+    pub fn propose(&mut self, context: &mut Context<'_>, command: Arc<[u8]>) -> Index {
+        let index = append(context, command);
+        let due = self.lingering.add(context.core.tuning.linger_rule(), context.now);
+
+        if !self.is_window_full(context.core) {
+            // A new entry does not delay a batch that is already due.
+            let overdue = self.flush_at.filter(|at| *at <= context.now);
+            self.flush_at = Some(overdue.unwrap_or(due));
+        }
+
+        self.waits_since.get_or_insert(context.now);
+        self.worked_at = context.now;
+        index
+    }
+
+    /// Whether no more batches may go out before one is committed.
+    pub fn is_window_full(&self, core: &Core) -> bool {
+        self.batches.len() as u64 >= core.tuning.pipeline_window && !self.can_stream_batch(core)
+    }
+
+    /// Whether a full batch waits for a stream. Waiting could add no entry to that batch, so only
+    /// the stream's own window holds it back (rule R52).
+    fn can_stream_batch(&self, core: &Core) -> bool {
+        let first = self.batched_through + 1;
+        let last = core.log.last_index();
+        core.policies.has_streams()
+            && first <= last
+            && core.log.encoded_bytes(first, last) >= core.tuning.batch_most_bytes
+    }
+
+    /// Sends batches while the pipeline has room, once the linger is over or a batch is full.
+    pub fn maybe_send_batches(&mut self, context: &mut Context<'_>) {
+        let last = context.core.log.last_index();
+        while self.batched_through < last && !self.is_window_full(context.core) {
+            let due = self.flush_at.is_some_and(|at| context.now >= at);
+            if !due && last - self.batched_through < context.core.tuning.batch_most_entries {
+                return;
+            }
+            if !self.maybe_send_batch(context) {
+                break;
+            }
+        }
+
+        // Blocked or done. An answer, or the next proposal, sets the time again.
+        self.flush_at = None;
+        self.lingering.clear();
+    }
+
+    /// Sends the next batch to a quorum; false if no quorum can be reached now.
+    fn maybe_send_batch(&mut self, context: &mut Context<'_>) -> bool {
+        let core = &context.core;
+        let most = self.batched_through + core.tuning.batch_most_entries;
+        let end = core.log.last_index().min(most);
+        let end = core.log.cut(self.batched_through + 1, end, core.tuning.batch_most_bytes);
+
+        let round = self.rounds.newest + 1;
+        let prompt = self.prompt(core);
+        let wanted = self.batch_receivers(core).max(self.third_copy_receivers(core));
+        let mut quorum = self.choose_receivers(core, prompt, end, wanted);
+        if core.policies.has_streams() && quorum.len() < wanted {
+            // On a stream the batch can follow the backlog at once.
+            self.make_room(context, &quorum);
+            quorum = self.choose_receivers(context.core, prompt, end, wanted);
+        }
+
+        if quorum.len() < context.core.others_needed() {
+            context.mark(Mark::BatchWithoutQuorum);
+            self.make_room(context, &quorum);
+            return false;
+        }
+
+        self.mark_slow(context, prompt, &quorum);
+        self.send_batch(context, end, &quorum);
+        self.expect_answers(context, prompt, round, quorum.into_iter().collect());
+        true
+    }
+
+    /// How many followers need each batch for its third copy (rule R93).
+    fn third_copy_receivers(&self, core: &Core) -> usize {
+        if *self.sends_third_copy { core.others().len() } else { 0 }
+    }
+
+    /// Chooses the followers that a quorum for the entries up to `end` needs.
+    pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
+        self.choose_receivers(core, prompt, end, self.batch_receivers(core))
+    }
+
+    /// Chooses the receivers of the batch up to `end`. These are the next `wanted` followers in the
+    /// rotation, `prompt` ones first (rules R17, R26). With `star` and `broadcast` they are all
+    /// healthy followers. A follower that lacks more than one append is left out until it has
+    /// caught up.
+    fn choose_receivers(
+        &self,
+        core: &Core,
+        prompt: MemberSet,
+        end: Index,
+        wanted: usize,
+    ) -> Vec<Member> {
+        let mut quorum = Vec::new();
+        for member in self.healthy(core).iter() {
+            let next = self.progress[member.rank()].next;
+            let is_one_append = next > self.batched_through
+                || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes;
+            if is_one_append && self.has_room(core, member) {
+                quorum.push(member);
+            }
+        }
+
+        quorum.sort_by_key(|member| self.turn(prompt, *member));
+        if core.tuning.fan_out.is_to_a_quorum() {
+            let is_direct = self.chain_length(core) == 1;
+            let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
+            quorum.truncate(wanted + spares);
+        }
+        quorum
+    }
+
+    /// Sends the batch up to `end` to `quorum`: to everyone in one datagram, to each, or in chains.
+    pub fn send_batch(&mut self, context: &mut Context<'_>, end: Index, quorum: &[Member]) {
+        let first = self.batched_through + 1;
+        self.batched_through = end;
+        self.batches.push_back(end);
+        context.emit(Event::BatchSent { first, last: end });
+
+        let everyone = context.core.tuning.fan_out == FanOut::Broadcast;
+        let length = if everyone {
+            quorum.len()
+        } else if self.is_urgent(context.core, end + 1 - first) {
+            1
+        } else {
+            self.chain_length(context.core)
+        };
+
+        let chains = quorum.len().div_ceil(length);
+        for chain in 0..chains {
+            let from = quorum.len() * chain / chains;
+            let to = quorum.len() * (chain + 1) / chains;
+            let hops = &quorum[from..to];
+
+            // One append serves the whole chain, so it begins at the hop that lacks the most.
+            let start = hops.iter().map(|hop| self.progress[hop.rank()].next).min();
+            let route = if everyone { None } else { Route::through(hops) };
+            let what = AppendPlan {
+                route: route.unwrap_or(Route::EVERYONE),
+                first: start.unwrap_or(first).min(first),
+                last: end,
+                cause: Cause::Replicate,
+                wants_answer: true,
+                question: 0,
+            };
+            self.send_append(context, what);
+        }
+    }
+
+    /// How many followers a chain has. Only one, if messages are lost so often that a long chain
+    /// would seldom get through (rule R16).
+    pub fn chain_length(&self, core: &Core) -> usize {
+        if core.tuning.fan_out != FanOut::Chain {
+            return 1;
+        }
+
+        let length = match core.tuning.chain_length as usize {
+            0 => core.others_needed(),
+            length => length.min(core.others_needed()),
+        };
+        if self.loss.all_arrive(length + 1) < MIN_CHANCE_OF_A_CHAIN { 1 } else { length }
+    }
+
+    /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
+    /// several clients wait for it and no other batch is in flight. On a lossy network the chain is
+    /// worth more (rule R32).
+    fn is_urgent(&self, core: &Core, entries: u64) -> bool {
+        let most = core.tuning.chain_most_entries;
+        most > 0 && entries > most && self.batches.len() == 1 && !self.is_lossy(core)
+    }
+
+    /// Sends one append, in a round of its own (rule R9), and notes what each hop was sent.
+    pub fn send_append(&mut self, context: &mut Context<'_>, what: AppendPlan) {
+        let AppendPlan { route, first, last, cause, wants_answer, question } =
+            self.without_repeats(context.core, what);
+        let Context { core, now, out } = context;
+
+        // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
+        // leader then lost that entry in a crash, two members could never elect another.
+        let is_outside = route.first().is_some_and(|to| core.is_outside(to));
+        let gets_only_committed = is_outside && core.policies.caller_decides_members();
+        let last = if gets_only_committed { last.min(core.commit) } else { last };
+
+        // Dropped entries are never sent (rule R45). A follower that lacks them refuses this.
+        let first = first.max(core.snapshot_through() + 1);
+        let last = if first <= last {
+            let cut = core.log.cut(first, last, core.tuning.batch_most_bytes);
+            core.marks.add_if(cut < last, Mark::AppendCutByBytes);
+            cut
+        } else {
+            first - 1
+        };
+
+        let members = if route.is_empty() { core.others() } else { route.members() };
+        let hops = route.len().max(1);
+        // Resent entries also count as load.
+        let is_load = cause == Cause::Replicate || (cause == Cause::Resend && first <= last);
+        let promise =
+            if is_load { core.tuning.promise_under_load() } else { core.tuning.promise() };
+        let round = self.rounds.begin(*now, core.tuning.lease(promise), members, hops);
+
+        let timeouts = members.iter().map(|member| self.stated_timeout(core, member, cause));
+        let election_timeout = timeouts.min().unwrap_or_default();
+        // Without a stated timeout a follower uses its own, which is as long as the leader's.
+        let timeout_by = match election_timeout {
+            Micros(0) => core.tuning.election_timeout_min(),
+            told => told,
+        };
+
+        for member in members.iter() {
+            let progress = &mut self.progress[member.rank()];
+            // A datagram to everyone reaches suspects too, but their answers are not waited for.
+            let is_along = route.is_empty() && first <= last && progress.suspect;
+            let awaited = wants_answer && !is_along;
+            let place = route.iter().position(|hop| hop == member).unwrap_or(0);
+            progress.sent(Leg { round, hops, place }, first, awaited, *now);
+            progress.told_commit = core.commit;
+            progress.tell_timeout(round, timeout_by);
+
+            if core.policies.has_streams() {
+                let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
+                progress.stream.on_sent(last, bytes, awaited);
+            }
+            progress.stream.told.get_or_insert((round, core.commit));
+            if first <= progress.next.max(core.snapshot_through() + 1) {
+                progress.next = progress.next.max(last + 1);
+            }
+        }
+
+        // The leader is one of the quorum that its lease counts, so it promises too (rule R7).
+        core.promise(*now, promise);
+
+        // Only the leader can measure the network, so it advises its followers (rule R29).
+        let loss_ppm = self.stated_loss(core);
+        core.told_loss_ppm = Some(loss_ppm);
+        let round_trip = self.stated_round_trip(core);
+        core.take_round_trip(round_trip);
+
+        let append = Append {
+            term: core.term,
+            leader: core.me,
+            round,
+            cause,
+            previous: core.log.position(first - 1),
+            commit: core.commit,
+            entries: core.log.range(first, last),
+            promise,
+            election_timeout,
+            inquiries: core.stated_inquiries(),
+            loss_ppm,
+            round_trip,
+            question,
+            wants_answer,
+            route,
+            accepted: MemberSet::EMPTY,
+        };
+        let to = route.first().map_or(To::Everyone, To::Member);
+        out.push(Output::Send { to, message: Message::Append(append), why: Why::Own(cause) });
+    }
+
+    /// The loss that appends report, in parts per million. It is zero unless the network is lossy
+    /// (rule R29).
+    pub fn stated_loss(&self, core: &Core) -> u64 {
+        if self.is_lossy(core) { self.loss.lasting_ppm().min(MAX_LOSS_TOLD) } else { 0 }
+    }
+
+    /// The round trip that appends report: the longest to a healthy follower, or zero if every
+    /// resend timeout covers it (rule R29). Followers need it for an election, because they have
+    /// not measured the links between them.
+    pub fn stated_round_trip(&self, core: &Core) -> Micros {
+        let mut longest = Micros(0);
+        for member in core.others().iter() {
+            if let Some(round_trip) = core.round_trips[member.rank()].smoothed()
+                && self.progress[member.rank()].is_healthy()
+            {
+                longest = longest.max(round_trip);
+            }
+        }
+
+        let is_told = longest > SHORTEST_RESEND && core.tuning.resend_from == ResendFrom::RoundTrip;
+        if is_told { longest } else { Micros(0) }
+    }
+
+    /// Notes that `asked` must reply to the rounds from `first` on. A quorum owes a reply only if f
+    /// of them are `prompt`, because the silence of slow followers proves nothing (rule R23).
+    pub fn expect_answers(
+        &mut self,
+        context: &Context<'_>,
+        prompt: MemberSet,
+        first: Round,
+        asked: MemberSet,
+    ) {
+        if MemberSet(asked.0 & prompt.0).len() >= context.core.others_needed() {
+            self.lease.ask(first, context.now);
+        }
+    }
+
+    /// Sends `member` those of the batched entries that it lacks. If it lacks none, this is a
+    /// heartbeat.
+    pub fn send_append_to(
+        &mut self,
+        context: &mut Context<'_>,
+        member: Member,
+        cause: Cause,
+        wants_answer: bool,
+    ) {
+        let first = self.progress[member.rank()].next;
+        let route = Route::direct(member);
+        let last = self.batched_through;
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
+        );
+    }
+
+    /// Sends an empty append after the last entry sent to `member`. The reply shows that the member
+    /// is alive and how much has arrived (rule R19).
+    pub fn probe(&mut self, context: &mut Context<'_>, member: Member, cause: Cause) {
+        let first = self.progress[member.rank()].next;
+        let route = Route::direct(member);
+        let last = first - 1;
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
+    }
+
+    /// Sends their backlog to healthy followers that lack so much that the batch does not fit. The
+    /// backlog goes first, without the batch.
+    fn make_room(&mut self, context: &mut Context<'_>, fitting: &[Member]) {
+        let healthy = self.healthy(context.core);
+        for member in healthy.iter().filter(|member| !fitting.contains(member)) {
+            let progress = &self.progress[member.rank()];
+            let may_send = if context.core.policies.has_streams() {
+                self.has_room(context.core, member)
+            } else {
+                progress.awaiting.is_none()
+            };
+
+            if may_send && progress.next <= self.batched_through {
+                context.mark(Mark::BacklogSentFirst);
+                self.send_append_to(context, member, Cause::CatchUp, true);
+            }
+        }
+    }
+
+    /// Sends entries to the followers outside the quorums that lag too far: one append at a time,
+    /// or as many as a stream's window takes.
+    pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
+        if context.core.policies.has_streams() {
+            for member in context.core.others().iter() {
+                self.fill_window(context, member);
+            }
+            return;
+        }
+
+        for member in self.healthy(context.core).iter() {
+            let progress = &self.progress[member.rank()];
+            if progress.awaiting.is_none() && self.lags(context.core, member) {
+                context.mark(Mark::LaggardSentEntries);
+                self.send_append_to(context, member, Cause::CatchUp, true);
+            }
+        }
+    }
+
+    /// Whether `member` lags so far that it needs a catch-up append.
+    pub fn lags(&self, core: &Core, member: Member) -> bool {
+        let next = self.progress[member.rank()].next;
+        let lag = (self.batched_through + 1).saturating_sub(next);
+        if lag > core.tuning.lag_most_entries {
+            return true;
+        }
+
+        let most_bytes = core.tuning.batch_most_bytes / 2;
+        lag > 0 && core.log.encoded_bytes(next, self.batched_through) > most_bytes
+    }
+
+    /// Sends `member` the commit index and the entries up to `last` that it lacks.
+    pub fn send_notice(&mut self, context: &mut Context<'_>, member: Member, last: Index) {
+        let progress = &self.progress[member.rank()];
+        let first = progress.next;
+        let route = Route::direct(member);
+        let cause = Cause::Commit;
+        let wants_answer =
+            progress.awaiting.is_none() && progress.stream.is_filling(&context.core.tuning);
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer, question: 0 },
+        );
+    }
+
+    /// With `eager_commit`, sends each member a message for the commit index alone, as etcd does.
+    pub fn maybe_send_commit(&mut self, context: &mut Context<'_>) {
+        if !std::mem::take(&mut self.commit_unannounced) {
+            return;
+        }
+
+        for member in self.healthy(context.core).iter() {
+            if self.progress[member.rank()].told_commit < context.core.commit {
+                self.send_append_to(context, member, Cause::Commit, true);
+            }
+        }
+    }
+
+    /// Notes it if a slow follower was left out of a quorum. Once is enough.
+    fn mark_slow(&self, context: &mut Context<'_>, prompt: MemberSet, quorum: &[Member]) {
+        if !context.core.marks.contains(Mark::SlowLeftOut) {
+            let slow = self.healthy(context.core).without(prompt);
+            let left_out = slow.iter().any(|member| !quorum.contains(&member));
+            context.mark_if(left_out, Mark::SlowLeftOut);
+        }
+    }
+}

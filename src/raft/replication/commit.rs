@@ -1,0 +1,372 @@
+//! The second half of a put, in order: accept replies, find the quorum, and commit (§5.3, §5.4.2).
+//! Reads wait for the same replies (rules R9, R10).
+
+use super::leader::{AskingEveryone, Leader};
+use super::progress::SentRound;
+use crate::event::{Disposition, Event, Output, Ticket};
+use crate::message::{AppendReply, Cause, Refusal, Repeated};
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::tuning::Reads;
+use crate::types::{Index, Member, MemberSet, Micros, Round};
+
+/// A follower that still refuses acknowledged entries after this many timeouts has lost them. A
+/// single refusal may just be a reordered message.
+const FORGETFUL_AFTER: u8 = 3;
+
+impl Leader {
+    /// Handles a reply of the current term. Its round must be known, its members must have received
+    /// that round, and its entries must be in this log (rule R13).
+    pub fn on_append_reply(
+        &mut self,
+        context: &mut Context<'_>,
+        from: Member,
+        reply: &AppendReply,
+    ) -> Disposition {
+        // A distant follower may be thousands of rounds behind, and no resend replaces its answers.
+        let is_stream = context.core.policies.has_streams() && reply.members.len() <= 1;
+        let round = match self.rounds.get(reply.round) {
+            Some(round) => Some(*round),
+            None if is_stream => self.rounds.forgotten(reply.round, from),
+            None => None,
+        };
+        let Some(round) = round else { return Disposition::Stale };
+
+        let repeated =
+            reply.repeated.map(|repeated| (repeated, self.rounds.get(repeated.round).copied()));
+        let was_asked = round.members.contains(from) && reply.members.is_subset_of(round.members);
+        if !was_asked || reply.through > context.core.log.last_index() {
+            return Disposition::Implausible;
+        }
+        if let Some((repeated, round)) = repeated
+            && !self.is_plausible_repeat(context.core, repeated, round)
+        {
+            return Disposition::Implausible;
+        }
+
+        if round.number > self.progress[from.rank()].heard_round {
+            for member in reply.members.iter().chain([from]) {
+                let trip = &mut context.core.round_trips[member.rank()];
+                trip.sample(round.at, context.now, round.hops + 1);
+            }
+        }
+
+        // Such a reply comes from a member that has the entries, but does not count (rule R39).
+        if reply.members.is_empty() && reply.refusal.is_none() {
+            return self.on_uncounted(context, from, &round, reply.through);
+        }
+
+        self.progress[from.rank()].stream.on_heard(context.now);
+        let was_suspect = self.progress[from.rank()].suspect;
+        let mut moved = self.accept(context, &round, reply.members, reply.through);
+        if let Some((repeated, Some(original))) = repeated {
+            // Each member is credited only with the round that it has accepted (rule R32).
+            let Repeated { members, through, .. } = repeated;
+            moved |= self.accept(context, &original, members, through);
+            self.settle_repeated(&round, reply.through);
+        }
+        let refused =
+            reply.refusal.is_some_and(|refusal| self.on_refusal(context, from, &round, refusal));
+
+        self.advance_quorum(context);
+        if was_suspect && !self.progress[from.rank()].suspect {
+            self.ask_other_suspects(context);
+        }
+        self.maybe_widen(context);
+        self.maybe_catch_up(context);
+        self.update_non_voter(context);
+        self.maybe_flush(context);
+
+        match (reply.refusal.is_some(), moved || refused) {
+            (true, true) => Disposition::Rejected,
+            (false, true) => Disposition::Accepted,
+            (_, false) => Disposition::Duplicate,
+        }
+    }
+
+    /// Whether this leader can have sent what `repeated` acknowledges. `round` is the round that it
+    /// names, if the leader still remembers that.
+    fn is_plausible_repeat(
+        &self,
+        core: &Core,
+        repeated: Repeated,
+        round: Option<SentRound>,
+    ) -> bool {
+        repeated.through <= core.log.last_index()
+            && repeated.round <= self.rounds.newest
+            && round.is_none_or(|round| repeated.members.is_subset_of(round.members))
+    }
+
+    /// Notes that `members` accepted `round` and hold the log up to `through`. Returns whether that
+    /// is new.
+    pub fn accept(
+        &mut self,
+        context: &mut Context<'_>,
+        round: &SentRound,
+        members: MemberSet,
+        through: Index,
+    ) -> bool {
+        let mut moved = false;
+        let mut expected = 0;
+        for member in members.iter() {
+            let progress = &mut self.progress[member.rank()];
+            // A round from before the member lost its disk never counts (rule R39).
+            if round.number < progress.counts_from {
+                continue;
+            }
+
+            let was_suspect = progress.suspect;
+            if round.number > progress.answered_round {
+                moved = true;
+                // The silence of a suspect is not counted as loss, so neither is its answer.
+                if !was_suspect {
+                    progress.loss.arrived(2);
+                    expected += 1;
+                }
+            }
+
+            let sent = progress.next;
+            let was_asked = progress.awaiting.is_some();
+            moved |= progress.accept(round, through, context.now);
+            progress.stream.on_accepted(round.number, through);
+            if context.core.policies.has_streams() {
+                // What is not acknowledged yet is still on its way, or waits for a sync.
+                progress.next = progress.next.max(sent);
+                let is_last = was_asked && progress.awaiting.is_none();
+                progress.stream.on_acknowledged(progress.matched, is_last);
+            }
+
+            if was_suspect && !progress.suspect {
+                context.emit(Event::Trusted { member });
+            }
+        }
+
+        if expected > 0 {
+            // One message to each member, and the answer.
+            self.loss.arrived(expected + 1);
+        }
+        moved
+    }
+
+    /// More entries are synced, so the leader's own copy of them counts now (rule R35).
+    pub fn on_own_copy(&mut self, context: &mut Context<'_>) {
+        self.is_own_copy_late = false;
+        self.advance_quorum(context);
+        self.maybe_flush(context);
+    }
+
+    /// Updates commit index, lease and reads after an answer. Reads are released last (rule R2).
+    fn advance_quorum(&mut self, context: &mut Context<'_>) {
+        let core = &context.core;
+        let round = core.reached_by_quorum(|m| self.progress[m.rank()].answered_round);
+        let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].answered_at.0);
+        let matched = self.held_by_quorum(core);
+        let lease = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
+
+        if self.lease.renew(round, Micros(began_at), context.now) {
+            self.waits_since = None;
+            self.touch_wanted = false;
+            self.everyone = AskingEveryone::default();
+        }
+        self.lease.extend(Micros(lease));
+
+        self.maybe_commit(context, matched);
+        self.release_reads(context);
+        self.note_waiting(context.core, context.now);
+    }
+
+    /// The last index that a quorum holds. Until the leader's own copy is synced, one more follower
+    /// is needed (rule R35).
+    fn held_by_quorum(&self, core: &Core) -> Index {
+        let needed = core.others_needed();
+        let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
+        let matched = held_by(needed);
+        let own = core.own_copy_through();
+
+        if core.is_alone() {
+            own
+        } else if own >= matched {
+            matched
+        } else {
+            own.max(held_by(needed + 1))
+        }
+    }
+
+    /// Commits what a quorum holds, if it ends in an entry of the leader's own term. Older entries
+    /// are never committed by counting alone (§5.4.2, figure 8).
+    fn maybe_commit(&mut self, context: &mut Context<'_>, matched: Index) {
+        let term = context.core.term;
+        let own_term = context.core.log.term_at(matched) == Some(term);
+        context.mark_if(!own_term && matched > context.core.commit, Mark::OldTermNotCounted);
+        if !own_term || !context.commit_through(matched) {
+            return;
+        }
+
+        while self.batches.front().is_some_and(|last| *last <= matched) {
+            self.batches.pop_front();
+        }
+        self.commit_unannounced = context.core.tuning.eager_commit;
+    }
+
+    /// Schedules the entries that a full pipeline held back.
+    fn maybe_flush(&mut self, context: &Context<'_>) {
+        if self.flush_at.is_none() && self.batched_through < context.core.log.last_index() {
+            self.flush_at = Some(context.now);
+        }
+    }
+
+    /// A resent chain was acknowledged before it reached all hops. The hops that hold the entries
+    /// owe no reply (rule R32).
+    fn settle_repeated(&mut self, round: &SentRound, through: Index) {
+        for member in round.members.iter() {
+            self.progress[member.rank()].settle_held(round.number, through);
+        }
+    }
+
+    /// The log check failed at `from`. Continues where the hint shows a match, or probes further
+    /// back. Returns whether the refusal is new.
+    fn on_refusal(
+        &mut self,
+        context: &mut Context<'_>,
+        from: Member,
+        round: &SentRound,
+        refusal: Refusal,
+    ) -> bool {
+        let progress = &mut self.progress[from.rank()];
+        if round.number < progress.settled_round || refusal.refused <= progress.matched {
+            context.mark(Mark::OldRefusalIgnored);
+            let is_repeated = progress.awaiting.is_some_and(|one| one.attempts >= FORGETFUL_AFTER);
+            if is_repeated && round.number > progress.answered_round {
+                // The follower acknowledged these entries before, so it has lost its disk (rule
+                // R39).
+                self.on_forgotten(context, from);
+            }
+            return false;
+        }
+
+        let was_suspect = progress.suspect;
+        let hint = refusal.hint;
+        let guess = hint.first.saturating_sub(1);
+        let agreement = context.core.log.agreement(hint);
+        progress.refuse(round.number, agreement, guess, context.now);
+        progress.settled_round = self.rounds.newest + 1;
+        progress.stream.restart();
+        if was_suspect && !progress.suspect {
+            context.emit(Event::Trusted { member: from });
+        }
+
+        // Only a snapshot can replace the entries that this leader has dropped (rule R45).
+        let dropped = context.core.snapshot_through();
+        progress.needs_snapshot = refusal.refused <= dropped || hint.last < dropped;
+        if progress.needs_snapshot {
+            progress.probing = true;
+        } else if progress.probing {
+            // It is not known yet where the logs agree, so no entries are sent.
+            context.mark(Mark::HintShowedNone);
+            self.probe(context, from, Cause::Probe);
+        } else {
+            context.mark(Mark::HintShowedAgreement);
+            self.send_append_to(context, from, Cause::CatchUp, true);
+        }
+        true
+    }
+
+    /// Answers a read under the lease, or keeps it for a round that begins after the read came
+    /// (rule R9).
+    pub fn read(&mut self, context: &mut Context<'_>, ticket: Ticket) {
+        let core = &context.core;
+        if core.commit >= self.opened && self.has_lease(core, context.now) {
+            return context.out.push(Output::ReadReady(ticket));
+        }
+
+        self.reads.push_back((ticket, self.rounds.newest + 1));
+        self.confirm_wanted = true;
+        self.waits_since.get_or_insert(context.now);
+    }
+
+    /// Whether waiting reads or clients need a confirmation round now. They first wait for the
+    /// term's first commit, which usually brings a lease. With too few healthy followers, the
+    /// suspects are being asked anyway.
+    pub fn is_confirm_due(&self, core: &Core) -> bool {
+        self.confirm_wanted
+            && core.commit >= self.opened
+            && (self.everyone.wanted || self.healthy(core).len() >= core.others_needed())
+    }
+
+    /// Starts a round for the reads that wait for one, unless a round after `newest` was just sent.
+    pub fn maybe_confirm(&mut self, context: &mut Context<'_>, newest: Round) {
+        if !self.is_confirm_due(context.core) {
+            return;
+        }
+        self.confirm_wanted = false;
+        if self.lease.has_asked_since(newest) {
+            context.mark(Mark::RoundSharedWithBatch);
+            return;
+        }
+
+        let round = self.rounds.newest + 1;
+        let prompt = self.prompt(context.core);
+        let asked = self.choose_quorum(context.core, prompt, self.batched_through);
+
+        // A leader that is out of touch asks all followers, including suspects. For a read alone,
+        // followers that already owe a reply are skipped, because a later round also serves.
+        if self.touch_wanted || asked.len() < context.core.others_needed() {
+            context.mark(Mark::RoundWithoutQuorum);
+            if self.touch_wanted && self.everyone.times < context.core.everyone_questions() {
+                self.everyone.times += 1;
+                self.everyone.asked_at = context.now;
+            }
+            self.everyone.wanted = false;
+
+            for member in context.core.others().iter() {
+                if self.touch_wanted || self.progress[member.rank()].awaiting.is_none() {
+                    self.probe(context, member, Cause::Confirm);
+                }
+            }
+            return;
+        }
+
+        for member in &asked {
+            self.confirm_with(context, *member);
+        }
+        self.expect_answers(context, prompt, round, asked.into_iter().collect());
+    }
+
+    /// Releases the reads for which a lease or a round proves leadership now (rule R10).
+    pub fn release_reads(&mut self, context: &mut Context<'_>) {
+        // A leader serves no read before an entry of its own term has committed (§8).
+        if context.core.commit < self.opened {
+            return;
+        }
+
+        let has_lease = self.has_lease(context.core, context.now);
+        while let Some((ticket, round)) = self.reads.front().copied() {
+            if !has_lease && !self.lease.covers(round) {
+                return;
+            }
+            self.reads.pop_front();
+            context.out.push(Output::ReadReady(ticket));
+        }
+        self.confirm_wanted = false;
+    }
+
+    /// Reads for which leadership was never proved.
+    pub fn waiting_reads(&self) -> impl Iterator<Item = Ticket> + '_ {
+        self.reads.iter().map(|(ticket, _)| *ticket)
+    }
+
+    /// Until when reads need no round, with the margin taken off (rules R7 to R9).
+    pub fn lease_until(&self, core: &Core) -> Option<Micros> {
+        self.lease.until().filter(|_| core.tuning.reads == Reads::Lease)
+    }
+
+    pub fn has_lease(&self, core: &Core, now: Micros) -> bool {
+        core.is_alone() || self.lease_until(core).is_some_and(|until| now < until)
+    }
+
+    /// Shortens the lease to the promises of the current voters.
+    pub fn limit_lease(&mut self, core: &Core) {
+        let left = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
+        self.lease.limit(Micros(left));
+    }
+}

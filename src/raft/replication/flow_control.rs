@@ -1,0 +1,103 @@
+//! What a leader knows about its stream to one follower (rule R52).
+//!
+//! The members of the store talk over TCP, which delivers in order and repairs losses. So an entry
+//! is sent once, and a window limits how much may be unacknowledged.
+
+use std::collections::VecDeque;
+
+use crate::tuning::Tuning;
+use crate::types::{Index, Micros, Round};
+
+/// The window, in full appends. With the server's settings it is 7.7 MB, which carries 77 MB/s if a
+/// round trip and the follower's sync take 100 ms.
+const WINDOW_APPENDS: u64 = 128;
+
+/// How far the candidates for a leadership transfer are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Successor {
+    /// None is connected.
+    Unreachable,
+    /// One is connected, but has not acknowledged the whole log.
+    CatchingUp,
+    /// One has acknowledged the whole log.
+    Ready,
+}
+
+/// The entries that one follower was sent and has not acknowledged.
+#[derive(Clone, Debug, Default)]
+pub struct Stream {
+    /// The last index and the size of each unacknowledged append, oldest first.
+    appends: VecDeque<(Index, u64)>,
+    bytes: u64,
+    /// The last index of the newest append that wants an answer.
+    pub asked_through: Index,
+    /// Whether the follower answers, but its disk does not keep up (rule R47).
+    pub is_stalled: bool,
+    /// Whether the connection has closed since the follower was last heard.
+    pub is_closed: bool,
+    /// When the follower last showed that it is alive.
+    pub heard_at: Micros,
+    /// The commit index that the follower has confirmed.
+    pub known_commit: Index,
+    /// An unanswered round, and the commit index that it carried.
+    pub told: Option<(Round, Index)>,
+    /// The follower may commit up to here as soon as it has synced that far (rule R93).
+    pub announced: Index,
+}
+
+impl Stream {
+    /// The follower has accepted `round`, and has thereby checked its log up to `through`.
+    pub fn on_accepted(&mut self, round: Round, through: Index) {
+        if let Some((_, commit)) = self.told.take_if(|(told, _)| *told <= round) {
+            self.known_commit = self.known_commit.max(commit.min(through));
+        }
+    }
+
+    /// Whether more entries may be sent. One append may exceed the rest of the window.
+    pub fn has_room(&self, tuning: &Tuning) -> bool {
+        self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes
+    }
+
+    /// Whether to ask for an acknowledgement now, so that it arrives before the window is full.
+    pub const fn is_filling(&self, tuning: &Tuning) -> bool {
+        self.bytes >= WINDOW_APPENDS / 8 * tuning.batch_most_bytes
+    }
+
+    /// Notes an append that ends at `last` and has `bytes` of entries.
+    pub fn on_sent(&mut self, last: Index, bytes: u64, wants_answer: bool) {
+        if bytes > 0 {
+            self.appends.push_back((last, bytes));
+            self.bytes += bytes;
+        }
+        if wants_answer {
+            self.asked_through = last;
+        }
+    }
+
+    /// Notes that the follower holds the log up to `matched`. `is_last`: it owes no other answer.
+    pub fn on_acknowledged(&mut self, matched: Index, is_last: bool) {
+        while let Some(&(last, bytes)) = self.appends.front()
+            && last <= matched
+        {
+            self.appends.pop_front();
+            self.bytes -= bytes;
+            self.is_stalled = false;
+        }
+        // An answer that stops short of what was asked is only a sign of life (rule R47).
+        if is_last {
+            self.is_stalled = matched < self.asked_through;
+        }
+    }
+
+    /// The follower has refused an append, so it also refuses all that are behind that one.
+    pub fn restart(&mut self) {
+        let Stream { heard_at, is_closed, announced, .. } = *self;
+        *self = Stream { heard_at, is_closed, announced, ..Stream::default() };
+    }
+
+    /// Notes a sign of life.
+    pub const fn on_heard(&mut self, now: Micros) {
+        self.heard_at = now;
+        self.is_closed = false;
+    }
+}

@@ -1,0 +1,358 @@
+//! How a leader keeps in touch: heartbeats, watchers (rule R30), replies to inquiries (rule R28),
+//! and check-quorum.
+
+use super::leader::{AppendPlan, AskingEveryone, Leader, MAX_DOUBLINGS};
+use crate::message::{Cause, Hint, PreVote, Route};
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NOT_WATCHING};
+use crate::types::{Index, Member, MemberSet, Micros};
+
+/// A suspect that is needed for a quorum is asked again after the resend timeout, doubled this many
+/// times.
+const NEEDED_DOUBLINGS: u8 = 5;
+
+/// For how many probe intervals after its last put a quiet leader keeps probing a silent follower.
+const QUIET_PROBES: u64 = 5;
+
+/// The watchers rotate after this many heartbeats. Each rotation costs a message.
+const HEARTBEATS_A_WATCH: u32 = 40;
+
+impl Leader {
+    /// When `member` must hear from this leader again.
+    pub fn heartbeat_at(&self, core: &Core, member: Member) -> Micros {
+        if core.tuning.heartbeat_always {
+            return self.tick_at;
+        }
+
+        // A healthy follower that watches this leader must hear from it within its timeout.
+        let progress = &self.progress[member.rank()];
+        let told = progress.told_timeout;
+        if told < NOT_WATCHING && progress.is_healthy() {
+            let told = if told == Micros(0) { core.tuning.election_timeout_min() } else { told };
+            let usual_at = progress.addressed_at + core.tuning.heartbeat_within(told);
+            return self.renewal_between(core, progress.addressed_at, usual_at).unwrap_or(usual_at);
+        }
+
+        let is_needed =
+            if progress.is_healthy() { self.watches(core, member) } else { self.is_starved(core) };
+        if is_needed && progress.awaiting.is_some() {
+            // The follower is asked already, and `overdue_at` says when to ask again.
+            return Micros::NEVER;
+        }
+        if is_needed {
+            // A heartbeat interval can be too long here: the follower does not know yet that it is
+            // a watcher, or a request needs its reply.
+            let soon = core.resend_timeout(member, 1).0 << NEEDED_DOUBLINGS;
+            let soon = soon.min(core.tuning.heartbeat_interval_us);
+            return progress.addressed_at + Micros(soon);
+        }
+
+        // A follower that is not a watcher needs no heartbeat, but a silent one is probed. A quiet
+        // leader probes only for a while after its last put, because the follower may owe clients a
+        // redirect (rule R1).
+        if progress.is_healthy() {
+            return Micros::NEVER;
+        }
+        let again_at = progress.addressed_at + self.probe_interval(core, member);
+        let while_after = Micros(core.tuning.probe_interval().0 * QUIET_PROBES);
+        let is_probed =
+            !core.tuning.quiet || self.has_work(core) || again_at < self.worked_at + while_after;
+        if is_probed { again_at } else { Micros::NEVER }
+    }
+
+    /// Sends a heartbeat to every follower that was not addressed for an interval. While the lease
+    /// needs it, a quorum is asked to answer (rule R15).
+    pub fn maybe_heartbeat(&mut self, context: &mut Context<'_>) {
+        let now = context.now;
+        let mut due = MemberSet::EMPTY;
+        for member in context.core.others().iter() {
+            if now >= self.heartbeat_at(context.core, member) {
+                due.insert(member);
+            }
+        }
+        if due.is_empty() {
+            return;
+        }
+
+        self.tick_at = now + context.core.tuning.heartbeat_interval();
+        let watchers = self.maybe_beat_watchers(context, due);
+        let due = due.without(watchers);
+
+        let round = self.rounds.newest + 1;
+        let answering = self.choose_answering(context.core, now, due);
+        for member in due.iter() {
+            let progress = &self.progress[member.rank()];
+            if progress.suspect || progress.probing {
+                context.mark(Mark::SuspectProbed);
+                self.probe(context, member, Cause::Probe);
+            } else if progress.next <= self.batched_through {
+                self.send_append_to(context, member, Cause::CatchUp, true);
+            } else {
+                self.send_append_to(context, member, Cause::Heartbeat, answering.contains(member));
+            }
+        }
+
+        let prompt = self.prompt(context.core);
+        self.expect_answers(context, prompt, round, answering);
+    }
+
+    /// Chooses which heartbeats ask for a reply. Enough followers to renew the lease are asked in
+    /// rotation, prompt ones first. New and slow followers are asked too, to measure them.
+    fn choose_answering(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
+        let half = Micros(core.tuning.heartbeat_interval_us / 2);
+        let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
+        let prompt = self.prompt(core);
+
+        let mut in_turn: Vec<Member> = Vec::new();
+        if everyone || !self.lease.is_fresh(now, half) {
+            for member in due.iter() {
+                // Where only watchers hear from this leader, only they renew the lease.
+                if self.progress[member.rank()].is_healthy()
+                    && (!core.tuning.is_sparse() || self.watchers.contains(&member))
+                {
+                    in_turn.push(member);
+                }
+            }
+        }
+        in_turn.sort_by_key(|member| {
+            (!prompt.contains(*member), self.progress[member.rank()].answered_round, *member)
+        });
+        if !everyone {
+            in_turn.truncate(core.others_needed());
+        }
+
+        let mut answering: MemberSet = in_turn.into_iter().collect();
+        for member in due.iter() {
+            let progress = &self.progress[member.rank()];
+            let is_slow = progress.is_healthy() && !prompt.contains(member);
+            if !progress.answered || is_slow {
+                answering.insert(member);
+            }
+        }
+        answering
+    }
+
+    /// The election timeout that an append sets for `member`. It is long for a follower that is not
+    /// a watcher. Zero: none is set (rules R29, R30).
+    pub fn stated_timeout(&self, core: &Core, member: Member, cause: Cause) -> Micros {
+        if core.tuning.inquiries == 0 {
+            Micros(0)
+        } else if self.dismissed == Some(member) {
+            // A removed member must ask again if it misses the notice.
+            core.tuning.election_timeout_min()
+        } else if core.tuning.quiet || (!self.watches(core, member) && self.is_watched()) {
+            NOT_WATCHING
+        } else if cause == Cause::Replicate {
+            core.tuning.election_timeout_under_load()
+        } else {
+            core.tuning.election_timeout_min()
+        }
+    }
+
+    /// If a watcher is `due`, sends one heartbeat along all watchers: f + 1 messages. Returns its
+    /// receivers. Sends nothing if the network is lossy or a watcher lacks entries.
+    pub fn maybe_beat_watchers(&mut self, context: &mut Context<'_>, due: MemberSet) -> MemberSet {
+        let core = &mut *context.core;
+        if core.tuning.heartbeat_to != HeartbeatTo::Watchers || !self.watch_set().meets(due) {
+            return MemberSet::EMPTY;
+        }
+
+        self.maybe_relieve_a_watcher(core);
+        let are_ready = self.watchers.iter().all(|member| {
+            let progress = &self.progress[member.rank()];
+            progress.is_healthy() && progress.next > self.batched_through
+        });
+        let Some(route) = Route::through(self.watchers.make_contiguous()) else {
+            return MemberSet::EMPTY;
+        };
+        if !are_ready || self.is_lossy(core) {
+            return MemberSet::EMPTY;
+        }
+
+        let watchers = self.watch_set();
+        let round = self.rounds.newest + 1;
+        let first = self.batched_through + 1;
+        let last = self.batched_through;
+        let cause = Cause::Heartbeat;
+        context.mark(Mark::WatchersBeat);
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
+
+        let prompt = self.prompt(context.core);
+        self.expect_answers(context, prompt, round, watchers);
+        watchers
+    }
+
+    /// Whether `member` gets heartbeats from this leader when it is idle.
+    pub fn watches(&self, core: &Core, member: Member) -> bool {
+        let everyone = core.tuning.heartbeat_to == HeartbeatTo::Everyone;
+        !core.tuning.quiet && (everyone || self.watchers.contains(&member))
+    }
+
+    /// Replaces unhealthy watchers. Otherwise no follower might notice a crash of this leader.
+    pub fn maybe_replace_watchers(&mut self, core: &mut Core) {
+        if core.tuning.heartbeat_to != HeartbeatTo::Watchers {
+            return;
+        }
+        if self.watchers.iter().all(|member| self.progress[member.rank()].is_healthy()) {
+            return;
+        }
+
+        let mut spare = self.spare_watchers(core).into_iter();
+        for place in 0..self.watchers.len() {
+            let is_healthy = self.progress[self.watchers[place].rank()].is_healthy();
+            if !is_healthy && let Some(other) = spare.next() {
+                core.marks.add(Mark::WatcherReplaced);
+                self.watchers[place] = other;
+            }
+        }
+    }
+
+    /// Whether all watchers have confirmed their role and are replying. Only then may other
+    /// followers stop watching, or a crash could go unnoticed.
+    pub fn is_watched(&self) -> bool {
+        self.watchers.iter().all(|watcher| {
+            let progress = &self.progress[watcher.rank()];
+            let is_late = progress.awaiting.is_some_and(|awaiting| awaiting.attempts > 0);
+            progress.is_healthy() && progress.knows_to_watch() && !is_late
+        })
+    }
+
+    /// The healthy followers that are not watchers, in rotation order.
+    fn spare_watchers(&self, core: &Core) -> Vec<Member> {
+        let prompt = self.prompt(core);
+        let mut spare: Vec<Member> = self.healthy(core).without(self.watch_set()).iter().collect();
+        spare.sort_by_key(|member| self.turn(prompt, *member));
+        spare
+    }
+
+    /// The watchers as a set.
+    pub fn watch_set(&self) -> MemberSet {
+        self.watchers.iter().copied().collect()
+    }
+
+    /// Replaces the longest-serving watcher from time to time, so that every follower is checked
+    /// eventually.
+    fn maybe_relieve_a_watcher(&mut self, core: &mut Core) {
+        self.watched += 1;
+        if self.watched >= HEARTBEATS_A_WATCH
+            && let Some(other) = self.spare_watchers(core).into_iter().next()
+        {
+            core.marks.add(Mark::WatcherRelieved);
+            self.watched = 0;
+            self.watchers.pop_front();
+            self.watchers.push_back(other);
+        }
+    }
+
+    /// Replies to an inquiry. The reply is an append, because a member in an earlier term
+    /// understands that too. If `request` shows where the logs match (§5.3), a suspect gets its
+    /// missing entries at once.
+    pub fn answer_inquiry(&mut self, context: &mut Context<'_>, member: Member, request: PreVote) {
+        let PreVote { last, question, .. } = request;
+        let progress = &mut self.progress[member.rank()];
+        let is_healthy = progress.is_healthy();
+
+        // The entries of one term begin at the same index in each log. So if this log has an entry
+        // of that term at `last.index` or before, the member holds it too.
+        let row = Hint { term: last.term, first: 1, last: last.index };
+        // On a stream, the rest may still be on its way.
+        let may_repeat = !is_healthy && !context.core.policies.has_streams();
+        let is_news = |index: &Index| may_repeat && progress.matched <= *index;
+        let agreement = context.core.log.agreement(row).filter(is_news);
+        if let Some(index) = agreement {
+            context.core.marks.add(Mark::BacklogSentWithLife);
+            progress.next = index + 1;
+        }
+
+        let first = progress.next;
+        let carries = is_healthy || agreement.is_some();
+        let last = if carries { self.batched_through } else { first - 1 };
+        let route = Route::direct(member);
+        let cause = Cause::Inquiry;
+        let wants_answer = !is_healthy;
+        self.send_append(context, AppendPlan { route, first, last, cause, wants_answer, question });
+    }
+
+    /// Whether a quorum replied within two resend timeouts, or owes no reply (rule R6). Every put
+    /// calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
+    pub fn is_in_touch(&self, core: &Core, now: Micros) -> bool {
+        let fixed = core.tuning.resend_timeout_us;
+        if self.lease.is_in_touch(now, Micros(fixed * 2)) || core.is_alone() {
+            return true;
+        }
+
+        let timeouts = self.prompt(core).iter().map(|member| core.resend_timeout(member, 1).0);
+        let longest = timeouts.max().unwrap_or(fixed);
+        self.lease.is_in_touch(now, Micros(longest * 2))
+    }
+
+    /// A client is waiting here. If the quorum is out of touch and the next heartbeat is far away,
+    /// asks a quorum at once (rule R6).
+    pub fn on_leader_wanted(&mut self, core: &mut Core, now: Micros) {
+        let soon = core.tuning.resend_timeout_us << MAX_DOUBLINGS;
+        let is_far = core.tuning.heartbeat_interval_us > soon;
+        if is_far && !self.touch_wanted && !self.is_in_touch(core, now) {
+            core.marks.add(Mark::QuorumAskedForClient);
+            self.touch_wanted = true;
+            self.confirm_wanted = true;
+        }
+    }
+
+    /// When this leader must step down for lack of a quorum (check-quorum, dissertation §6.2). It
+    /// waits an election timeout plus the time of an inquiry (rule R28). With sparse heartbeats,
+    /// the time counts only while a reply is expected (rule R30).
+    pub fn quorum_lost_at(&self, core: &Core) -> Micros {
+        if !core.tuning.check_quorum || core.is_alone() {
+            return Micros::NEVER;
+        }
+
+        let since = if core.tuning.is_sparse() {
+            self.waits_since
+        } else {
+            Some(self.quorum_heard_at(core))
+        };
+        let Some(since) = since else { return Micros::NEVER };
+        since + core.tuning.election_timeout_min() + core.asking_everyone_takes()
+    }
+
+    /// When to ask all followers again, so that lost replies alone do not depose this leader at
+    /// `lost_at` (rule R28).
+    ///
+    /// With sparse heartbeats it starts half an election timeout before `lost_at`, or earlier if
+    /// its questions take longer. Otherwise it starts when the heartbeats have failed to reach a
+    /// quorum.
+    pub fn asks_again_at(&self, core: &Core, lost_at: Micros) -> Micros {
+        let AskingEveryone { wanted, times, asked_at } = self.everyone;
+        let is_enough = wanted || times >= core.everyone_questions();
+        if !core.tuning.check_quorum || core.tuning.inquiries == 0 || is_enough || core.is_alone() {
+            return Micros::NEVER;
+        }
+
+        if times > 0 {
+            return asked_at + core.everyone_gap();
+        }
+
+        let timeout = core.tuning.election_timeout_min();
+        if core.tuning.is_sparse() {
+            let Some(since) = self.waits_since else { return Micros::NEVER };
+            (since + timeout).min(lost_at - Micros(timeout.0 / 2))
+        } else {
+            // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.
+            self.quorum_heard_at(core) + timeout - core.tuning.resend_timeout()
+        }
+    }
+
+    /// Starts to ask a quorum until it answers, if it is time for that. `lost_at` is when this
+    /// leader would step down.
+    pub fn maybe_ask_again(&mut self, core: &Core, now: Micros, lost_at: Micros) {
+        if now >= self.asks_again_at(core, lost_at) {
+            self.touch_wanted = true;
+            self.confirm_wanted = true;
+            self.everyone.wanted = true;
+        }
+    }
+}

@@ -1,0 +1,275 @@
+//! A leader's state and its timer.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::lease::Lease;
+use super::linger::Lingering;
+use super::progress::{Progress, Rounds};
+use crate::event::{Event, Ticket};
+use crate::message::{Cause, Route};
+use crate::state::estimate::Loss;
+use crate::state::unhashed::Incidental;
+use crate::state::{Context, Core};
+use crate::tuning::FanOut;
+use crate::types::{Entry, Index, MAX_RANKS, Member, MemberSet, Micros, Round};
+
+/// How often the resend timeout for a needed follower may double. The heartbeat interval also caps
+/// it, but can be far too long for one lost message.
+pub(super) const MAX_DOUBLINGS: u8 = 6;
+
+/// A leader without a quorum asks all followers before it steps down, so that lost replies alone do
+/// not depose it (rule R28). A quorum's reply resets this state.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct AskingEveryone {
+    /// Whether everyone is to be asked once more.
+    pub wanted: bool,
+    /// How often everyone has been asked.
+    pub times: u64,
+    /// When everyone was asked last; zero: never.
+    pub asked_at: Micros,
+}
+
+/// State of a leader for one term.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Leader {
+    /// One for each member, by rank. The leader's own is never used.
+    pub progress: Vec<Progress>,
+    /// When each round began. An answer confirms leadership only from then on (rule R9).
+    pub rounds: Rounds,
+    /// The quorum's latest answer, and when it owes one.
+    pub lease: Lease,
+    /// Index of the empty entry that opens the term (§8). Nothing is read before it is committed.
+    pub opened: Index,
+    /// Entries up to here have gone out in a batch.
+    pub batched_through: Index,
+    /// Last index of each batch that is not committed.
+    pub batches: VecDeque<Index>,
+    /// When the next batch goes out, even if it is not full. `None`: nothing waits, or it is
+    /// blocked until an answer comes.
+    pub flush_at: Option<Micros>,
+    /// The entries that wait for that batch.
+    pub lingering: Lingering,
+    /// Reads, each with the first round that proves leadership for it.
+    pub reads: VecDeque<(Ticket, Round)>,
+    /// Whether a read waits for a round that has not begun.
+    pub confirm_wanted: bool,
+    /// Message loss between this leader and its live followers (rule R16). The model checker can
+    /// ignore it: there `silence_is_loss_above_per_mille` is 1,000 and few messages are lost.
+    pub loss: Incidental<Loss>,
+    /// When a follower was last suspected; zero: never. It matters only on a lossy network (rule
+    /// R16).
+    pub suspected_at: Incidental<Micros>,
+    /// Time of the next tick of `heartbeat_always`.
+    pub tick_at: Micros,
+    /// Whether a client waits because this leader is out of touch with its quorum (rule R6). Then
+    /// it asks until a quorum has answered.
+    pub touch_wanted: bool,
+    /// How everyone is asked before this leader steps down (rule R28).
+    pub everyone: AskingEveryone,
+    /// When the last entry was proposed.
+    pub worked_at: Micros,
+    /// Since when something waits for a quorum's answer, or since its latest answer if that is
+    /// later; `None`: nothing waits (rule R30).
+    pub waits_since: Option<Micros>,
+    /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
+    pub watchers: VecDeque<Member>,
+    /// Heartbeats sent since the watchers last rotated.
+    pub watched: u32,
+    /// A removed member that may not know of its removal yet (rule R41).
+    pub dismissed: Option<Member>,
+    /// Whether no message has carried the newest commit index yet (only with `eager_commit`).
+    pub commit_unannounced: bool,
+    /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
+    pub is_own_copy_late: bool,
+    /// Whether both followers of three voters get each batch (rule R93).
+    pub sends_third_copy: Incidental<bool>,
+}
+
+/// What one append carries, and where it goes.
+pub(crate) struct AppendPlan {
+    /// The members it visits; empty: everyone.
+    pub route: Route,
+    /// First entry; `last` + 1 if it carries none.
+    pub first: Index,
+    /// Last entry wanted. The limit of bytes may cut it short.
+    pub last: Index,
+    /// Why it is sent.
+    pub cause: Cause,
+    /// Whether the last hop answers.
+    pub wants_answer: bool,
+    /// Which of the receiver's questions it answers (rule R28); 0: none.
+    pub question: u64,
+}
+
+impl Leader {
+    /// The state of a new leader. Its empty first entry is in the log, but not sent yet.
+    pub fn new(core: &Core, now: Micros) -> Leader {
+        let opened = core.log.last_index();
+        // Start a few entries back, so that followers which are nearly up to date can accept the
+        // first append. All these appends leave together, so they share the size limit of one.
+        let max_bytes = core.tuning.batch_most_bytes / core.count as u64;
+        let next = core.log.back_from(opened, core.tuning.lag_most_entries, max_bytes);
+        let told_loss = core.told_loss_ppm.filter(|ppm| *ppm > 0);
+        Leader {
+            progress: vec![Progress::new(next, now); core.count],
+            lease: Lease::new(now),
+            opened,
+            batched_through: opened,
+            batches: VecDeque::from([opened]),
+            loss: Incidental { value: told_loss.map(Loss::told).unwrap_or_default() },
+            tick_at: now + core.tuning.heartbeat_interval(),
+            worked_at: now,
+            waits_since: Some(now),
+            watchers: core.others().iter().take(core.others_needed()).collect(),
+            dismissed: core.outsider.or(core.last_removed()),
+            ..Leader::default()
+        }
+    }
+
+    /// Starts a term with an empty entry. No follower has replied yet, so each gets it directly
+    /// (rule R15). The exception is `suspect`, the previous leader that fell silent (rule R16).
+    pub fn open(context: &mut Context<'_>, suspect: Option<Member>) -> Leader {
+        append(context, Arc::default());
+        let mut leader = Leader::new(context.core, context.now);
+        if let Some(member) = suspect {
+            leader.suspect(context, member);
+            leader.suspected_at = Incidental::default();
+            if context.core.policies.has_streams() {
+                // It may only have handed over, and its clients wait until it knows its successor.
+                leader.probe(context, member, Cause::Probe);
+            }
+        }
+        let next = leader.rounds.newest + 1;
+        if context.core.tuning.fan_out == FanOut::Broadcast {
+            let first = leader.opened;
+            let last = leader.opened;
+            let route = Route::EVERYONE;
+            let cause = Cause::Heartbeat;
+            leader.send_append(
+                context,
+                AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+            );
+        } else {
+            let trusted = |member: &Member| Some(*member) != suspect;
+            for member in context.core.others().iter().filter(trusted) {
+                leader.send_append_to(context, member, Cause::Heartbeat, true);
+            }
+        }
+        leader.lease.ask(next, context.now);
+        leader
+    }
+
+    /// Does all work that is due. `lost_at` is when this leader would step down for lack of a
+    /// quorum.
+    pub fn on_wake(&mut self, context: &mut Context<'_>, lost_at: Micros) {
+        self.maybe_ask_again(context.core, context.now, lost_at);
+        self.resend_overdue(context);
+        self.maybe_replace_watchers(context.core);
+        let newest = self.rounds.newest;
+        self.maybe_send_batches(context);
+        self.maybe_confirm(context, newest);
+        self.maybe_send_commit(context);
+        self.maybe_heartbeat(context);
+        self.maybe_catch_up(context);
+        self.update_non_voter(context);
+        self.note_waiting(context.core, context.now);
+    }
+
+    /// When to wake this leader.
+    pub fn deadline(&self, core: &Core) -> Micros {
+        if self.is_confirm_due(core) || self.commit_unannounced {
+            return Micros(0);
+        }
+        let awaits = self.progress.iter().any(|progress| progress.awaiting.is_some());
+        let is_starved = awaits && self.is_starved(core);
+        let lost_at = self.quorum_lost_at(core);
+        let mut deadline = self.flush_at.unwrap_or(Micros::NEVER).min(lost_at);
+        deadline = deadline.min(self.asks_again_at(core, lost_at)).min(self.non_voter_due_at(core));
+        for member in core.others().iter() {
+            let overdue = self.overdue_at(core, member, is_starved);
+            deadline = deadline.min(self.heartbeat_at(core, member));
+            deadline = deadline.min(overdue.unwrap_or(Micros::NEVER));
+        }
+        deadline
+    }
+
+    /// Notes whether something waits for a quorum's answer, from `now` on if nothing did before.
+    pub fn note_waiting(&mut self, core: &Core, now: Micros) {
+        let waits = self.has_work(core) || self.touch_wanted || self.lease.is_owed();
+        self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
+    }
+
+    /// Whether an entry or a read waits.
+    pub fn has_work(&self, core: &Core) -> bool {
+        core.commit < core.log.last_index() || !self.reads.is_empty()
+    }
+
+    /// The followers that can be part of a quorum.
+    pub fn healthy(&self, core: &Core) -> MemberSet {
+        core.others().iter().filter(|member| self.progress[member.rank()].is_healthy()).collect()
+    }
+
+    /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
+    /// the f-th fastest. So if f followers are healthy, at least f are prompt.
+    pub fn prompt(&self, core: &Core) -> MemberSet {
+        let healthy = self.healthy(core);
+        let trip = |member: Member| core.round_trips[member.rank()].smoothed();
+        let mut trips = [Micros::NEVER; MAX_RANKS];
+        let mut known = 0;
+        let mut fastest = Micros::NEVER;
+        let mut slowest = Micros(0);
+        for trip in healthy.iter().filter_map(trip) {
+            fastest = fastest.min(trip);
+            slowest = slowest.max(trip);
+            trips[known] = trip;
+            known += 1;
+        }
+        let needed = core.others_needed();
+        // Fast path: usually all round trips are similar.
+        if known < needed.max(2) || slowest <= longest_prompt_trip(core, fastest) {
+            return healthy;
+        }
+        let (_, typical, _) = trips[..known].select_nth_unstable(needed - 1);
+        let most = longest_prompt_trip(core, *typical);
+        healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
+    }
+
+    /// The sort key of the rotation: prompt followers first and stalled ones last, then the one
+    /// addressed longest ago. On streams, all get commit notices. There the follower with the
+    /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
+    pub fn turn(&self, prompt: MemberSet, member: Member) -> impl Ord + use<> {
+        let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
+        let fitness = (stream.is_stalled, !prompt.contains(member));
+        (fitness, stream.asked_through, *addressed_at, member)
+    }
+
+    /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then
+    /// helps.
+    pub fn is_starved(&self, core: &Core) -> bool {
+        let waits = self.has_work(core) || self.touch_wanted;
+        waits && self.healthy(core).len() < core.others_needed()
+    }
+
+    /// Whether loss is so high that a missing reply more likely means a lost message than a crash.
+    pub fn is_lossy(&self, core: &Core) -> bool {
+        self.loss.parts_per_million() > core.tuning.silence_is_loss_above_per_mille * 1_000
+    }
+}
+
+/// The longest round trip of a prompt follower, beside a `typical` one. A round trip in a chain
+/// depends on the other hops, so only the direct connections of streams can be compared closely.
+fn longest_prompt_trip(core: &Core, typical: Micros) -> Micros {
+    let excess_us = if core.policies.has_streams() { typical.0 / 4 } else { typical.0 };
+    let slack_us = core.tuning.resend_timeout_us / 20;
+    Micros(typical.0 + excess_us + slack_us)
+}
+
+/// Puts a command of the current term at the end of the log.
+pub(crate) fn append(context: &mut Context<'_>, command: Arc<[u8]>) -> Index {
+    let term = context.core.term;
+    context.core.log.push(Entry { term, command });
+    let index = context.core.log.last_index();
+    context.emit(Event::Appended { first: index, last: index, term });
+    index
+}

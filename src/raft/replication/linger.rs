@@ -1,0 +1,158 @@
+//! When a batch that waits for more entries goes out.
+
+use crate::tuning::Tuning;
+use crate::types::Micros;
+
+/// When a batch goes out: whichever of the limits is reached first. By default at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct LingerRule {
+    /// How long the first entry waits at most. 0: only until the socket is drained.
+    pub linger_us: u64,
+    /// A batch with this many entries is sent at once. 0: no limit.
+    pub enough: u64,
+    /// The longest total wait of all entries. 0: no limit.
+    pub waited_us: u64,
+    /// How long the newest entry waits for the next one at most. 0: no limit.
+    pub pause_us: u64,
+    /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
+    /// ends a burst. 0: no limit.
+    pub burst_entries: u64,
+}
+
+impl Tuning {
+    /// When a batch that waits for more entries goes.
+    pub const fn linger_rule(&self) -> LingerRule {
+        LingerRule {
+            linger_us: self.linger_us,
+            enough: self.linger_enough_entries,
+            waited_us: self.linger_waited_us,
+            pause_us: self.linger_pause_us,
+            burst_entries: self.linger_burst_entries,
+        }
+    }
+
+    /// Sets the linger knobs from `rule`.
+    pub const fn set_linger_rule(&mut self, rule: LingerRule) {
+        let LingerRule { linger_us, enough, waited_us, pause_us, burst_entries } = rule;
+        self.linger_us = linger_us;
+        self.linger_enough_entries = enough;
+        self.linger_waited_us = waited_us;
+        self.linger_pause_us = pause_us;
+        self.linger_burst_entries = burst_entries;
+    }
+}
+
+/// The entries that wait for the next batch.
+#[derive(Clone, Copy, Debug, Default, Hash)]
+pub struct Lingering {
+    /// When the first of them came.
+    first_at: Micros,
+    /// How many there are.
+    count: u64,
+    /// The sum of the times at which they came, in microseconds.
+    came_at_sum: u64,
+    /// When the newest entry of the burst came. Only counted while the rule has a limit for bursts.
+    newest_at: Micros,
+    /// How many entries of the burst have come, sent ones too.
+    burst: u64,
+}
+
+impl Lingering {
+    /// Notes that an entry came. Returns when the batch goes, if no more come.
+    ///
+    /// The limit on the total wait comes from dynamic TCP acknowledgement (Dooly, Goldman, Scott
+    /// 1998): send a batch when waiting has cost as much as sending.
+    pub fn add(&mut self, rule: LingerRule, now: Micros) -> Micros {
+        if self.count == 0 {
+            self.first_at = now;
+        }
+        self.count += 1;
+        self.came_at_sum += now.0;
+        if rule.burst_entries > 0 {
+            let goes_on = now.since(self.newest_at) <= Micros(rule.linger_us);
+            self.burst = if goes_on { self.burst + 1 } else { 1 };
+            self.newest_at = now;
+        }
+        let ends_burst = rule.burst_entries > 0 && self.burst == rule.burst_entries;
+        if ends_burst || (rule.enough > 0 && self.count >= rule.enough) {
+            return now;
+        }
+        let longest = self.first_at + Micros(rule.linger_us);
+        let waited = match rule.waited_us {
+            0 => Micros::NEVER,
+            waited => Micros((waited + self.came_at_sum).div_ceil(self.count)),
+        };
+        let paused = match rule.pause_us {
+            0 => Micros::NEVER,
+            pause => now + Micros(pause),
+        };
+        longest.min(waited).min(paused).max(now)
+    }
+
+    /// How long the entries have waited in sum by `now`, in microseconds.
+    pub const fn waited_us(&self, now: Micros) -> u64 {
+        (self.count * now.0).saturating_sub(self.came_at_sum)
+    }
+
+    /// How many entries wait.
+    pub const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Nothing waits any more. The burst may go on.
+    pub fn clear(&mut self) {
+        self.first_at = Micros(0);
+        self.count = 0;
+        self.came_at_sum = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When the batch goes after each of the entries that come at these times.
+    fn due(rule: LingerRule, came: &[u64]) -> Vec<u64> {
+        let mut lingering = Lingering::default();
+        let mut last_due = Micros::NEVER;
+        let due = came.iter().map(|now| {
+            if last_due < Micros(*now) {
+                lingering.clear();
+            }
+            last_due = lingering.add(rule, Micros(*now));
+            last_due.0
+        });
+        due.collect()
+    }
+
+    #[test]
+    fn a_pause_counts_from_the_newest_entry() {
+        let rule = LingerRule { linger_us: 1_000, pause_us: 300, ..LingerRule::default() };
+        assert_eq!(due(rule, &[5_000, 5_200, 5_499, 5_750]), [5_300, 5_500, 5_799, 6_000]);
+    }
+
+    #[test]
+    fn the_last_entry_of_a_burst_goes_at_once_also_when_others_have_gone_before() {
+        let rule = LingerRule {
+            linger_us: 1_000,
+            pause_us: 100,
+            burst_entries: 3,
+            ..LingerRule::default()
+        };
+        // The second comes when the first has gone. With the third nobody waits any more.
+        assert_eq!(due(rule, &[5_000, 5_400, 5_450, 5_460]), [5_100, 5_500, 5_450, 5_560]);
+        // After a longer silence than the linger it is a new burst.
+        assert_eq!(
+            due(rule, &[5_000, 6_000, 7_001, 7_002, 7_003]),
+            [5_100, 6_100, 7_101, 7_102, 7_003]
+        );
+    }
+
+    #[test]
+    fn bursts_that_have_no_limit_are_not_counted() {
+        let mut lingering = Lingering::default();
+        lingering.add(LingerRule::default(), Micros(7));
+        lingering.clear();
+        assert_eq!(format!("{lingering:?}"), format!("{:?}", Lingering::default()));
+    }
+}

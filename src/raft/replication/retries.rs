@@ -1,0 +1,351 @@
+//! What a leader does about missing replies: resend, use other followers, and suspect a crash
+//! (rules R16, R19, R32).
+
+use std::cmp::Reverse;
+
+use super::leader::{AppendPlan, Leader, MAX_DOUBLINGS};
+use crate::event::Event;
+use crate::message::{Cause, Route};
+use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, silences_by_loss};
+use crate::state::mark::Mark;
+use crate::state::{Context, Core};
+use crate::types::{Member, Micros};
+
+/// A follower is suspected when loss explains its silence with at most this probability, in parts
+/// per million.
+const CHANCE_OF_A_WRONG_SUSPICION: u64 = 50_000;
+
+/// A chain is resent as a chain while loss explains its failures with more than this probability,
+/// in parts per million.
+const CHANCE_OF_CHAINS_BROKEN_BY_LOSS: u64 = 25_000;
+
+/// For this many resend timeouts after a suspicion, the next follower is suspected sooner. A
+/// partition usually silences several.
+const SUSPICIONS_COME_TOGETHER_WITHIN: u64 = 64;
+
+/// What is left to do after a member's timeout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    Nothing,
+    /// One more follower for the batch that waits.
+    Substitute,
+    /// The chain that it was in, again.
+    Chain,
+}
+
+impl Leader {
+    /// When the reply of `member` is overdue. The timeout doubles with each attempt, up to the
+    /// probe interval. A starved leader, or one on a lossy network, does not back off at first: a
+    /// few timeouts suggest loss, and only many suggest a partition.
+    pub fn overdue_at(&self, core: &Core, member: Member, is_starved: bool) -> Option<Micros> {
+        let awaiting = self.progress[member.rank()].awaiting?;
+        let timeout = core.resend_timeout(member, awaiting.hops).0;
+        let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
+        let steady = if is_starved || is_patient { self.silences_by_loss(2) } else { 0 };
+        let doublings = awaiting.attempts.saturating_sub(steady);
+        let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_DOUBLINGS };
+        let most = self.probe_interval(core, member);
+        let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
+        Some(awaiting.since + Micros(backoff))
+    }
+
+    /// How many consecutive failures of an exchange of `messages` loss can explain. More suggest a
+    /// partition or a crash. This uses the long-term loss, because the failures themselves raise
+    /// the short-term estimate.
+    pub fn silences_by_loss(&self, messages: usize) -> u8 {
+        silences_by_loss(self.loss.lasting_all_arrive(messages), CHANCE_OF_SILENCE_BY_LOSS)
+    }
+
+    /// The longest time between two messages to `member`. It exceeds the heartbeat interval only
+    /// for a suspect that no quorum needs.
+    pub fn probe_interval(&self, core: &Core, member: Member) -> Micros {
+        if self.is_spare(core, member) {
+            core.tuning.probe_interval()
+        } else {
+            core.tuning.heartbeat_interval()
+        }
+    }
+
+    /// Whether `member` is a suspect, and others are enough for a quorum.
+    fn is_spare(&self, core: &Core, member: Member) -> bool {
+        let is_suspect = self.progress[member.rank()].suspect;
+        is_suspect && self.healthy(core).len() >= core.others_needed()
+    }
+
+    /// Resends to followers whose replies are overdue. The resend is direct, because any hop of a
+    /// chain may have failed. A follower that misses that too becomes a suspect (rule R16).
+    ///
+    /// A waiting batch also goes to one more follower, so that one crash costs only one timeout. A
+    /// lossy network skips this.
+    pub fn resend_overdue(&mut self, context: &mut Context<'_>) {
+        let mut substitute_wanted = false;
+        let mut broken: Vec<Member> = Vec::new();
+        for member in self.take_overdue(context) {
+            match self.on_overdue(context, member) {
+                Wanted::Nothing => {}
+                Wanted::Substitute => substitute_wanted = true,
+                Wanted::Chain => broken.push(member),
+            }
+        }
+        self.resend_chains(context, broken);
+        if substitute_wanted {
+            self.maybe_substitute(context);
+        }
+        self.maybe_widen(context);
+    }
+
+    /// The followers to ask again now. A starved leader asks only as many suspects as its quorum
+    /// lacks, in rotation. The others count an attempt and wait for their turn.
+    fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
+        let core = &*context.core;
+        let is_starved = self.is_starved(core);
+        let is_overdue = |member: &Member| {
+            self.overdue_at(core, *member, is_starved).is_some_and(|at| context.now >= at)
+        };
+        let mut overdue: Vec<Member> = core.others().iter().filter(is_overdue).collect();
+        if is_starved {
+            let lacking = core.others_needed() - self.healthy(core).len();
+            let is_suspect = |member: &Member| self.progress[member.rank()].suspect;
+            if overdue.iter().any(is_suspect) {
+                overdue.retain(|member| !is_suspect(member));
+                let is_asked = |member: &Member| {
+                    is_suspect(member) && self.progress[member.rank()].awaiting.is_some()
+                };
+                let mut suspects: Vec<Member> = core.others().iter().filter(is_asked).collect();
+                suspects.sort_by_key(|member| self.progress[member.rank()].addressed_at);
+                let waiting = suspects.split_off(lacking.min(suspects.len()));
+                context.mark_if(!waiting.is_empty(), Mark::SuspectsAskedInTurn);
+                for member in waiting {
+                    if let Some(awaiting) = &mut self.progress[member.rank()].awaiting {
+                        awaiting.attempts = awaiting.attempts.saturating_add(1);
+                        awaiting.since = context.now;
+                    }
+                }
+                overdue.extend(suspects);
+            }
+        }
+        overdue
+    }
+
+    /// Handles one timeout of one member. Returns what is left to do about it.
+    fn on_overdue(&mut self, context: &mut Context<'_>, member: Member) -> Wanted {
+        let needed = self.needs_answers(context.core, context.now);
+        let oldest = context.core.commit + 1;
+        let progress = &mut self.progress[member.rank()];
+        let Some(awaiting) = &mut progress.awaiting else {
+            return Wanted::Nothing;
+        };
+        awaiting.attempts = awaiting.attempts.saturating_add(1);
+        awaiting.since = context.now;
+        awaiting.resent = self.rounds.newest + 1;
+        let attempt = awaiting.attempts;
+        let place = awaiting.place;
+        let in_chain = awaiting.hops > 1;
+        awaiting.chains = awaiting.chains.saturating_add(in_chain.into());
+        let chains = awaiting.chains;
+        context.mark_if(in_chain, Mark::RelayOverdue);
+        let waits = !self.batches.is_empty() && progress.matched < oldest && progress.next > oldest;
+        if !progress.suspect {
+            // The silence of a suspect says nothing about the links to the others.
+            progress.loss.lost();
+            // A broken chain counts as one loss, however many hops it has.
+            if place == 0 {
+                self.loss.lost();
+            }
+        }
+        context.emit(Event::ResendTimeout { member, attempt, batch_waits: waits });
+        let is_suspect = progress.suspect;
+        let is_lossy = self.is_lossy(context.core);
+        if !is_suspect && is_lossy && in_chain && attempt < self.chain_attempts(context.core) {
+            context.mark(Mark::ChainSentAgain);
+            return Wanted::Chain;
+        }
+        if !is_suspect && !self.seems_crashed(context, attempt, chains) {
+            self.resend_to(context, &[member]);
+            // Where messages are often lost, silence does not show that a member is dead.
+            let is_first = attempt == 1 && (waits || needed) && !is_lossy;
+            return if is_first { Wanted::Substitute } else { Wanted::Nothing };
+        }
+        self.suspect(context, member);
+        let progress = &mut self.progress[member.rank()];
+        if !needed {
+            // Nothing waits for this answer. The next heartbeat asks again.
+            context.mark(Mark::SilenceAccepted);
+            progress.awaiting = None;
+        } else if !progress.probing && self.is_starved(context.core) {
+            context.mark(Mark::OldestResent);
+            self.resend_oldest(context, member);
+        } else if is_suspect {
+            self.probe(context, member, Cause::Probe);
+        }
+        Wanted::Nothing
+    }
+
+    /// Whether progress depends on a reply. Silent followers are then asked again.
+    pub fn needs_answers(&self, core: &Core, now: Micros) -> bool {
+        let stale = self.lease.renewed_at() + core.tuning.heartbeat_interval();
+        self.has_work(core) || self.touch_wanted || now > stale
+    }
+
+    /// Sends along the hops of broken chains again, in the opposite order. The last hop is visited
+    /// first, since it may know that all others hold the entries, and then answers for them (rule
+    /// R32).
+    fn resend_chains(&mut self, context: &mut Context<'_>, mut broken: Vec<Member>) {
+        let leg = |leader: &Leader, member: &Member| {
+            let awaiting = leader.progress[member.rank()].awaiting;
+            awaiting.map_or((0, 0), |awaiting| (awaiting.round, awaiting.place))
+        };
+        broken.sort_by_key(|member| Reverse(leg(self, member)));
+        let mut rest = broken.as_slice();
+        while let Some(first) = rest.first() {
+            let round = leg(self, first).0;
+            let length = rest.iter().take_while(|member| leg(self, member).0 == round).count();
+            let (hops, others) = rest.split_at(length);
+            self.resend_to(context, hops);
+            rest = others;
+        }
+    }
+
+    /// Resends all unacknowledged entries along `hops`.
+    pub fn resend_to(&mut self, context: &mut Context<'_>, hops: &[Member]) {
+        let progress = |hop: &Member| &self.progress[hop.rank()];
+        let next = |hop: &Member| progress(hop).next;
+        let unanswered = |hop: &Member| progress(hop).awaiting.map(|awaiting| awaiting.first);
+        let last = hops.iter().map(next).max().unwrap_or(1) - 1;
+        let first = hops.iter().filter_map(unanswered).min().unwrap_or(last + 1);
+        let route = Route::through(hops).unwrap_or_default();
+        let cause = Cause::Resend;
+        for hop in hops {
+            if let Some(awaiting) = &mut self.progress[hop.rank()].awaiting {
+                awaiting.resent = self.rounds.newest + 1;
+            }
+        }
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
+    }
+
+    /// Sends the batch that waits longest to a silent member whose answer would commit it. It is
+    /// one batch at most and not the backlog (rule R19). A probe would cost another round trip.
+    fn resend_oldest(&mut self, context: &mut Context<'_>, member: Member) {
+        let progress = &self.progress[member.rank()];
+        let oldest = self.batches.front().copied().unwrap_or(progress.matched);
+        let first = progress.next.min(context.core.commit.max(progress.matched) + 1);
+        let route = Route::direct(member);
+        let last = oldest.min(progress.next - 1);
+        let cause = if first <= last { Cause::Resend } else { Cause::Probe };
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
+    }
+
+    /// How often a batch is sent as a chain on a lossy network: as often as loss can explain the
+    /// failures.
+    fn chain_attempts(&self, core: &Core) -> u8 {
+        let all_arrive = self.loss.lasting_all_arrive(self.chain_length(core) + 1);
+        silences_by_loss(all_arrive, CHANCE_OF_CHAINS_BROKEN_BY_LOSS)
+    }
+
+    /// Whether `timeouts` consecutive timeouts show a crash. At least one direct message must have
+    /// timed out (rule R16). On a lossy network, losing all of them must also be unlikely.
+    ///
+    /// This uses the lower of the two loss estimates, because the timeouts themselves raise both.
+    /// It assumes that the first timeouts were all chains. Soon after another suspicion a crash is
+    /// more likely, so it uses the real number, `in_chains`.
+    fn seems_crashed(&self, context: &mut Context<'_>, timeouts: u8, in_chains: u8) -> bool {
+        let core = &*context.core;
+        let is_lossy = self.is_lossy(core);
+        let length = self.chain_length(core);
+        let mut chains = if is_lossy && length > 1 { self.chain_attempts(core) } else { 1 };
+        let together = core.tuning.resend_timeout_us * SUSPICIONS_COME_TOGETHER_WITHIN;
+        let is_soon =
+            self.suspected_at.0 > 0 && context.now < *self.suspected_at + Micros(together);
+        if is_lossy && is_soon && in_chains < chains {
+            context.mark(Mark::SuspicionsCameTogether);
+            chains = in_chains;
+        }
+        let silence = |hops: usize| {
+            let recent = self.loss.all_arrive(hops + 1);
+            let lasting = self.loss.lasting_all_arrive(hops + 1);
+            1_000_000 - recent.max(lasting)
+        };
+        let chance = (0..timeouts).fold(1_000_000, |all, timeout| {
+            all * silence(if timeout < chains { length } else { 1 }) / 1_000_000
+        });
+        timeouts > chains && (!is_lossy || chance <= CHANCE_OF_A_WRONG_SUSPICION)
+    }
+
+    /// Treats a silent member as crashed until it replies.
+    pub fn suspect(&mut self, context: &mut Context<'_>, member: Member) {
+        if !std::mem::replace(&mut self.progress[member.rank()].suspect, true) {
+            context.emit(Event::Suspected { member });
+            *self.suspected_at = context.now;
+            // The round that a quorum owes may need this member's answer. On streams, nothing else
+            // would ask another member before the next request (rule R90).
+            self.confirm_wanted |= context.core.policies.has_streams() && self.lease.is_owed();
+        }
+    }
+
+    /// `member` has lost its log. It stays out of quorums until it is readmitted (rule R39).
+    pub fn on_forgotten(&mut self, context: &mut Context<'_>, member: Member) {
+        self.progress[member.rank()].awaiting = None;
+        self.suspect(context, member);
+    }
+
+    /// Probes the other suspects after one has replied, because a partition may have healed. One
+    /// message each is cheaper than the elections they would start.
+    pub fn ask_other_suspects(&mut self, context: &mut Context<'_>) {
+        for member in context.core.others().iter() {
+            let progress = &self.progress[member.rank()];
+            if progress.suspect && progress.awaiting.is_none() {
+                context.mark(Mark::OtherSuspectsAsked);
+                self.probe(context, member, Cause::Probe);
+            }
+        }
+    }
+
+    /// Sends the batch to one more follower, of those that owe no answer.
+    fn maybe_substitute(&mut self, context: &mut Context<'_>) {
+        let prompt = self.prompt(context.core);
+        let spare = self
+            .healthy(context.core)
+            .iter()
+            .filter(|member| self.progress[member.rank()].awaiting.is_none())
+            .min_by_key(|member| self.turn(prompt, *member));
+        if let Some(member) = spare {
+            context.mark(Mark::SubstituteSent);
+            let lacks = self.progress[member.rank()].next <= self.batched_through;
+            let cause = if lacks { Cause::Replicate } else { Cause::Confirm };
+            self.send_append_to(context, member, cause, true);
+        }
+    }
+
+    /// If a batch's quorum has shrunk, sends the batch to other healthy followers, so that it does
+    /// not wait for the silent ones.
+    pub fn maybe_widen(&mut self, context: &mut Context<'_>) {
+        let core = &context.core;
+        let oldest = core.commit + 1;
+        if self.batches.is_empty() {
+            return;
+        }
+        let holds = |member: &Member| {
+            self.progress[member.rank()].matched >= oldest
+                || self.will_acknowledge(core, *member, oldest)
+        };
+        let covered = core.others().iter().filter(holds).count();
+        let missing = self.batch_receivers(core).saturating_sub(covered);
+        if missing == 0 {
+            return;
+        }
+        let lacks = |member: &Member| !holds(member) && self.is_worth_asking(core, *member, oldest);
+        let mut spare: Vec<Member> = self.healthy(core).iter().filter(lacks).collect();
+        let prompt = self.prompt(core);
+        spare.sort_by_key(|member| self.turn(prompt, *member));
+        context.mark_if(!spare.is_empty(), Mark::QuorumWidened);
+        for member in spare.into_iter().take(missing) {
+            self.send_append_to(context, member, Cause::Replicate, true);
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! What a leader does differently if its connections are streams (rules R52 to R54).
+
+use super::flow_control::Successor;
+use super::leader::{AppendPlan, Leader};
+use crate::message::{Cause, Route};
+use crate::state::{Context, Core};
+use crate::types::{Index, Member, MemberSet, Micros};
+
+impl Leader {
+    /// Whether `member` may be sent more entries. Without streams there is no window.
+    pub fn has_room(&self, core: &Core, member: Member) -> bool {
+        !core.policies.has_streams() || self.progress[member.rank()].stream.has_room(&core.tuning)
+    }
+
+    /// Whether one append can bring `member` up to date.
+    pub fn is_near(&self, core: &Core, member: Member) -> bool {
+        !self.lags(core, member) && self.has_room(core, member)
+    }
+
+    /// Limits an append to the entries that its receiver was not sent yet, and to none if its
+    /// window is full. If an earlier append was lost, the receiver refuses this one and says where
+    /// its log ends.
+    pub fn without_repeats(&self, core: &Core, mut what: AppendPlan) -> AppendPlan {
+        let is_stream = core.policies.has_streams() && what.route.len() == 1;
+        let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
+        let progress = &self.progress[member.rank()];
+        // An empty append may name an acknowledged entry: see `confirm_with`.
+        let is_empty = what.first > what.last;
+        let names_acknowledged_entry = is_empty && what.last == progress.matched;
+        if !names_acknowledged_entry {
+            what.first = progress.next;
+        }
+        if !self.has_room(core, member) {
+            what.last = what.first - 1;
+        }
+        if what.cause == Cause::Resend && what.first > what.last {
+            what.cause = Cause::Probe;
+        }
+        what
+    }
+
+    /// Sends `member` its backlog until it lacks little, or until its window is full. A suspect
+    /// gets it too, because it may only be waiting for a large entry to arrive.
+    pub fn fill_window(&mut self, context: &mut Context<'_>, member: Member) {
+        let progress = &self.progress[member.rank()];
+        if !progress.answered || progress.probing || progress.stream.is_closed {
+            return;
+        }
+        while self.lags(context.core, member) && self.has_room(context.core, member) {
+            self.send_append_to(context, member, Cause::CatchUp, true);
+        }
+        let progress = &self.progress[member.rank()];
+        let owes_answer = progress.awaiting.is_some() || progress.stream.is_stalled;
+        let is_full = !self.has_room(context.core, member);
+        // Only an acknowledgement opens the window, so one must be on its way.
+        if is_full && !owes_answer && !progress.suspect {
+            self.probe(context, member, Cause::Probe);
+        }
+    }
+
+    /// Asks `member` to confirm this leader for a read. An idle follower is asked only about the
+    /// entries that it has acknowledged, so that its answer needs no sync.
+    pub fn confirm_with(&mut self, context: &mut Context<'_>, member: Member) {
+        let core = &context.core;
+        let progress = &self.progress[member.rank()];
+        let last = progress.matched;
+        let told_commit = progress.told_commit;
+        let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
+        let knows_last = last >= core.snapshot_through();
+        if !(core.policies.has_streams() && is_idle && knows_last) {
+            return self.send_append_to(context, member, Cause::Confirm, true);
+        }
+        let route = Route::direct(member);
+        let cause = Cause::Confirm;
+        let first = last + 1;
+        self.send_append(
+            context,
+            AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
+        );
+        // The follower commits no further than this append reaches (rule R11).
+        self.progress[member.rank()].told_commit = told_commit.max(last.min(context.core.commit));
+    }
+
+    /// How many followers get each batch. One more makes up for a slow disk here (rule R35).
+    pub fn batch_receivers(&self, core: &Core) -> usize {
+        core.others_needed() + usize::from(self.is_own_copy_late)
+    }
+
+    /// Whether `member` will acknowledge the entry at `index` without being asked again.
+    pub fn will_acknowledge(&self, core: &Core, member: Member, index: Index) -> bool {
+        let progress = &self.progress[member.rank()];
+        let is_asked = progress.awaiting.is_some() && !progress.stream.is_stalled;
+        let was_sent = progress.next > index;
+        // On a stream, a commit notice carries entries without asking for an answer.
+        let owes_answer = is_asked || !core.policies.has_streams();
+        progress.is_healthy() && was_sent && owes_answer
+    }
+
+    /// Whether another append to `member` could help to commit the entry at `index`.
+    pub fn is_worth_asking(&self, core: &Core, member: Member, index: Index) -> bool {
+        let progress = &self.progress[member.rank()];
+        let can_send = progress.next <= index && self.has_room(core, member);
+        let can_ask = progress.awaiting.is_none();
+        // Without streams, any append may have been lost.
+        !core.policies.has_streams() || can_send || can_ask
+    }
+
+    /// When a quorum last showed that it hears this leader. On a slow stream an answered round may
+    /// have begun long ago, so the arrival of the answer counts too (rule R53).
+    pub fn quorum_heard_at(&self, core: &Core) -> Micros {
+        if !core.policies.has_streams() {
+            return self.lease.renewed_at();
+        }
+        let heard_at = |member: Member| self.progress[member.rank()].stream.heard_at.0;
+        self.lease.renewed_at().max(Micros(core.reached_by_quorum(heard_at)))
+    }
+
+    /// When a quorum must be asked for an answer, if that is after `from` and before `to`.
+    ///
+    /// An append that wants no answer postpones a heartbeat, but not check-quorum. So such appends
+    /// may use up only a third of the time that a quorum has for its answer (rule R15).
+    pub fn renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
+        if !core.policies.has_streams() {
+            return None;
+        }
+
+        let interval = core.tuning.heartbeat_interval();
+        let time_to_answer = core.tuning.election_timeout_min().since(interval);
+        let due_at = self.lease.renewed_at() + interval + Micros(time_to_answer.0 / 3);
+        if due_at <= from || to <= due_at {
+            return None;
+        }
+
+        let owes_answer = |member: Member| self.progress[member.rank()].awaiting.is_some();
+        let is_asked_already = self.healthy(core).iter().any(owes_answer);
+        (!is_asked_already).then_some(due_at)
+    }
+
+    /// Brings `candidates` up to date for a leadership transfer. Returns how far the best is.
+    pub fn prepare_successor(
+        &mut self,
+        context: &mut Context<'_>,
+        candidates: MemberSet,
+    ) -> Successor {
+        let last = context.core.log.last_index();
+        let mut best = Successor::Unreachable;
+        for member in context.core.others().iter().filter(|member| candidates.contains(*member)) {
+            let progress = &self.progress[member.rank()];
+            if progress.stream.is_closed {
+                continue;
+            }
+            let has_all = progress.is_healthy() && progress.matched == last;
+            best = best.max(if has_all { Successor::Ready } else { Successor::CatchingUp });
+            let can_ask = progress.is_healthy() && progress.awaiting.is_none();
+            if can_ask && progress.matched < self.batched_through {
+                self.send_append_to(context, member, Cause::CatchUp, true);
+            }
+        }
+        best
+    }
+}

@@ -1,0 +1,93 @@
+//! What a member's log has lost to damage, and what is left of it (rule R67).
+
+use crate::log::Log;
+use crate::message::Position;
+use crate::types::{Entry, Index, Micros, Term};
+
+/// Consecutive entries of a damaged log that are still readable.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Fragment {
+    /// The index before the entries.
+    pub after: Index,
+    /// The entries.
+    pub entries: Vec<Entry>,
+    /// The index up to which that log was known to be committed.
+    pub commit: Index,
+}
+
+impl Fragment {
+    /// The index of its last entry, or the one before it if it has none.
+    pub const fn last_index(&self) -> Index {
+        self.after + self.entries.len() as Index
+    }
+
+    /// Drops the entries that are not known to be committed.
+    pub fn keep_committed(&mut self) {
+        self.entries.truncate(self.commit.saturating_sub(self.after) as usize);
+    }
+
+    /// Its entries after the end of `log`, which is committed up to `commit`. `None` unless the two
+    /// certainly agree up to there: both have the same entry, or both have a committed one.
+    pub fn continuing(&self, log: &Log, commit: Index) -> Option<&[Entry]> {
+        let last = log.last();
+        let known = last.index.checked_sub(self.after)? as usize;
+        let (before, rest) = self.entries.split_at_checked(known)?;
+        let has_same_entry = before.last().is_some_and(|entry| entry.term == last.term);
+        let is_committed_in_both = last.index <= commit.min(self.commit);
+        (has_same_entry || is_committed_in_both).then_some(rest)
+    }
+}
+
+/// What a member's log has lost.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Loss {
+    /// The log has recovered when it reaches this position. If its end is unknown, the index is the
+    /// largest possible one, until a leader names its own.
+    pub through: Position,
+    /// The readable entries behind the gap, oldest first.
+    pub fragments: Vec<Fragment>,
+}
+
+impl Loss {
+    /// A position that no log of a member in `term` exceeds.
+    pub const fn end_of_term(term: Term) -> Position {
+        Position { term, index: Index::MAX }
+    }
+}
+
+/// How far a member trusts its own log.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) enum Integrity {
+    /// The log has all that the member has acknowledged.
+    #[default]
+    Whole,
+    /// The log lacks entries.
+    Lost {
+        loss: Loss,
+        /// The latest term whose leader has answered the report; 0: none.
+        answered_in: Term,
+        /// The loss is not reported again before this time.
+        reports_from: Micros,
+    },
+}
+
+/// What a member has heard of the others' logs since its start (rule R79).
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct RollCall {
+    /// Whether it has dropped a last write that it may have acknowledged.
+    pub is_in_doubt: bool,
+    /// The end of the longest log of another voter.
+    pub longest: Position,
+    /// When it has last heard of another member or of a longer log.
+    pub news_at: Micros,
+    /// When another member last confirmed this start.
+    pub answered_at: Micros,
+}
+
+/// Entries that a leader has announced to a member, and that this member lacked at its next start.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(crate) struct Awaited {
+    pub through: Position,
+    /// When the leader's objection arrived (rule R93).
+    pub since: Micros,
+}

@@ -1,0 +1,436 @@
+//! The state that every replica has whatever its role, and the context of a step.
+
+pub(crate) mod estimate;
+pub(crate) mod loss;
+pub(crate) mod mark;
+pub(crate) mod random;
+pub(crate) mod storage;
+pub(crate) mod unhashed;
+
+use self::estimate::RoundTrip;
+use self::loss::{Awaited, Integrity, RollCall};
+use self::mark::{Mark, Marks};
+use self::random::Random;
+use self::storage::Storing;
+use self::unhashed::Incidental;
+use crate::event::{Event, Output, To};
+use crate::log::Log;
+use crate::log::configuration::Configuration;
+use crate::message::incarnation::Incarnations;
+use crate::message::{AppendReply, Message, PreVote, Repeated};
+use crate::tuning::policy::Policies;
+use crate::tuning::{NOT_WATCHING, ResendFrom, Tuning};
+use crate::types::{Index, Member, MemberSet, Micros, RecentRounds, Round, Term};
+
+/// State that outlives a change of role.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Core {
+    /// This replica's rank.
+    pub me: Member,
+    /// Number of members that this one knows, itself included.
+    pub count: usize,
+    /// Number of initial members. They have the lowest ranks.
+    pub begun_with: usize,
+    /// The tuning in force.
+    pub tuning: Incidental<Tuning>,
+    /// Random numbers for election timeouts.
+    pub random: Random,
+    /// Latest term seen (§5.1).
+    pub term: Term,
+    /// The member that got this replica's vote in `term`.
+    pub voted_for: Option<Member>,
+    /// The leader of `term`, as far as heard. A pre-candidate goes on naming it (rule R18).
+    pub leader: Option<Member>,
+    /// When `leader` was last heard, in microseconds.
+    pub heard_at: Micros,
+    /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
+    pub times_heard: Incidental<u64>,
+    /// Newest round received in `term`. Only a newer one resets the election timer (rule R21).
+    pub heard_round: Round,
+    /// Newest round accepted in `term`: the promises of this round and of all earlier ones are
+    /// given.
+    pub promised_round: Round,
+    /// The rounds of this term that this member relayed along a chain (rule R14). The model checker
+    /// ignores them, because the network may duplicate any message anyway.
+    pub passed_on: Incidental<RecentRounds>,
+    /// The log.
+    pub log: Log,
+    /// Highest index known to be committed and held here.
+    pub commit: Index,
+    /// Highest commit index heard of (rule R11), held here or not.
+    pub heard_commit: Index,
+    /// No vote, pre-vote or candidacy before this time (rule R7). Only rises.
+    pub promise_until: Micros,
+    /// When to start an election, unless a leader is heard first.
+    pub election_at: Micros,
+    /// An earlier time to start an election, because a member with a shorter log has tried (rule
+    /// R18). It is cancelled if another member starts first.
+    pub early_candidacy_at: Option<Micros>,
+    /// No candidacy before this time: the silence after the start.
+    pub silent_until: Micros,
+    /// The acknowledgement of what has been accepted in the current drain, not sent yet.
+    pub owed: Option<AppendReply>,
+    /// The entries that earlier hops are known to hold, from the newest chain that this member
+    /// accepted in `term` (rule R32).
+    pub relayed: Option<Repeated>,
+    /// The election timeout that the newest append stated, within this member's own bounds; zero:
+    /// none (rule R29).
+    pub told_timeout: Micros,
+    /// The number of inquiries that the newest append asked for (rule R29); zero: none.
+    pub told_inquiries: u64,
+    /// The loss that the newest append of any term reported, in parts per million (rule R29).
+    /// `None`: no leader was heard yet.
+    pub told_loss_ppm: Option<u64>,
+    /// The round trip to assume for links that this member has not measured. It comes from the
+    /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
+    /// the resend timeout is long enough.
+    pub usual_round_trip: Micros,
+    /// When each question of the latest inquiry was sent. The reply then gives the round trip to
+    /// the leader.
+    pub inquired_at: Vec<Micros>,
+    /// The question to a silent leader that is under way (rule R28).
+    pub inquiry: Option<Inquiry>,
+    /// Whether the leader of this term has left the inquiries unanswered since it was last heard.
+    pub given_up: bool,
+    /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
+    /// `None`: neither has happened in this term since a leader was last heard.
+    pub met: Option<MemberSet>,
+    /// Round trip to each other member, by rank, measured in every role.
+    pub round_trips: Vec<RoundTrip>,
+    /// How much of this state is on disk. `None`: this member has no disk (rule R20).
+    pub storing: Option<Storing>,
+    /// The incarnation in which this member joined with a new disk (rule R39). 0: it is an initial
+    /// member.
+    pub joined_in: u32,
+    /// When to send the next request to join.
+    pub asks_at: Micros,
+    /// This member's incarnation, and the latest known incarnations of the others (rule R43).
+    pub incarnations: Incarnations,
+    /// Whether the log has lost entries to damage (rule R67).
+    pub integrity: Integrity,
+    /// `None` once a managed member has caught up with a leader, and for any other member.
+    pub roll_call: Option<RollCall>,
+    pub awaited: Option<Awaited>,
+    /// The latest pre-vote of this term that a member with streams has refused for its leader.
+    pub refused_pre_vote: Option<(Member, PreVote)>,
+    /// Whether the leader lacks entries that are committed here (rule R81).
+    pub has_diverged: bool,
+    /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
+    /// R41).
+    pub outsider: Option<Member>,
+    /// How messages travel, how followers catch up, and who decides about members.
+    pub policies: Policies,
+    /// The learner, with its first incarnation, that the caller allows to become a voter.
+    pub promotes: Option<(Member, u32)>,
+    /// Coverage marks of the rare branches taken so far.
+    pub marks: Incidental<Marks>,
+}
+
+impl Core {
+    /// Whether `member` was reachable during a failed election.
+    pub fn has_met(&self, member: Member) -> bool {
+        self.met.is_some_and(|met| met.contains(member))
+    }
+
+    /// Notes that `member` is reachable.
+    pub fn meet(&mut self, member: Member) {
+        self.met.iter_mut().for_each(|met| met.insert(member));
+    }
+
+    /// Number of others that a commit needs: f.
+    pub fn others_needed(&self) -> usize {
+        self.voters().len() / 2
+    }
+
+    /// The largest value that enough others for a quorum have reached.
+    pub fn reached_by_quorum(&self, value: impl Fn(Member) -> u64) -> u64 {
+        self.kth_largest(self.others_needed(), value)
+    }
+
+    /// The largest value that `k` of the others have reached: their k-th largest. They are so few
+    /// that counting costs less than sorting.
+    pub fn kth_largest(&self, k: usize, value: impl Fn(Member) -> u64) -> u64 {
+        let others = self.others();
+        let reached = |least: u64| others.iter().filter(|member| value(*member) >= least).count();
+        others.iter().map(&value).filter(|least| reached(*least) >= k).max().unwrap_or(0)
+    }
+
+    /// Everyone but this member, whether it belongs to the cluster now or not.
+    pub fn peers(&self) -> MemberSet {
+        MemberSet::all(self.count).without(MemberSet::only(self.me))
+    }
+
+    /// The voters of the latest configuration.
+    pub fn voters(&self) -> MemberSet {
+        self.log.members().map_or_else(|| MemberSet::all(self.begun_with), |members| members.voters)
+    }
+
+    /// The latest configuration up to `last`, with its index. The initial one has index 0.
+    pub fn configuration(&self, last: Index) -> (Index, Configuration) {
+        let found = self.log.configuration(last).cloned();
+        found.unwrap_or_else(|| (0, Configuration::first(self.begun_with)))
+    }
+
+    /// Whether `member` is outside the latest configuration: it was removed, or another learner
+    /// replaced it.
+    pub fn is_outside(&self, member: Member) -> bool {
+        self.log.members().is_some_and(|members| !members.has(member))
+    }
+
+    /// Whether the latest configuration lists `member` as removed (rule R41).
+    pub fn is_gone(&self, member: Member) -> bool {
+        self.log.members().is_some_and(|members| members.gone.contains(member))
+    }
+
+    /// The member that the latest change removed, if any (rule R41).
+    pub fn last_removed(&self) -> Option<Member> {
+        let (index, members) = self.configuration(Index::MAX);
+        let (_, before) = self.configuration(index.saturating_sub(1));
+        members.gone.without(before.gone).iter().last()
+    }
+
+    /// Whether this member is the only voter.
+    pub fn is_alone(&self) -> bool {
+        self.policies.caller_decides_members() && self.voters() == MemberSet::only(self.me)
+    }
+
+    /// The last index that only a snapshot can bring to a follower; 0: none (rule R45).
+    pub fn snapshot_through(&self) -> Index {
+        if self.policies.has_snapshots() { self.log.cleaned_through() } else { 0 }
+    }
+
+    /// Whether `members` has enough voters to work.
+    pub fn is_viable(&self, members: &Configuration) -> bool {
+        let min_voters = if self.policies.caller_decides_members() { 1 } else { 2 };
+        members.voters.len() >= min_voters
+    }
+
+    /// Whether the learner `member` may become a voter.
+    pub fn may_promote(&self, member: Member, members: &Configuration) -> bool {
+        let is_allowed = self.promotes == Some((member, members.since(member)));
+        is_allowed || !self.policies.caller_decides_members()
+    }
+
+    /// The other voters.
+    pub fn others(&self) -> MemberSet {
+        self.voters().without(MemberSet::only(self.me))
+    }
+
+    /// Whether this member may vote (rule R39). It must have its original disk, or know that its
+    /// readmission is committed.
+    pub fn may_vote(&self) -> bool {
+        let found = || self.log.configuration(self.commit);
+        self.joined_in == 0 || found().is_some_and(|(_, one)| one.since(self.me) == self.joined_in)
+    }
+
+    /// Whether this member may lead.
+    pub fn may_lead(&self) -> bool {
+        self.voters().contains(self.me) && self.may_vote()
+    }
+
+    /// How long to wait for `member` to acknowledge a message that visits `hops` members. The
+    /// timeout follows the measured round trip, so that a slow link is not mistaken for a crash.
+    pub fn resend_timeout(&self, member: Member, hops: usize) -> Micros {
+        let fixed = self.tuning.resend_timeout();
+        let trip = &self.round_trips[member.rank()];
+        let measured = match self.tuning.resend_from {
+            ResendFrom::Fixed => None,
+            ResendFrom::RoundTrip => trip.timeout(),
+        };
+        let usual = self.usual_timeout();
+        let Some(measured) = measured else {
+            return usual;
+        };
+        let interval = self.tuning.heartbeat_interval();
+        let most = if trip.is_sure() { interval } else { interval.min(Micros(usual.0 * 8)) };
+        // A round trip is two messages; each further hop adds one.
+        Micros((measured.0 * (hops as u64 + 1)).div_ceil(2)).clamp(fixed, most)
+    }
+
+    /// The timeout for a link without measurements: the resend timeout, or 1.5 times the usual
+    /// round trip if that is longer.
+    pub fn usual_timeout(&self) -> Micros {
+        self.tuning.resend_timeout().max(Micros(self.usual_round_trip.0 * 3 / 2))
+    }
+
+    /// Adopts `trip` as the usual round trip if it exceeds the resend timeout. It is capped at an
+    /// eighth of the minimum election timeout, so that it cannot block elections (rule R29).
+    pub fn take_round_trip(&mut self, trip: Micros) {
+        let most = Micros(self.tuning.election_timeout_min_us / 8);
+        let fits = trip <= self.tuning.resend_timeout();
+        self.usual_round_trip = if fits { Micros(0) } else { trip.min(most) };
+    }
+
+    /// Draws a new election timeout. A timeout set by the leader gets the same relative spread as
+    /// this member's own.
+    pub fn reset_election(&mut self, now: Micros) {
+        self.early_candidacy_at = None;
+        let low = self.tuning.election_timeout_min_us;
+        let high = self.tuning.election_timeout_max_us;
+        let (low, high) = match self.told_timeout.0 {
+            0 => (low, high),
+            told => (told, told * high / low),
+        };
+        self.election_at = now + Micros(self.random.between(low, high));
+    }
+
+    /// Shortens the election timeout at the start of a term. The previous leader may have set it to
+    /// minutes for a follower that was not a watcher (rule R30).
+    pub fn end_stated_wait(&mut self, now: Micros) {
+        let own = self.tuning.election_timeout_max_us;
+        if self.election_at > now + Micros(own) {
+            self.marks.add(Mark::StatedWaitEnded);
+            let least = self.tuning.election_timeout_min_us;
+            self.election_at = now + Micros(self.random.between(least, own));
+        }
+    }
+
+    /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
+    pub fn take_timeout(&mut self, stated: Micros) {
+        let least = Micros(self.tuning.resend_timeout_us * 2);
+        self.told_timeout = match stated.0 {
+            0 => stated,
+            _ => stated.clamp(least, NOT_WATCHING),
+        };
+    }
+
+    /// How long after its last append the leader counts as alive, so that clients are redirected to
+    /// it.
+    pub fn believed_for(&self) -> Micros {
+        let own = self.tuning.election_timeout_min();
+        if self.told_timeout.0 > 0 { own.min(self.told_timeout) } else { own }
+    }
+
+    /// Delays this member's election, so that another candidate can finish first (rule R25).
+    pub fn defer_election(&mut self, now: Micros) {
+        self.early_candidacy_at = None;
+        self.election_at = self.election_at.max(now + Micros(self.usual_timeout().0 * 2));
+    }
+
+    /// When a member that does not lead has to be woken: at once, if it owes an acknowledgement.
+    pub fn deadline(&self) -> Micros {
+        let inquiry = self.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
+        let next = self.candidacy_at().min(inquiry).min(self.asks_at).min(self.asks_others_at());
+        if self.owed.is_some() { Micros(0) } else { next }
+    }
+
+    /// When to start an election. None starts during an inquiry.
+    pub fn candidacy_at(&self) -> Micros {
+        if self.inquiry.is_some() {
+            return Micros::NEVER;
+        }
+        self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
+    }
+
+    /// Until when this member must not vote or start an election. It may be bound by a promise
+    /// (rule R7), or the check of its disk may be incomplete (rule R43).
+    pub fn bound_until(&self) -> Micros {
+        self.promise_until.max(self.incarnations.unsure_until())
+    }
+
+    /// Whether this member must not vote or start an election now.
+    pub fn is_promised(&self, now: Micros) -> bool {
+        now < self.bound_until()
+    }
+
+    /// Extends the promise. A promise that would end earlier changes nothing (rule R7).
+    pub fn promise(&mut self, now: Micros, length: Micros) {
+        self.promise_until = self.promise_until.max(now + length);
+        self.storing.iter_mut().for_each(|storing| storing.promise(length));
+    }
+
+    /// The last index at which this member's own copy counts towards a quorum: the last synced one
+    /// (rule R35).
+    pub fn own_copy_through(&self) -> Index {
+        self.storing.as_ref().map_or(self.log.last_index(), Storing::through)
+    }
+}
+
+/// A follower's check that its silent leader is alive (rule R28).
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Inquiry {
+    /// How often the leader has been asked.
+    pub asked: u64,
+    /// When to ask again, or to give up on the leader.
+    pub next_at: Micros,
+    /// Pre-vote requests that arrived meanwhile, one for each sender. They are answered when the
+    /// inquiry ends.
+    pub answer_to: Vec<(Member, PreVote)>,
+    /// The first pre-candidate with a shorter log. It was refused at once, and this member starts
+    /// an election instead when the inquiry ends (rule R18).
+    pub replaces: Option<Member>,
+}
+
+/// What a step works with: the state, the time, and the list of outputs.
+pub(crate) struct Context<'a> {
+    /// The state that outlives a change of role.
+    pub core: &'a mut Core,
+    /// The time of the step, in microseconds.
+    pub now: Micros,
+    /// The outputs, in order.
+    pub out: &'a mut Vec<Output>,
+}
+
+impl Context<'_> {
+    /// Sends `message` to one member.
+    pub fn send(&mut self, to: Member, message: Message) {
+        let why = message.why();
+        self.out.push(Output::Send { to: To::Member(to), message, why });
+    }
+
+    /// Notes that a rare branch was taken.
+    pub fn mark(&mut self, mark: Mark) {
+        self.core.marks.add(mark);
+    }
+
+    /// Notes a rare branch, if it was taken.
+    pub fn mark_if(&mut self, taken: bool, mark: Mark) {
+        self.core.marks.add_if(taken, mark);
+    }
+
+    /// Reports a change of state.
+    pub fn emit(&mut self, event: Event) {
+        self.out.push(Output::Event(event));
+    }
+
+    /// Enters a higher term (§5.1).
+    pub fn start_term(&mut self, term: Term) {
+        assert!(term > self.core.term, "a term begins twice");
+        self.mark_if(self.core.owed.is_some(), Mark::AcknowledgementDropped);
+        self.core.term = term;
+        self.core.voted_for = None;
+        self.core.leader = None;
+        self.core.owed = None;
+        self.core.relayed = None;
+        self.core.told_timeout = Micros(0);
+        self.core.told_inquiries = 0;
+        self.core.inquired_at.clear();
+        self.core.inquiry = None;
+        self.core.given_up = false;
+        self.core.met = None;
+        self.core.refused_pre_vote = None;
+        self.core.heard_round = 0;
+        self.core.promised_round = 0;
+        self.core.passed_on = Incidental::default();
+        self.emit(Event::TermStarted { term });
+    }
+
+    /// Raises the commit index; the caller applies the entries. Returns whether it rose.
+    pub fn commit_through(&mut self, through: Index) -> bool {
+        if through <= self.core.commit {
+            return false;
+        }
+        assert!(through <= self.core.log.last_index(), "an entry is committed outside the log");
+        let was_joining = !self.core.may_vote();
+        self.core.commit = through;
+        if was_joining && self.core.may_vote() {
+            // Its reply lets the leader promote it. A voter that forgot its admission in a restart
+            // would never vote, and no leader could be elected to tell it again (rule R40).
+            self.core.storing.iter_mut().for_each(|storing| storing.has_news = true);
+        }
+        self.core.heard_commit = self.core.heard_commit.max(through);
+        self.out.push(Output::Commit { through });
+        self.emit(Event::Committed { through });
+        true
+    }
+}

@@ -1,0 +1,162 @@
+//! A member's durable state, and how much of it is synced.
+
+use std::sync::Arc;
+
+use super::unhashed::Incidental;
+use crate::log::Log;
+use crate::types::{Entry, Index, Member, Micros, Term};
+
+/// The state that must survive a restart.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Stored {
+    /// Latest term seen (§5.1).
+    pub term: Term,
+    /// The member that got this one's vote in `term`.
+    pub voted_for: Option<Member>,
+    /// The longest promise that this member has ever given, in microseconds (rule R36).
+    pub longest_promise: Micros,
+    /// An index up to which the log is known to be committed.
+    pub commit: Index,
+    /// The log.
+    pub log: Log,
+    /// The incarnation in which the member joined with this disk (rule R39). 0: it is an initial
+    /// member.
+    pub joined_in: u32,
+    /// The number of initial members, which have the lowest ranks. 0: all members are initial.
+    pub begun_with: usize,
+}
+
+impl Stored {
+    /// The state in a snapshot of a cleaned log (rule R37). Later writes are applied on top.
+    pub fn of_cleaned(log: Log) -> Stored {
+        Stored { commit: log.last_index(), log, ..Stored::default() }
+    }
+
+    /// Applies the next write.
+    pub fn take_in(&mut self, next: &Unstored) {
+        let Unstored { term, voted_for, longest_promise, commit, after, entries } = next;
+        self.term = *term;
+        self.voted_for = *voted_for;
+        self.longest_promise = *longest_promise;
+        // Cleaned entries are committed, so no write can replace them.
+        let cleaned = self.log.cleaned_through();
+        self.commit = (*commit).max(cleaned);
+        let known = cleaned.saturating_sub(*after);
+        self.log.truncate_from(after + known + 1);
+        let news = entries.iter().skip(known as usize);
+        news.for_each(|entry| self.log.push(entry.clone()));
+    }
+}
+
+/// One write: the member's state and the new end of its log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unstored {
+    /// As in [`Stored`].
+    pub term: Term,
+    /// As in [`Stored`].
+    pub voted_for: Option<Member>,
+    /// As in [`Stored`], in microseconds.
+    pub longest_promise: Micros,
+    /// As in [`Stored`].
+    pub commit: Index,
+    /// `entries` replace everything after this index.
+    pub after: Index,
+    /// The entries that follow.
+    pub entries: Arc<[Entry]>,
+}
+
+/// Tracks which state is synced, being written, or not written yet.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Storing {
+    /// The longest promise that was ever given.
+    longest_promise: Micros,
+    /// Term, vote and longest promise as they were stored last, or are being stored.
+    taken: (Term, Option<Member>, Micros),
+    /// The first entry that no write has included.
+    next: Index,
+    /// The last entry of the write in progress; `None`: there is no such write.
+    under_way: Option<Index>,
+    /// The log is stored up to here.
+    through: Index,
+    /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
+    pub has_news: bool,
+    /// Whether the write in progress changes more than the log.
+    writes_state: Incidental<bool>,
+}
+
+impl Storing {
+    /// A promise of this length is given.
+    pub fn promise(&mut self, length: Micros) {
+        self.longest_promise = self.longest_promise.max(length);
+    }
+
+    /// The log was truncated from `first` on, so the synced entries there no longer count.
+    pub fn truncate_from(&mut self, first: Index) {
+        self.next = self.next.min(first);
+        self.through = self.through.min(first - 1);
+        self.under_way = self.under_way.map(|last| last.min(first - 1));
+    }
+
+    /// The log is stored up to here.
+    pub const fn through(&self) -> Index {
+        self.through
+    }
+
+    /// The state after reading `stored`, whose log ends at `last`.
+    pub const fn of(stored: &Stored, last: Index) -> Storing {
+        let Stored { term, voted_for, longest_promise, .. } = *stored;
+        let taken = (term, voted_for, longest_promise);
+        let next = last + 1;
+        let through = last;
+        Storing {
+            longest_promise,
+            taken,
+            next,
+            under_way: None,
+            through,
+            has_news: false,
+            writes_state: Incidental { value: false },
+        }
+    }
+
+    /// Whether something is being stored.
+    pub const fn is_under_way(&self) -> bool {
+        self.under_way.is_some()
+    }
+
+    /// Whether this state differs from the last write.
+    pub fn lacks(&self, term: Term, voted_for: Option<Member>, last: Index) -> bool {
+        self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.has_news
+    }
+
+    /// Whether everything except new entries is synced.
+    pub fn has_state(&self, term: Term, voted_for: Option<Member>) -> bool {
+        !*self.writes_state && !self.lacks(term, voted_for, 0)
+    }
+
+    /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
+    pub fn replace(&mut self, commit: Index, last: Index) {
+        self.truncate_from(commit + 1);
+        self.next = last + 1;
+        self.has_news = true;
+    }
+
+    /// Starts a write of this state. Returns its first entry and the longest promise.
+    pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
+        assert!(self.under_way.is_none(), "two writes are in progress");
+        assert!(term >= self.taken.0, "the stored term would go back");
+        *self.writes_state = !self.has_state(term, voted_for);
+        self.taken = (term, voted_for, self.longest_promise);
+        self.under_way = Some(last);
+        self.has_news = false;
+        (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
+    }
+
+    /// Completes the write in progress. Returns false if there is none.
+    pub fn finish(&mut self) -> bool {
+        *self.writes_state = false;
+        let stored = self.under_way.take();
+        self.through = self.through.max(stored.unwrap_or(0));
+        stored.is_some()
+    }
+}

@@ -1,0 +1,218 @@
+//! The valid values of each knob, alone and in combination.
+
+use strum::VariantNames;
+
+use super::{HeartbeatTo, MAX_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
+use crate::tuning;
+use crate::types::Micros;
+
+/// The longest that most times can be.
+const MINUTE: u64 = 60_000_000;
+
+/// A numeric knob and its range.
+struct Range {
+    key: &'static str,
+    least: u64,
+    most: u64,
+    get: fn(&Tuning) -> u64,
+}
+
+macro_rules! knob {
+    ($field:ident, $least:expr, $most:expr) => {
+        Range { key: stringify!($field), least: $least, most: $most, get: |tuning| tuning.$field }
+    };
+}
+
+/// The knobs that may have any value in their range.
+const INDEPENDENT: &[Range] = &[
+    knob!(heartbeat_interval_us, 1_000, 10_000_000),
+    knob!(message_price_us, 0, 1_000_000),
+    knob!(detection_target_us, 50_000, MINUTE),
+    knob!(wrong_elections_per_day, 1, 1_000_000),
+    knob!(inquiries, 0, MAX_INQUIRIES),
+    knob!(startup_silence_us, 0, MINUTE),
+    knob!(linger_us, 0, 1_000_000),
+    knob!(linger_enough_entries, 0, 4_096),
+    knob!(linger_waited_us, 0, MINUTE),
+    knob!(linger_pause_us, 0, 1_000_000),
+    knob!(linger_burst_entries, 0, 4_096),
+    knob!(batch_most_entries, 1, 4_096),
+    knob!(batch_most_bytes, 1_000, 64_000),
+    knob!(pipeline_window, 1, 256),
+    knob!(quorum_spares, 0, 20),
+    knob!(chain_length, 0, 10),
+    knob!(chain_most_entries, 0, 4_096),
+    knob!(silence_is_loss_above_per_mille, 0, 1_000),
+    knob!(lag_most_entries, 1, 1_000_000),
+    knob!(hold_time_us, 10_000, MINUTE),
+    knob!(answer_window, 1, 1_000_000),
+    knob!(answer_interval_us, 100, 1_000_000),
+    knob!(waiting_most_requests, 1, 1_000_000),
+];
+
+/// The knobs whose range other knobs narrow ([`Tuning::check`]).
+const DEPENDENT: &[Range] = &[
+    knob!(election_timeout_min_us, 2_000, MINUTE),
+    knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
+    knob!(election_timeout_under_load_us, 0, MINUTE),
+    knob!(promise_us, 0, MINUTE),
+    knob!(promise_under_load_us, 0, MINUTE),
+    knob!(lease_margin_us, 0, MINUTE),
+    knob!(resend_timeout_us, SHORTEST_RESEND.0, 10_000_000),
+    knob!(probe_interval_us, 0, MINUTE),
+];
+
+/// The range of the knob `key`, if it is a number with limits.
+pub fn limits_of(key: &str) -> Option<(u64, u64)> {
+    let range = INDEPENDENT.iter().chain(DEPENDENT).find(|range| range.key == key)?;
+    Some((range.least, range.most))
+}
+
+/// The values of the knob `key`, if it is a choice between words.
+pub fn choices_of(key: &str) -> Option<&'static [&'static str]> {
+    Some(match key {
+        "control" => tuning::Control::VARIANTS,
+        "fan_out" => tuning::FanOut::VARIANTS,
+        "heartbeat_answers" => tuning::HeartbeatAnswers::VARIANTS,
+        "heartbeat_to" => tuning::HeartbeatTo::VARIANTS,
+        "reads" => tuning::Reads::VARIANTS,
+        "resend_from" => tuning::ResendFrom::VARIANTS,
+        _ => return None,
+    })
+}
+
+impl Tuning {
+    /// Checks every limit.
+    ///
+    /// # Errors
+    /// The first knob that breaks its rule.
+    pub fn check(&self) -> Result<(), Violation> {
+        let within = |key, value: u64, low: u64, high: u64| {
+            if (low..=high).contains(&value) {
+                Ok(())
+            } else {
+                Err(Violation { key, rule: format!("must be {low} to {high}, is {value}") })
+            }
+        };
+        let limits = |key| limits_of(key).unwrap_or_default();
+        self.check_limits()?;
+        for range in INDEPENDENT {
+            within(range.key, (range.get)(self), range.least, range.most)?;
+        }
+        // With inquiries, a lost heartbeat causes no election.
+        let least = if self.inquiries > 0 {
+            self.heartbeat_interval_us + self.resend_timeout_us * 2
+        } else {
+            self.heartbeat_interval_us * 2
+        };
+        let key = "election_timeout_min_us";
+        within(key, self.election_timeout_min_us, least, limits(key).1)?;
+        let key = "election_timeout_max_us";
+        let least = self.election_timeout_min_us + 1_000;
+        within(key, self.election_timeout_max_us, least, limits(key).1)?;
+        let least = SHORTEST_RESEND.0;
+        within("resend_timeout_us", self.resend_timeout_us, least, self.heartbeat_interval_us)?;
+        if self.probe_interval_us != 0 {
+            let key = "probe_interval_us";
+            let least = self.heartbeat_interval_us;
+            within(key, self.probe_interval_us, least, limits(key).1)?;
+        }
+        self.check_promises()?;
+        self.check_inquiries()
+    }
+
+    /// The controller's minimum must not exceed its maximum.
+    fn check_limits(&self) -> Result<(), Violation> {
+        let limits = [
+            (
+                "most_messages_per_hundred_commits",
+                self.least_messages_per_hundred_commits,
+                self.most_messages_per_hundred_commits,
+            ),
+            (
+                "most_idle_messages_per_minute",
+                self.least_idle_messages_per_minute,
+                self.most_idle_messages_per_minute,
+            ),
+        ];
+        for (key, least, most) in limits {
+            if most != 0 && most < least {
+                let rule = format!("must be 0 or at least the lower limit {least}, is {most}");
+                return Err(Violation { key, rule });
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the features that need inquiries (rules R28 to R30).
+    fn check_inquiries(&self) -> Result<(), Violation> {
+        let fail = |key, rule: String| Err(Violation { key, rule });
+        let asks = self.inquiries > 0 && self.pre_vote && self.check_quorum;
+        if !asks {
+            let rule = || "needs inquiries, pre_vote and check_quorum".to_owned();
+            if self.quiet {
+                return fail("quiet", rule());
+            }
+            if self.heartbeat_to == HeartbeatTo::Watchers {
+                return fail("heartbeat_to", rule());
+            }
+            if self.election_timeout_under_load_us > 0 {
+                return fail("election_timeout_under_load_us", rule());
+            }
+        }
+        if self.promise_under_load_us > self.promise_us {
+            let rule = format!("must be at most promise_us, is {}", self.promise_under_load_us);
+            return fail("promise_under_load_us", rule);
+        }
+        let promise = self.promise_under_load();
+        let timeout = self.election_timeout_under_load();
+        if self.reads == Reads::Lease && Micros(self.lease_margin_us) >= promise {
+            let rule = "must be more than lease_margin_us while reads use leases".into();
+            return fail("promise_under_load_us", rule);
+        }
+        if timeout > self.election_timeout_min() || timeout < promise {
+            let least = promise.0;
+            let most = self.election_timeout_min_us;
+            let rule = format!("must be {least} to {most}, is {}", timeout.0);
+            return fail("election_timeout_under_load_us", rule);
+        }
+        Ok(())
+    }
+
+    /// Rule R18: a candidate's first pre-votes must not be refused because of promises to the
+    /// leader that it has just given up. Also checks what leases and pre-votes depend on.
+    fn check_promises(&self) -> Result<(), Violation> {
+        let fail = |key, rule: String| Err(Violation { key, rule });
+        // A member that is asked first answers a pre-vote when its promise has run out (R28).
+        let spare = if self.inquiries > 0 { 0 } else { self.heartbeat_interval_us };
+        let most = self.election_timeout_min_us - spare;
+        if self.promise_us > most {
+            let less = if spare > 0 { " - heartbeat_interval_us" } else { "" };
+            let rule = format!(
+                "must be at most election_timeout_min_us{less} = {most}, is {}",
+                self.promise_us
+            );
+            return fail("promise_us", rule);
+        }
+        if self.promise_us > 0 && !self.check_quorum {
+            // Rule R24: a leader that reaches some members but no quorum would keep them from
+            // electing another for ever.
+            return fail("promise_us", "must be 0 without check_quorum".into());
+        }
+        if self.pre_vote && self.inquiries == 0 && self.promise_us < self.heartbeat_interval_us {
+            let rule = "must be at least heartbeat_interval_us with pre_vote and without \
+                        inquiries, or it expires between heartbeats";
+            return fail("promise_us", rule.into());
+        }
+        if self.reads == Reads::Lease && self.lease_margin_us >= self.promise_us {
+            return fail(
+                "lease_margin_us",
+                "must be less than promise_us while reads use it".into(),
+            );
+        }
+        if self.reads == Reads::Lease && self.lease_margin_us * 100 < self.promise_us {
+            return fail("lease_margin_us", "must be at least 1 % of promise_us".into());
+        }
+        Ok(())
+    }
+}

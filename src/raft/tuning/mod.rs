@@ -1,0 +1,411 @@
+//! The knobs of the core. Each has its unit in its name, and its limits.
+
+pub(crate) mod limits;
+pub(crate) mod policy;
+
+use serde::{Deserialize, Serialize};
+use strum::VariantNames;
+
+use crate::types::Micros;
+
+/// The election timeout for followers that are not watchers. It is finite, so that such a follower
+/// eventually checks on its leader.
+pub(crate) const NOT_WATCHING: Micros = Micros::from_seconds(120);
+
+/// Most inquiries that a member can be told to make (R28).
+pub const MAX_INQUIRIES: u64 = 20;
+
+/// Inquiries leave no closer together than this.
+const MIN_INQUIRY_GAP: Micros = Micros(3_000);
+
+/// No resend timeout is shorter.
+pub(crate) const SHORTEST_RESEND: Micros = Micros(1_000);
+
+/// The shortest wait for a reply to an inquiry. A busy leader handles other messages first.
+pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
+
+/// With at most this many inquiries, the second one is sent early.
+const FEW_INQUIRIES: u64 = 2;
+
+/// The pause after inquiry number `asked` of `inquiries`, if the leader has `timeout` to reply
+/// (R28). Waiting for each reply would be too slow on a long link. Many inquiries imply high loss
+/// and mostly false suspicions. The first one then gets the usual reply time, and the rest follow
+/// quickly.
+pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
+    let gap = if inquiries <= FEW_INQUIRIES {
+        timeout.0 / 4
+    } else if asked == 1 {
+        timeout.0 * 7 / 10
+    } else {
+        (timeout.0 / 6 / (inquiries - 2)).min(timeout.0 / 16)
+    };
+    Micros(gap).max(MIN_INQUIRY_GAP).min(timeout)
+}
+
+/// The time until the last of `inquiries` times out (R28).
+pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
+    (1..inquiries).fold(timeout, |sum, asked| sum + inquiry_gap(timeout, inquiries, asked))
+}
+
+/// How the knobs are set while a replica runs.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Control {
+    /// Nobody: they stay as they are.
+    #[default]
+    Static,
+    /// The replica's controller, from what it measures.
+    Adaptive,
+}
+
+/// How a batch reaches a quorum of f others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum FanOut {
+    /// One datagram to everyone: 2(n-1) messages for a batch.
+    Broadcast,
+    /// One datagram to each member: 2(n-1) messages for a batch.
+    Star,
+    /// One datagram to each of f followers, rotating (rule R17): 2f messages for a batch.
+    Thrifty,
+    /// Along f followers in a row, rotating; the last acknowledges for all: f+1 messages for a
+    /// batch.
+    Chain,
+}
+
+impl FanOut {
+    /// Whether a batch goes to a quorum first and not to everyone. Candidacies then do the same.
+    pub const fn is_to_a_quorum(self) -> bool {
+        matches!(self, FanOut::Thrifty | FanOut::Chain)
+    }
+}
+
+/// How reads make sure that this replica still leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Reads {
+    /// By the lease while there is one, otherwise by a round (rules R7 to R10).
+    Lease,
+    /// Always by a round (ReadIndex).
+    Confirm,
+}
+
+/// Which followers reply to a heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum HeartbeatAnswers {
+    /// Everyone: silence is noticed at once.
+    Everyone,
+    /// As many as renew the lease and check-quorum, in turn, and suspects as well.
+    Quorum,
+}
+
+/// Which followers get heartbeats from an idle leader.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum HeartbeatTo {
+    /// Every follower: each notices the leader's death by itself.
+    #[default]
+    Everyone,
+    /// f followers in a chain: f + 1 messages an interval. With the leader they are a majority, so
+    /// one of them survives f crashes and notices a crashed leader.
+    Watchers,
+}
+
+/// How long to wait for an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum ResendFrom {
+    /// Always `resend_timeout_us`.
+    Fixed,
+    /// Each follower's own measured round trip plus four deviations (RFC 6298), at least
+    /// `resend_timeout_us` and at most a heartbeat interval.
+    RoundTrip,
+}
+
+/// The knobs. All times are in microseconds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tuning {
+    /// How the knobs are set while a replica runs.
+    #[serde(default)]
+    pub control: Control,
+    /// The price of a message, in microseconds of client latency. Only the controller uses it.
+    #[serde(default)]
+    pub message_price_us: u64,
+    /// The time within which the controller aims to detect a crashed leader.
+    #[serde(default = "usual::<1_300_000>")]
+    pub detection_target_us: u64,
+    /// How many elections a day a controller's heartbeats may start although the leader lives.
+    #[serde(default = "usual::<1>")]
+    pub wrong_elections_per_day: u64,
+    /// Messages per hundred commits: a controller keeps above this many. 0: no limit.
+    #[serde(default)]
+    pub least_messages_per_hundred_commits: u64,
+    /// Messages per hundred commits: a controller keeps below this many. 0: no limit.
+    #[serde(default)]
+    pub most_messages_per_hundred_commits: u64,
+    /// Messages a minute while nothing is asked: a controller keeps above this many. 0: no limit.
+    #[serde(default)]
+    pub least_idle_messages_per_minute: u64,
+    /// Messages a minute while nothing is asked: a controller keeps below this many. 0: no limit.
+    #[serde(default)]
+    pub most_idle_messages_per_minute: u64,
+    /// A follower hears from its leader at least this often.
+    pub heartbeat_interval_us: u64,
+    /// Send heartbeats at this interval even to those who got entries within it, as the paper does.
+    pub heartbeat_always: bool,
+    /// Which followers reply to heartbeats.
+    pub heartbeat_answers: HeartbeatAnswers,
+    /// Which followers get heartbeats from an idle leader (rule R30).
+    #[serde(default)]
+    pub heartbeat_to: HeartbeatTo,
+    /// Whether a leader sends nothing at all while nothing is asked (rule R30).
+    #[serde(default)]
+    pub quiet: bool,
+    /// How often a follower asks its silent leader before it starts an election (rule R28). 0:
+    /// never.
+    #[serde(default)]
+    pub inquiries: u64,
+    /// The minimum election timeout. A leader that hears from no quorum for this long steps down.
+    pub election_timeout_min_us: u64,
+    /// Longest such silence; each wait is drawn between the two.
+    pub election_timeout_max_us: u64,
+    /// No candidacy for this long after the start: others may not be ready to receive.
+    pub startup_silence_us: u64,
+    /// Whether to ask for pre-votes before a candidacy.
+    pub pre_vote: bool,
+    /// Whether to step down when no quorum answers for `election_timeout_min_us`.
+    pub check_quorum: bool,
+    /// How long a member that accepts an append must not vote or start an election. 0: no promises.
+    pub promise_us: u64,
+    /// The promise that batches ask for, instead of `promise_us`. Under load each batch renews it,
+    /// so it can be short. 0: the same.
+    #[serde(default)]
+    pub promise_under_load_us: u64,
+    /// The shortest election timeout that batches state, instead of `election_timeout_min_us` (rule
+    /// R29). 0: the same.
+    #[serde(default)]
+    pub election_timeout_under_load_us: u64,
+    /// How reads are made safe.
+    pub reads: Reads,
+    /// How much shorter than the promise the lease is. It must cover the drift of clocks during a
+    /// promise, and the longest step.
+    pub lease_margin_us: u64,
+    /// How long a batch's first entry waits for more entries. 0: only until the socket is drained.
+    pub linger_us: u64,
+    /// A batch with this many entries is sent at once. 0: only `batch_most_entries` applies.
+    #[serde(default)]
+    pub linger_enough_entries: u64,
+    /// How long the entries of a batch wait in sum, at most. 0: as long as `linger_us` says.
+    #[serde(default)]
+    pub linger_waited_us: u64,
+    /// How long the newest entry of a batch waits for the next one, at most. 0: as long as
+    /// `linger_us` says.
+    #[serde(default)]
+    pub linger_pause_us: u64,
+    /// The expected size of a burst. Its last entry sends the batch at once. A pause of `linger_us`
+    /// ends a burst. 0: bursts are not counted.
+    #[serde(default)]
+    pub linger_burst_entries: u64,
+    /// Most new entries in a batch.
+    pub batch_most_entries: u64,
+    /// Most encoded bytes of entries in an append.
+    pub batch_most_bytes: u64,
+    /// Most batches that may be sent and not yet committed.
+    pub pipeline_window: u64,
+    /// How long to wait for an answer before sending again.
+    pub resend_timeout_us: u64,
+    /// How often a suspect is asked whether it lives, at least, while others are enough for a
+    /// quorum. 0: once a heartbeat interval.
+    #[serde(default)]
+    pub probe_interval_us: u64,
+    /// Whether that time is fixed or follows the measured round trip.
+    pub resend_from: ResendFrom,
+    /// How batches reach their quorum.
+    pub fan_out: FanOut,
+    /// How many followers beyond f get a batch that is sent directly (R16). Under loss, a spare
+    /// replies sooner than a resend.
+    #[serde(default)]
+    pub quorum_spares: u64,
+    /// Most followers in one chain; several chains run side by side. 0: all f in one chain.
+    pub chain_length: u64,
+    /// Most entries of a batch that goes along a chain while no other is under way. For a longer
+    /// one several clients wait, so it goes to each follower directly. 0: no limit.
+    #[serde(default)]
+    pub chain_most_entries: u64,
+    /// Above this loss, in thousandths, a timeout counts as loss and not as a crash. Chains then
+    /// become direct sends (R16), and a first timeout adds no substitute.
+    pub silence_is_loss_above_per_mille: u64,
+    /// Whether one message acknowledges all appends that one drain of the socket brought (rule
+    /// R13).
+    #[serde(default)]
+    pub shared_acknowledgements: bool,
+    /// How many entries a follower outside the quorums may lack before it is sent them.
+    pub lag_most_entries: u64,
+    /// Whether each new commit index is spread at once, by messages of its own (as etcd does).
+    pub eager_commit: bool,
+    /// How long a replica keeps a request while it knows no leader.
+    pub hold_time_us: u64,
+    /// Most small datagrams (or longer ones that take as much room) that may lie unread in this
+    /// replica's socket at the simulator when one more client is answered (rule R27). A value above
+    /// the number of all requests switches pacing off.
+    #[serde(default = "usual::<1_000_000>")]
+    pub answer_window: u64,
+    /// How long a busy simulator takes at most to read one more datagram from that socket.
+    #[serde(default = "usual::<2_000>")]
+    pub answer_interval_us: u64,
+    /// How many requests may wait here for their answers. One more is refused at once (rule R33).
+    #[serde(default = "usual::<1_024>")]
+    pub waiting_most_requests: u64,
+}
+
+/// The values of the profile `course`, which suit a local network.
+impl Default for Tuning {
+    fn default() -> Tuning {
+        Tuning {
+            control: Control::Static,
+            message_price_us: 0,
+            detection_target_us: 1_300_000,
+            wrong_elections_per_day: 1,
+            least_messages_per_hundred_commits: 0,
+            most_messages_per_hundred_commits: 0,
+            least_idle_messages_per_minute: 0,
+            most_idle_messages_per_minute: 0,
+            heartbeat_interval_us: 1_270_000,
+            heartbeat_always: false,
+            heartbeat_answers: HeartbeatAnswers::Quorum,
+            heartbeat_to: HeartbeatTo::Watchers,
+            quiet: false,
+            inquiries: 2,
+            election_timeout_min_us: 1_300_000,
+            election_timeout_max_us: 1_900_000,
+            startup_silence_us: 1_000_000,
+            pre_vote: true,
+            check_quorum: true,
+            promise_us: 800_000,
+            promise_under_load_us: 400_000,
+            election_timeout_under_load_us: 0,
+            reads: Reads::Lease,
+            lease_margin_us: 50_000,
+            linger_us: 0,
+            linger_enough_entries: 0,
+            linger_waited_us: 0,
+            linger_pause_us: 0,
+            linger_burst_entries: 0,
+            batch_most_entries: 256,
+            batch_most_bytes: 60_000,
+            pipeline_window: 16,
+            resend_timeout_us: 3_000,
+            probe_interval_us: 4_000_000,
+            resend_from: ResendFrom::RoundTrip,
+            fan_out: FanOut::Chain,
+            quorum_spares: 0,
+            chain_length: 0,
+            chain_most_entries: 1,
+            silence_is_loss_above_per_mille: 30,
+            shared_acknowledgements: true,
+            lag_most_entries: 64,
+            eager_commit: false,
+            hold_time_us: 500_000,
+            answer_window: 128,
+            answer_interval_us: 2_000,
+            waiting_most_requests: 1_024,
+        }
+    }
+}
+
+/// The default of a knob that older profiles lack. It keeps their behaviour.
+const fn usual<const VALUE: u64>() -> u64 {
+    VALUE
+}
+
+/// A value outside its limits.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{key}: {rule}")]
+pub struct Violation {
+    /// The knob's name.
+    pub key: &'static str,
+    /// The rule that the value breaks.
+    pub rule: String,
+}
+
+impl Tuning {
+    /// `heartbeat_interval_us` as [`Micros`].
+    pub const fn heartbeat_interval(&self) -> Micros {
+        Micros(self.heartbeat_interval_us)
+    }
+
+    /// `election_timeout_min_us` as [`Micros`].
+    pub const fn election_timeout_min(&self) -> Micros {
+        Micros(self.election_timeout_min_us)
+    }
+
+    /// `resend_timeout_us` as [`Micros`]. It is about ten round trips long.
+    pub const fn resend_timeout(&self) -> Micros {
+        Micros(self.resend_timeout_us)
+    }
+
+    /// `probe_interval_us` as [`Micros`].
+    pub const fn probe_interval(&self) -> Micros {
+        match self.probe_interval_us {
+            0 => self.heartbeat_interval(),
+            interval => Micros(interval),
+        }
+    }
+
+    /// `promise_us` as [`Micros`].
+    pub const fn promise(&self) -> Micros {
+        Micros(self.promise_us)
+    }
+
+    /// The promise that batches ask for.
+    pub const fn promise_under_load(&self) -> Micros {
+        match self.promise_under_load_us {
+            0 => Micros(self.promise_us),
+            promise => Micros(promise),
+        }
+    }
+
+    /// The shortest election timeout that batches state.
+    pub const fn election_timeout_under_load(&self) -> Micros {
+        match self.election_timeout_under_load_us {
+            0 => Micros(self.election_timeout_min_us),
+            timeout => Micros(timeout),
+        }
+    }
+
+    /// The heartbeat interval for a follower with this shortest election timeout: the same share of
+    /// it as `heartbeat_interval_us` is of `election_timeout_min_us`.
+    pub const fn heartbeat_within(&self, timeout: Micros) -> Micros {
+        if timeout.0 == self.election_timeout_min_us {
+            // Fast path: every wake calls this, and a division is slow.
+            return Micros(self.heartbeat_interval_us);
+        }
+        Micros(self.heartbeat_interval_us * timeout.0 / self.election_timeout_min_us)
+    }
+
+    /// Whether an idle leader leaves followers without heartbeats.
+    pub fn is_sparse(&self) -> bool {
+        self.quiet || self.heartbeat_to == HeartbeatTo::Watchers
+    }
+
+    /// How long the lease of a round that asks for `promise` lasts from the round's beginning; zero
+    /// if reads use no lease.
+    pub fn lease(&self, promise: Micros) -> Micros {
+        match self.reads {
+            Reads::Lease => Micros(promise.0.saturating_sub(self.lease_margin_us)),
+            Reads::Confirm => Micros(0),
+        }
+    }
+}

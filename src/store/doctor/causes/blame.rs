@@ -1,0 +1,169 @@
+//! Follows each symptom to its cause.
+
+use std::collections::BTreeSet;
+
+use laconic_history::{ErrorKind, Period, Wait};
+use laconic_raft::Micros;
+
+use crate::model::context::{GAP, SECOND};
+use crate::model::suspect::{Occurrence, Resource, Suspect};
+use crate::model::symptoms::Symptom;
+
+/// An election, new connections and the backlog take at most this long after a fault has ended.
+const LONGEST_AFTERMATH: Micros = Micros::from_seconds(5);
+/// A queue makes a request wait for several delays of its resource.
+const QUEUEING: u64 = 4;
+
+/// Where a suspect is, seen from a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PathPosition {
+    /// Every such request passes it.
+    OnThePath,
+    /// It takes the follower with this rank out of the quorums.
+    Follower(u8),
+    /// It is other clients' work.
+    Load,
+}
+
+fn place(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
+    let is_here = |rank: &u8| *rank == symptom.member;
+    let is_needed = |rank: &u8| is_here(rank) || symptom.leaders.contains(rank);
+    let is_local = matches!(symptom.wait, Wait::Read | Wait::Send | Wait::Other);
+    let on_the_path = |holds: bool| Vec::from_iter(holds.then_some(PathPosition::OnThePath));
+    match resource {
+        Resource::None => Vec::new(),
+        Resource::Load => vec![PathPosition::Load],
+        Resource::Process(rank) | Resource::Processor(rank) if is_here(rank) => on_the_path(true),
+        Resource::Reads(rank) => on_the_path(is_here(rank) && symptom.wait != Wait::Send),
+        _ if is_local => Vec::new(),
+        Resource::Applying(rank) => on_the_path(is_needed(rank)),
+        Resource::Process(rank) | Resource::Processor(rank) | Resource::Disk(rank) => {
+            vec![if is_needed(rank) {
+                PathPosition::OnThePath
+            } else {
+                PathPosition::Follower(*rank)
+            }]
+        }
+        Resource::Links(pairs) => {
+            let place = |(one, other): &(u8, u8)| match (is_needed(one), is_needed(other)) {
+                (true, true) => Some(PathPosition::OnThePath),
+                (true, false) => Some(PathPosition::Follower(*other)),
+                (false, true) => Some(PathPosition::Follower(*one)),
+                (false, false) => None,
+            };
+            pairs.iter().filter_map(place).collect()
+        }
+    }
+}
+
+/// The time in which an occurrence can hurt clients.
+fn reach(occurrence: &Occurrence) -> Period {
+    occurrence
+        .period
+        .widened(Micros(0), Micros(2 * occurrence.delay).clamp(SECOND, LONGEST_AFTERMATH))
+}
+
+/// How much of the symptom's delay `suspect` accounts for, if it was there and is large enough.
+fn strength(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
+    let window = symptom.window();
+    let near =
+        || suspect.occurrences.iter().filter(|occurrence| reach(occurrence).overlaps(window));
+    let delay = near().map(|occurrence| occurrence.delay).max()?;
+    let time: u64 = near().map(|occurrence| occurrence.period.length().0).sum();
+    let is_enough = match suspect.severity {
+        _ if suspect.resource == Resource::Load || delay >= SECOND.0 => true,
+        // A lasting fault can build up a queue of any length.
+        Some(_) => QUEUEING * delay >= symptom.delay || 2 * time >= symptom.delay + SECOND.0,
+        // A request needs the CPU at each of its steps.
+        None if matches!(suspect.resource, Resource::Processor(_)) => {
+            (1..=QUEUEING * delay).contains(&symptom.delay)
+        }
+        None => 2 * delay >= symptom.delay && symptom.delay > 0,
+    };
+    is_enough.then_some(delay.min(symptom.delay.max(SECOND.0)))
+}
+
+/// The suspects that can have caused a delay, the most likely last.
+fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
+    let mut fitting = Vec::new();
+    for (index, suspect) in suspects.iter().enumerate() {
+        if let Some(strength) = strength(suspect, symptom) {
+            let places = place(&suspect.resource, symptom).into_iter();
+            fitting.extend(places.map(|place| (place, strength, index)));
+        }
+    }
+    fitting.sort_by_key(|(_, strength, index)| (suspects[*index].severity.is_some(), *strength));
+    let followers = BTreeSet::from_iter(fitting.iter().filter_map(|(place, ..)| match place {
+        PathPosition::Follower(rank) => Some(*rank),
+        _ => None,
+    }));
+    let lacks_quorum = followers.len() > symptom.spare_voters;
+    fitting.retain(|(place, _, index)| match place {
+        PathPosition::OnThePath | PathPosition::Load => true,
+        // The leader waits for a follower that has just failed, before it turns to another.
+        PathPosition::Follower(rank) => {
+            let onset = suspects[*index].span().from;
+            let is_new = symptom.window().overlaps(Period::new(onset, onset + SECOND + SECOND));
+            lacks_quorum || is_new || symptom.wait == Wait::Follower(*rank)
+        }
+    });
+    let is_hard = |(place, _, index): &(PathPosition, u64, usize)| {
+        *place != PathPosition::Load && suspects[*index].severity.is_some()
+    };
+    let is_direct = |(place, ..): &(PathPosition, u64, usize)| {
+        *place == PathPosition::OnThePath || lacks_quorum
+    };
+    // A measured fault on the path comes first, then a load, and then the rest.
+    fitting
+        .sort_by_key(|it| (is_hard(it) && is_direct(it), it.0 == PathPosition::Load, is_hard(it)));
+    fitting.into_iter().map(|(.., index)| index).collect()
+}
+
+/// The suspect that causes the errors of `symptom`, if there is one.
+fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
+    let kind = symptom.failures.as_ref()?.kind;
+    let around = symptom.period.widened(SECOND + SECOND, SECOND);
+    let named = suspects.iter().position(|it| it.errors.contains(&kind) && it.was_seen_in(around));
+    named.or_else(|| {
+        // A client that could not renew its lease finds that out later.
+        let earlier = match kind {
+            ErrorKind::LeaseLost => symptom.period.widened(GAP, Micros(0)),
+            ErrorKind::ShortDeadline => symptom.period,
+            _ => return None,
+        };
+        let least = if kind == ErrorKind::LeaseLost { SECOND.0 } else { 0 };
+        suspects.iter().position(|suspect| {
+            let is_on_path = place(&suspect.resource, symptom).contains(&PathPosition::OnThePath);
+            let is_large = suspect.severity.is_some() && suspect.longest_delay() >= least;
+            is_on_path && is_large && suspect.was_seen_in(earlier)
+        })
+    })
+}
+
+/// Gives each symptom to its most likely cause. Returns those without one.
+pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> {
+    let mut left = Vec::new();
+    for symptom in symptoms {
+        let causes = if symptom.is_delay() {
+            causes_of_delay(suspects, &symptom)
+        } else {
+            Vec::from_iter(cause_of_error(suspects, &symptom))
+        };
+        causes.iter().for_each(|index| suspects[*index].is_involved = true);
+        let kind = symptom.failures.as_ref().map(|failures| failures.kind);
+        let is_handshake = matches!(kind, Some(ErrorKind::Tls | ErrorKind::Stranger));
+        match causes.last() {
+            // Those are the calls of the members, and of no client.
+            Some(index) if is_handshake && suspects[*index].resource != Resource::None => {}
+            Some(index) => suspects[*index].symptoms.push(symptom),
+            None => left.push(symptom),
+        }
+    }
+    left
+}
+
+/// Whether `suspect` can still have hurt clients in `period`.
+pub fn reaches(suspect: &Suspect, period: Period) -> bool {
+    suspect.resource != Resource::None
+        && suspect.occurrences.iter().any(|it| reach(it).overlaps(period))
+}

@@ -1,0 +1,225 @@
+//! Folds effects into their causes, so that one cause is one trouble.
+
+use laconic_history::Period;
+use laconic_history::counts::{ChangeCause, ExplainedChange, leader_changes};
+use laconic_raft::Micros;
+use laconic_util::words::counted;
+
+use crate::model::context::{Context, SECOND};
+use crate::model::kind::Kind;
+use crate::model::phrases::time;
+use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
+
+/// What two suspects must have in common, besides their time.
+#[derive(Clone, Copy)]
+enum Common {
+    Nothing,
+    Client,
+    Member,
+}
+
+const BAD_NETWORK: &[Kind] =
+    &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
+/// In each row, any of the first suspects says all that any of the second does.
+const IMPLIED: [(&[Kind], &[Kind], Common); 15] = [
+    (&[Kind::HugeRange], &[Kind::HugeRange], Common::Nothing),
+    (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], Common::Nothing),
+    (&[Kind::SaturatedLink], &[Kind::HeavyWriter, Kind::HotKey, Kind::HugeWrite], Common::Nothing),
+    (&[Kind::CertificateExpired], &[Kind::PeerUnreachable], Common::Nothing),
+    (&[Kind::StuckLock], &[Kind::LockQueue], Common::Nothing),
+    (&[Kind::OverdueLeases], &[Kind::LeaseLeak], Common::Nothing),
+    (&[Kind::FailingRetries], &[Kind::WriteConflicts], Common::Client),
+    (&[Kind::MtuMismatch], &[Kind::Partition], Common::Nothing),
+    (&[Kind::HugeRange, Kind::WriteConflicts], &[Kind::FloodingClient], Common::Client),
+    (&[Kind::HotKey], &[Kind::HeavyWriter], Common::Client),
+    (&[Kind::WriteConflicts], &[Kind::HotKey], Common::Client),
+    (&[Kind::WatcherLeak, Kind::LockQueue], &[Kind::WatchChurn], Common::Client),
+    (&[Kind::ConnectionLeak, Kind::LoginStorm], &[Kind::ConnectionChurn], Common::Client),
+    // A member with a bad network has it to its clients too.
+    (BAD_NETWORK, &[Kind::LossyClientLink], Common::Member),
+    (&[Kind::DistantMember, Kind::SaturatedLink], &[Kind::DistantClient], Common::Member),
+];
+
+impl Common {
+    fn holds_for(self, cause: &Suspect, effect: &Suspect) -> bool {
+        match self {
+            Common::Nothing => true,
+            Common::Client => cause.culprit.overlap(&effect.culprit),
+            Common::Member => cause.members.iter().any(|rank| effect.members == [*rank]),
+        }
+    }
+}
+
+fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
+    let fits = |(causes, effects, common): &(&[Kind], &[Kind], Common)| {
+        causes.contains(&cause.kind)
+            && effects.contains(&effect.kind)
+            && common.holds_for(cause, effect)
+    };
+    cause.severity >= effect.severity && IMPLIED.iter().any(fits)
+}
+
+/// If `effect` follows from `cause` or only repeats it, what that must add to its words.
+fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
+    let during = cause.span().widened(SECOND, SECOND);
+    let within = effect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(during));
+    if 2 * within.count() <= effect.occurrences.len() {
+        return None;
+    }
+    let member = &effect.culprit;
+    let is_on_its_links = matches!(cause.resource, Resource::Links(_))
+        && cause.severity.is_some()
+        && Common::Member.holds_for(cause, effect);
+    match effect.kind {
+        _ if is_implied(effect, cause) => Some(String::new()),
+        Kind::SlowWatcher if cause.kind == Kind::WatchFanOut && cause.severity.is_some() => {
+            Common::Client
+                .holds_for(cause, effect)
+                .then(|| format!("As a result, {}", effect.words))
+        }
+        _ if effect.may_be_load && cause.resource == Resource::Load => {
+            // A short strain of the machine is not worth a sentence, and neither is a second one.
+            let is_told = effect.severity.is_some() && cause.effects.is_empty();
+            Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
+        }
+        Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.words.clone()),
+        // It is running, or its resource would be its process.
+        Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
+            Some(format!("{member} does not answer at its client URL either."))
+        }
+        Kind::Restart if cause.kind == Kind::CertificateExpired && cause.culprit == *member => {
+            Some(format!("{member} was restarted, which does not help."))
+        }
+        // A member reads its certificates and resolves names anew when it starts.
+        Kind::Restart if is_on_its_links && cause.kind == Kind::PeerUnreachable => {
+            let could_not_serve = effect.span().length() > SECOND + SECOND;
+            could_not_serve.then(|| format!("{member} could not serve after a restart."))
+        }
+        _ => None,
+    }
+}
+
+fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
+    if !words.is_empty() {
+        cause.add(words);
+        cause.effects.push(effect.kind);
+    }
+    if effect.kind == Kind::MassDeletion {
+        cause.advice.extend(&effect.advice);
+    }
+    if effect.concern() > Some(Severity::Note) {
+        cause.is_normal = false;
+    }
+    if cause.resource == Resource::None && !effect.may_be_load {
+        cause.resource = effect.resource;
+    }
+    cause.severity = cause.severity.max(effect.severity);
+    cause.occurrences.extend(effect.occurrences);
+    cause.occurrences.sort_by_key(|occurrence| occurrence.period);
+}
+
+const fn kind_of(change: &ExplainedChange) -> Kind {
+    match change.cause {
+        ChangeCause::Transfer => Kind::Transfer,
+        ChangeCause::StalledDisk => Kind::StalledDisk,
+        ChangeCause::Pause => Kind::Pause,
+        ChangeCause::Partition => Kind::Partition,
+        ChangeCause::Crash => Kind::Crash,
+        ChangeCause::Unknown => Kind::Unknown,
+    }
+}
+
+/// The suspect that has ended the leadership in `change`.
+fn cause_of_change(
+    context: &Context,
+    suspects: &[Suspect],
+    change: &ExplainedChange,
+) -> Option<usize> {
+    let at = Micros(change.at_us);
+    let period = Period::new(at.since(Micros(change.leaderless_us)), at).widened(SECOND, Micros(1));
+    // A transfer that went as planned leaves no long silence.
+    let went_wrong = change.cause == ChangeCause::Transfer && change.leaderless_us >= SECOND.0;
+    let cause = if went_wrong { Kind::Partition } else { kind_of(change) };
+    let is_leader = |rank: &u8| context.name(*rank) == change.from;
+    let fitting = suspects.iter().enumerate().filter_map(|(index, suspect)| {
+        let near =
+            suspect.occurrences.iter().filter(|occurrence| occurrence.period.overlaps(period));
+        let delay =
+            near.map(|occurrence| occurrence.delay).max().filter(|it| *it >= context.goal)?;
+        let is_own = match (&suspect.resource, cause) {
+            (Resource::Process(rank), _) | (Resource::Disk(rank), Kind::StalledDisk) => {
+                is_leader(rank)
+            }
+            (_, Kind::Transfer | Kind::StalledDisk) => return None,
+            (Resource::Processor(rank) | Resource::Disk(rank), _) => is_leader(rank),
+            (Resource::Links(pairs), _) => pairs.iter().any(|(a, b)| is_leader(a) || is_leader(b)),
+            _ => return None,
+        };
+        // The leader also steps down if it loses its followers.
+        (is_own || (delay >= SECOND.0 && cause == Kind::Partition))
+            .then_some((is_own, delay, index))
+    });
+    fitting.max().map(|(.., index)| index)
+}
+
+fn lone_change(context: &Context, change: &ExplainedChange) -> Suspect {
+    let at = Micros(change.at_us);
+    let silence = Period::new(at.since(Micros(change.leaderless_us)), at + Micros(1));
+    let delay = change.leaderless_us.max(change.waited_us);
+    let occurrence = Occurrence { period: silence, delay };
+    let mut suspect = Suspect::new(kind_of(change), change.from.clone(), vec![occurrence]);
+    let former = context.peers().map(|(rank, _)| rank).find(|it| context.name(*it) == change.from);
+    suspect.members = Vec::from_iter(former);
+    suspect.resource = former.map_or(Resource::None, Resource::Process);
+    let is_planned = change.cause == ChangeCause::Transfer;
+    suspect.words.clone_from(&change.words);
+    if context.etcd().is_some() {
+        // etcd does not measure what the clients have waited.
+        let why = if is_planned { "on request" } else { "for a reason that was not seen" };
+        suspect.words =
+            format!("{} took over from {} in term {}, {why}.", change.to, change.from, change.term);
+    }
+    suspect.severity = Some(if is_planned { Severity::Note } else { Severity::Warning });
+    suspect
+}
+
+/// Adds the changes of leader that `suspect` has caused to its words.
+fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedChange]) {
+    let Some(last) = changes.last() else { return };
+    suspect.add(&match changes.len() {
+        1 if last.from == last.to => format!("{} lost the lead, and was elected again.", last.to),
+        1 => format!("The leader changed from {} to {}.", last.from, last.to),
+        count => format!("The leader changed {}.", counted(count as u64, "time", "times")),
+    });
+    suspect.severity = suspect.severity.or(Some(Severity::Warning));
+    let Some(state) = context.evidence.authority().map(|member| &member.state) else { return };
+    if context.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
+        let timeout = time(state.timeout.0);
+        suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
+        suspect.advice.then("Remove --election-timeout and --heartbeat-interval.");
+    }
+}
+
+/// Folds each suspect that follows from another into that one, and so each change of leader.
+pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
+    // Later suspects go first, so that of two that imply each other, the earlier one stays.
+    for effect in (0..suspects.len()).rev() {
+        let causes = (0..suspects.len()).filter(|cause| *cause != effect);
+        let causes =
+            causes.filter_map(|it| Some((it, consequence(&suspects[effect], &suspects[it])?)));
+        if let Some((cause, words)) = causes.rev().max_by_key(|(it, _)| suspects[*it].severity) {
+            let removed = suspects.remove(effect);
+            absorb(&mut suspects[cause - usize::from(cause > effect)], removed, &words);
+        }
+    }
+
+    let changes =
+        leader_changes(&context.evidence.observations(context.period), |rank| context.name(rank));
+    let causes = Vec::from_iter(changes.iter().map(|it| cause_of_change(context, suspects, it)));
+    for (index, suspect) in suspects.iter_mut().enumerate() {
+        let own = changes.iter().zip(&causes).filter(|(_, cause)| **cause == Some(index));
+        add_changes(context, suspect, &Vec::from_iter(own.map(|(change, _)| change)));
+    }
+    let lone = changes.iter().zip(&causes).filter(|(_, cause)| cause.is_none());
+    suspects.extend(lone.map(|(change, _)| lone_change(context, change)));
+}

@@ -1,0 +1,225 @@
+//! Looks at the cluster's own settings before a client is blamed: for a setting in which the
+//! members differ, and for one that explains a symptom by itself.
+
+use std::collections::BTreeSet;
+
+use laconic_history::{MemberHistory, Operation, Sign, Stock};
+use laconic_raft::Micros;
+
+use super::groups::Group;
+use crate::model::advice::{Advice, DISARM};
+use crate::model::context::{Context, MINUTE};
+use crate::model::kind::Kind;
+use crate::model::phrases::{list, time};
+use crate::model::suspect::{Resource, Severity, Suspect};
+use crate::model::symptoms::Symptom;
+use crate::model::thresholds::{FULL_QUOTA, LONG_BATCH_WAIT};
+
+const QUOTA: &str = "--quota-backend-bytes";
+const REQUEST_BYTES: &str = "--max-request-bytes";
+const OPERATIONS: &str = "--max-txn-ops";
+/// Each flag that limits clients, and the troubles that a low value causes.
+const LIMITS: [(&str, &[Kind]); 7] = [
+    (QUOTA, &[Kind::QuotaFull, Kind::QuotaFilling]),
+    (REQUEST_BYTES, &[Kind::RequestTooLarge]),
+    (OPERATIONS, &[Kind::RequestTooLarge]),
+    ("--max-concurrent-streams", &[Kind::StreamsUsedUp]),
+    ("--max-connections", &[Kind::ConnectionLeak, Kind::ManyConnections]),
+    ("--max-watchers", &[Kind::WatcherLeak, Kind::ManyWatchers]),
+    ("--auth-token-ttl", &[Kind::InvalidToken]),
+];
+/// A write waits for its own batch, perhaps for the one before it, and for its commit.
+const WAITS_OF_A_WRITE: u64 = 3;
+
+/// A limit that is lower at some members than at others.
+struct Difference {
+    flag: &'static str,
+    /// The ranks of those members, and the lowest of their values.
+    low: Vec<u8>,
+    lowest: u64,
+    highest: u64,
+}
+
+/// The value of `flag` at `member`, if it is known and a limit.
+fn value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
+    let quota = || Some(context.so_far(member).last()?.levels.get(&Stock::Quota)?.limit);
+    let value = if flag == QUOTA { quota() } else { member.flags.get(flag).copied() };
+    value.filter(|value| *value > 0)
+}
+
+impl Difference {
+    fn of(context: &Context, flag: &'static str) -> Option<Difference> {
+        let values = context.peers().filter_map(|(rank, _)| {
+            Some((rank, value(context, context.evidence.member(rank)?, flag)?))
+        });
+        let mut values = Vec::from_iter(values);
+        let highest = values.iter().map(|(_, value)| *value).max()?;
+
+        values.retain(|(_, value)| *value < highest);
+        let lowest = values.iter().map(|(_, value)| *value).min()?;
+        let low = values.into_iter().map(|(rank, _)| rank).collect();
+        Some(Difference { flag, low, lowest, highest })
+    }
+
+    /// The highest value as the flag takes it. A negative quota is none, and counts as endless.
+    fn highest_value(&self) -> i64 {
+        self.highest.try_into().unwrap_or(-1)
+    }
+
+    fn names(&self, context: &Context) -> Vec<String> {
+        self.low.iter().map(|rank| context.name(*rank)).collect()
+    }
+
+    fn words(&self, context: &Context) -> String {
+        let Difference { flag, lowest, .. } = self;
+        let (names, highest) = (list(self.names(context)), self.highest_value());
+        format!("{flag} is only {lowest} at {names}, but {highest} at the other members.")
+    }
+
+    fn step(&self, context: &Context) -> String {
+        let names = list(self.names(context));
+        format!("Restart {names} with the others' `{}={}`.", self.flag, self.highest_value())
+    }
+
+    /// Whether the low value has caused the trouble of `group`.
+    fn explains(&self, context: &Context, group: &Group) -> bool {
+        if self.flag == QUOTA {
+            // Any member can raise the alarm, and all then refuse puts.
+            return true;
+        }
+        let errors = group.symptoms.iter().flat_map(|symptom| &symptom.failures);
+        let mut signs = errors.map(|failures| Sign::of(&failures.text));
+        let is_own_error = match self.flag {
+            OPERATIONS => signs.any(|sign| sign == Some(Sign::TooManyOperations)),
+            REQUEST_BYTES => signs.any(|sign| sign != Some(Sign::TooManyOperations)),
+            _ => true,
+        };
+
+        let refusing = group.symptoms.iter().map(|symptom| symptom.member);
+        let limited = group.suspects.iter().flat_map(|suspect| suspect.limited_member);
+        let ranks = BTreeSet::from_iter(refusing.chain(limited));
+        let is_only_there = !ranks.is_empty() && ranks.iter().all(|rank| self.low.contains(rank));
+        is_own_error && is_only_there && context.is_now()
+    }
+
+    /// Whether the highest quota has room for the store, so that nothing else must change.
+    fn has_room(&self, context: &Context) -> bool {
+        let slices = context.members().filter_map(|member| context.so_far(member).last());
+        let mut levels = slices.filter_map(|slice| slice.levels.get(&Stock::Quota));
+        levels.all(|level| !FULL_QUOTA.is_reached(level.value, self.highest))
+    }
+
+    /// Puts this difference first in the words and the advice of `suspect`.
+    fn blame(&self, context: &Context, suspect: &mut Suspect) {
+        suspect.words = format!("{} {}", self.words(context), suspect.words);
+        if self.flag == QUOTA && !self.has_room(context) {
+            return suspect.advice.first(self.step(context));
+        }
+
+        suspect.culprit = self.names(context).into();
+        suspect.members.clone_from(&self.low);
+        suspect.containment = None;
+        suspect.advice = self.step(context).into();
+        if suspect.kind == Kind::QuotaFull {
+            suspect.advice.then(format!("Allow puts again with {DISARM}."));
+        }
+    }
+
+    fn note(&self, context: &Context) -> Suspect {
+        let mut suspect =
+            Suspect::warning(Kind::UnequalSettings, self.names(context), context.end());
+        // A change of a flag takes a restart of one member after the other.
+        suspect.severity = Some(Severity::Note);
+        suspect.is_shared = true;
+        suspect.subject = self.flag.to_owned();
+        suspect.members.clone_from(&self.low);
+        suspect.words = self.words(context);
+        suspect.advice = self.step(context).into();
+        suspect
+    }
+}
+
+/// Blames the leader's batch wait, if that is long and the `symptoms` of `suspect` fit it.
+fn blame_batch_wait(context: &Context, suspect: &mut Suspect, symptoms: &[Symptom]) {
+    let leaders = context.leaders(suspect.span()).into_iter();
+    let leaders = leaders.filter_map(|rank| context.evidence.member(rank));
+    let Some(leader) = leaders.max_by_key(|it| it.state.goals.batch_wait) else { return };
+    let wait = leader.state.goals.batch_wait;
+
+    let fits = |symptom: &&Symptom| {
+        let is_read = symptom.failures.as_ref().is_some_and(|it| it.operation == Operation::Range);
+        !is_read && symptom.delay <= WAITS_OF_A_WRITE * wait.0
+    };
+    if wait < LONG_BATCH_WAIT || 2 * symptoms.iter().filter(fits).count() <= symptoms.len() {
+        return;
+    }
+
+    let words =
+        format!("With its --batch-wait, the leader holds a write for up to {}.", time(wait.0));
+    let step = "Lower --batch-wait on all members, to well below the time that clients may wait.";
+    if suspect.kind == Kind::ShortDeadline {
+        // The first sentence blames the client, and the rest has its errors.
+        let errors = suspect.words.strip_prefix(&format!("{}: ", suspect.subject));
+        suspect.words = format!("{words} {}", errors.unwrap_or(&suspect.words));
+        suspect.advice =
+            Advice::from([step, "If that wait is intended, give the clients a longer timeout."]);
+    } else {
+        suspect.words = words;
+        suspect.advice = step.into();
+    }
+    suspect.kind = Kind::LongBatchWait;
+    suspect.culprit = leader.state.name().into();
+    suspect.members = vec![leader.state.rank];
+}
+
+/// Blames an automatic compaction that leaves a client no time to reconnect.
+fn blame_retention(context: &Context, suspect: &mut Suspect) {
+    let delays = context.members().filter_map(|member| Some((member.compacts_within?, member)));
+    let shortest = delays.min_by_key(|(delay, _)| *delay).filter(|(delay, _)| *delay < MINUTE);
+    if let Some((Micros(delay), member)) = shortest {
+        let name = member.state.name();
+        suspect.add(&format!("{name} compacts the history within {} by itself.", time(delay)));
+        suspect.advice.first("Raise --auto-compaction-retention on all members.");
+    }
+}
+
+/// Blames the settings that explain `groups`. Returns a note for each other difference.
+pub fn blame(context: &Context, groups: &mut [Group]) -> Vec<Suspect> {
+    for Group { suspects, symptoms, .. } in groups.iter_mut() {
+        let main = &mut suspects[0];
+        match main.kind {
+            Kind::ShortDeadline | Kind::Unexplained => blame_batch_wait(context, main, symptoms),
+            Kind::CompactedRevision => blame_retention(context, main),
+            _ => {}
+        }
+    }
+
+    let mut notes = Vec::new();
+    for (flag, kinds) in LIMITS {
+        let Some(difference) = Difference::of(context, flag) else { continue };
+        let is_effect = |group: &&mut Group| {
+            kinds.contains(&group.suspects[0].kind) && difference.explains(context, group)
+        };
+        let effects = Vec::from_iter(groups.iter_mut().filter(is_effect));
+        if effects.is_empty() {
+            notes.push(difference.note(context));
+        }
+        for suspect in effects.into_iter().flat_map(|group| &mut group.suspects) {
+            difference.blame(context, suspect);
+        }
+    }
+    notes
+}
+
+/// Makes a note of each distance that only a learner has, because no quorum waits for a learner.
+pub fn excuse_learners(context: &Context, suspects: &mut [Suspect]) {
+    for suspect in suspects.iter_mut().filter(|suspect| suspect.kind == Kind::DistantMember) {
+        let Resource::Links(pairs) = &suspect.resource else { continue };
+        if pairs.iter().all(|(one, other)| context.is_learner(*one) || context.is_learner(*other)) {
+            suspect.resource = Resource::None;
+            suspect.severity = Some(Severity::Note);
+            suspect.add("No request waits for a learner.");
+            suspect.advice = "Look at that distance again before you promote the learner.".into();
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! One cause with all its effects, as the reader gets it.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use laconic_history::Period;
+use serde::Serialize;
+
+use super::groups::Group;
+use crate::model::advice::Advice;
+use crate::model::baseline::{goes_on, is_present};
+use crate::model::context::Context;
+use crate::model::kind::Kind;
+use crate::model::phrases::few;
+use crate::model::suspect::{Culprits, Resource, Severity, Suspect, runs, span};
+use crate::model::symptoms;
+use crate::model::symptoms::Symptom;
+use crate::workload::containment;
+
+/// One cause with all its effects.
+#[derive(Clone, Debug, Serialize)]
+pub struct Trouble {
+    /// Which kind it is. `docs/reference/troubles.md` lists them.
+    #[serde(rename = "name")]
+    pub kind: Kind,
+    /// Its kind and its culprit in one line.
+    pub headline: String,
+    /// The members, the client or the controller that cause it; empty if that is not known.
+    pub culprit: Culprits,
+    /// What was seen.
+    pub words: String,
+    /// How much it matters.
+    pub severity: Severity,
+    /// What clients have suffered from it; empty if nothing.
+    pub effect: String,
+    /// The `steps` as one text; empty if there are none.
+    pub advice: String,
+    /// What to do, in order. The step that ends an outage comes first.
+    pub steps: Vec<String>,
+    /// The words of the command that would contain the culprit, if there is one.
+    pub containment: Option<Vec<String>>,
+    /// The members that it is about.
+    pub members: Vec<String>,
+    /// When it was seen, in order. There is at least one.
+    pub periods: Vec<Period>,
+    /// Whether it may have begun later than its periods do.
+    pub has_unknown_start: bool,
+    /// Whether the operator has declared it as expected.
+    pub is_expected: bool,
+    /// Whether it lasted to the end of the period, or keeps coming back.
+    pub is_ongoing: bool,
+    /// Whether clients suffered from it up to the end of the period, or keep doing so.
+    pub is_hurting: bool,
+    /// The requests that failed because of it.
+    pub failed: u64,
+    /// Those that were answered slowly.
+    pub slow: u64,
+    /// Whether it has hurt clients only through a leader, and the lead has left that member.
+    #[serde(skip)]
+    pub is_bypassed: bool,
+    /// What it blames.
+    #[serde(skip)]
+    pub resources: Vec<Resource>,
+}
+
+/// A trouble tells of at most this many keys, locks or errors.
+const MAX_SUBJECTS: usize = 3;
+
+/// The main suspect, and those that are about something else.
+fn told(group: &Group) -> impl Iterator<Item = &Suspect> {
+    let mut subjects = BTreeSet::new();
+    group.suspects.iter().filter(move |it| subjects.insert(&it.subject)).take(MAX_SUBJECTS)
+}
+
+/// The distinct `sentences`, in their order.
+fn join<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
+    let mut seen = BTreeSet::new();
+    let distinct =
+        sentences.map(|text| text.trim()).filter(|it| !it.is_empty() && seen.insert(*it));
+    Vec::from_iter(distinct).join(" ")
+}
+
+/// What was seen, and who else has the same.
+fn words(group: &Group, culprits: &Culprits) -> String {
+    let main = &group.suspects[0];
+    let mut words = join(told(group).map(|suspect| &suspect.words));
+    let mut others = culprits.names().to_vec();
+    others.retain(|name| !told(group).any(|suspect| suspect.culprit.names().contains(name)));
+    // A transfer has no victims.
+    if others.is_empty() || main.kind == Kind::Transfer {
+        return words;
+    }
+    let others = few(&others);
+    words += &if main.kind.family() == Kind::SlowLeaderDisk && group.is_simultaneous {
+        format!(" Syncs at {others} were slow too, so the disks may share a device or a limit.")
+    } else {
+        format!(" This also concerns {others}.")
+    };
+    words
+}
+
+fn advice(group: &Group, is_over: bool) -> Advice {
+    let mut advice = Advice::default();
+    for suspect in told(group) {
+        advice.extend(&suspect.advice);
+    }
+    for command in told(group).flat_map(|suspect| &suspect.containment).filter(|_| !is_over) {
+        advice.then(containment::step(command));
+    }
+    advice
+}
+
+/// See [`Trouble::is_bypassed`]. Only distance and a slow disk make the lead move (rule R92).
+fn is_bypassed(context: &Context, group: &Group) -> bool {
+    let leaders = context.leaders(context.end());
+    let is_former_leader = |suspect: &Suspect| {
+        let [rank] = suspect.members[..] else { return false };
+        let came_through_it = |it: &Symptom| it.member != rank && it.leaders.contains(&rank);
+        !leaders.contains(&rank) && group.symptoms.iter().all(came_through_it)
+    };
+
+    let kind = group.suspects[0].kind;
+    matches!(kind, Kind::DistantMember | Kind::SlowLeaderDisk)
+        && !group.symptoms.is_empty()
+        && group.suspects.iter().all(is_former_leader)
+}
+
+impl Trouble {
+    pub(crate) fn of(context: &Context, group: &Group) -> Trouble {
+        let Group { suspects, symptoms, .. } = group;
+        let seen = suspects.iter().flat_map(|suspect| &suspect.occurrences).map(|it| it.period);
+        let (within, outside): (Vec<_>, _) =
+            seen.partition(|period| period.overlaps(context.period));
+        let seen = if within.is_empty() { outside } else { within };
+        let lasts = if group.is_maintenance() { is_present } else { goes_on };
+        let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
+        // etcd logs only the worst moments of a cause, so that lasts as long as its effects do.
+        let is_ongoing =
+            lasts(context, &seen) || (context.has_only_files() && is_present(context, &suffered));
+        let is_bypassed = is_ongoing && is_bypassed(context, group);
+        let recurs = !is_bypassed && (suffered.is_empty() || lasts(context, &suffered));
+        let is_suffered = is_present(context, &suffered) || (is_ongoing && recurs);
+        let severity = group.severity();
+
+        let mut by_rank = Vec::from_iter(suspects);
+        by_rank.sort_by_key(|it| (it.kind != Kind::SlowLeaderDisk, &it.members));
+        let culprit =
+            Culprits::from_iter(by_rank.iter().flat_map(|it| it.culprit.names()).cloned());
+        let members = BTreeSet::from_iter(suspects.iter().flat_map(|suspect| &suspect.members));
+        let effect = (!symptoms.is_empty()).then(|| symptoms::words(context, symptoms));
+        let kind = suspects[0].kind;
+        let title = match kind.family() {
+            Kind::SlowLeaderDisk if members.len() > 1 => "Several disks are slow",
+            Kind::CorruptCluster if !members.is_empty() => "The members' data differ",
+            Kind::BusyMember if context.etcd().is_some() => "The leader's heartbeats are late",
+            Kind::LostFolder if context.etcd().is_some() => "A member has lost its data",
+            _ => kind.headline(),
+        };
+        let is_over = !is_ongoing && !is_suffered;
+        let advice = advice(group, is_over);
+        let containment = told(group).find_map(|suspect| suspect.containment.as_ref());
+        let containment = containment.map(|limit| limit.words.clone());
+        Trouble {
+            kind,
+            headline: match culprit.names() {
+                [] => title.to_owned(),
+                names => format!("{title}: {}", few(names)),
+            },
+            words: words(group, &culprit),
+            culprit,
+            severity,
+            effect: join([&suspects[0].harm].into_iter().chain(&effect)),
+            advice: advice.to_string(),
+            steps: advice.steps().to_vec(),
+            containment: containment.filter(|_| !is_over),
+            members: members.into_iter().map(|rank| context.name(*rank)).collect(),
+            periods: runs(seen, |period| *period).into_iter().map(span).collect(),
+            has_unknown_start: suspects.iter().any(|suspect| suspect.has_unknown_start),
+            is_expected: group.is_expected,
+            is_ongoing,
+            is_hurting: severity == Severity::Hurt && is_suffered,
+            failed: symptoms.iter().map(Symptom::failed).sum(),
+            slow: symptoms.iter().map(|symptom| symptom.slow).sum(),
+            is_bypassed,
+            resources: suspects.iter().map(|suspect| suspect.resource.clone()).collect(),
+        }
+    }
+
+    /// Replaces its advice.
+    pub(crate) fn advise(&mut self, advice: &Advice) {
+        self.advice = advice.to_string();
+        self.steps = advice.steps().to_vec();
+    }
+
+    /// Whether it needs someone now.
+    pub fn is_current(&self) -> bool {
+        self.severity > Severity::Note && (self.is_ongoing || self.is_hurting)
+    }
+
+    /// Sorts what is wrong now first. A member that is down needs someone first, whatever has
+    /// slowed more requests. Only a lost folder is more urgent, because the advice for another
+    /// trouble may be a restart, which would destroy that member's data.
+    pub(crate) fn order(&self) -> impl Ord + use<> {
+        let urgency = [Kind::LostFolder, Kind::LostMajority, Kind::MissingMember]
+            .map(|kind| self.kind == kind);
+        let harm = (self.severity, self.is_ongoing, self.failed, self.slow);
+        (Reverse((self.is_current(), !self.is_expected, urgency, harm)), self.kind)
+    }
+}

@@ -1,0 +1,282 @@
+//! Finds how a member's processes have ended and started. A member that ends often loses its own
+//! history of that, so what it has told the others counts too.
+
+use laconic_history::counts::part;
+use laconic_history::{Ending, Event, MemoryKills, Period, Sign, Stock};
+use laconic_raft::Micros;
+use laconic_util::words::{counted, percent, size};
+
+use crate::model::baseline::is_loop;
+use crate::model::context::{Context, SECOND};
+use crate::model::kind::Kind;
+use crate::model::phrases::time;
+use crate::model::suspect::{Severity, Suspect};
+use crate::model::thresholds::MANY_RESTARTS;
+
+/// A running member notices the end of another within this time.
+const UNNOTICED: Micros = Micros::from_seconds(5);
+/// A member that ends with this part of its memory was probably killed for it.
+const FULL_MEMORY: f64 = 0.7;
+
+/// What is known of the time at which a process has ended.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum End {
+    /// It has noted it, or another member has.
+    Seen,
+    /// It was some time after its last sign of life.
+    Bounded,
+    /// It has left no sign of life.
+    Unknown,
+}
+
+/// One start of a member that had run before.
+pub struct Restart {
+    /// From its end until it served again.
+    pub period: Period,
+    started_at: Micros,
+    end: End,
+    ending: Ending,
+    memory_kills: Option<MemoryKills>,
+    /// The last memory that its history has, and the limit.
+    memory: Option<(u64, u64)>,
+}
+
+/// The starts, stops and readiness of the member with this `rank`, in order.
+fn life<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = life_with_attempts(context, rank);
+    found.retain(|(_, event)| !matches!(event, Event::FailedToStart { .. }));
+    found
+}
+
+/// The starts, failed starts, stops and readiness of the member with this `rank`, in order.
+fn life_with_attempts<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = Vec::new();
+    for member in context.members() {
+        for (at, event) in member.slices.iter().flat_map(|slice| &slice.events) {
+            match event {
+                Event::Heard { from, event } if *from == rank => found.push((*at, &**event)),
+                Event::Started { .. } | Event::Stopped { .. } | Event::Ready
+                    if member.state.rank == rank =>
+                {
+                    found.push((*at, event));
+                }
+                _ => {}
+            }
+        }
+    }
+    found.sort_by_key(|(at, _)| *at);
+    let mut last_start = None;
+    found.retain(|(_, event)| match event {
+        Event::Started { number, .. } => last_start.replace(*number) != Some(*number),
+        _ => true,
+    });
+    found
+}
+
+/// How the last process of `rank` has ended, if it has said so.
+pub fn last_words(context: &Context, rank: u8) -> Option<(Micros, Ending)> {
+    match life(context, rank).last()? {
+        (at, Event::Stopped { failure }) => Some((*at, Ending::of_stop(failure))),
+        _ => None,
+    }
+}
+
+/// Why the last start of `rank` in `period` has failed, if it has.
+pub fn failed_start<'a>(context: &Context<'a>, rank: u8, period: Period) -> Option<&'a str> {
+    let life = life_with_attempts(context, rank);
+    match life.into_iter().rfind(|(at, _)| *at < period.until)? {
+        (at, Event::FailedToStart { failure }) if at >= period.from => Some(failure),
+        _ => None,
+    }
+}
+
+/// When the process of `rank` has ended without a word. It ran `until` then at least, and was
+/// `missed` then at the latest.
+fn abrupt_end(context: &Context, rank: u8, until: Option<Micros>, missed: Micros) -> (Micros, End) {
+    let connected = context.members().filter_map(|witness| {
+        let mut slices = witness.during(Period::new(Micros(0), missed)).iter();
+        let last = slices.rfind(|slice| {
+            let is_open = slice.links.get(&rank).is_some_and(|link| link.down_us + link.opens == 0);
+            is_open && slice.period.until <= missed
+        });
+        last.map(|slice| slice.period.until)
+    });
+    match connected.chain(until).max() {
+        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, End::Seen),
+        Some(alive) => (alive, End::Bounded),
+        None => (missed.since(UNNOTICED), End::Unknown),
+    }
+}
+
+/// The restarts of `rank`. `silent_since` finds when the others first missed it, if they did
+/// during a period.
+pub fn restarts(
+    context: &Context,
+    rank: u8,
+    mut silent_since: impl FnMut(Period) -> Option<Micros>,
+) -> Vec<Restart> {
+    let life = life(context, rank);
+    let mut found = Vec::new();
+    for (place, (at, event)) in life.iter().enumerate() {
+        let Event::Started { after, memory_kills, .. } = event else { continue };
+        let before = life[..place].last();
+        let running_until = context.evidence.member(rank).map_or(*at, |member| member.now);
+        let until = life.get(place + 1).map_or(running_until, |(at, _)| *at).max(*at + Micros(1));
+        let noticed_at = silent_since(Period::new(*at, *at).widened(SECOND + SECOND, SECOND));
+        if *after == Ending::Never {
+            continue;
+        }
+        let earlier = context.during(rank, Period::new(Micros(0), *at));
+        let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
+        let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
+        let ((ended_at, end), ending) = match before {
+            Some((at, Event::Stopped { failure })) => ((*at, End::Seen), Ending::of_stop(failure)),
+            _ => (
+                abrupt_end(context, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
+                after.clone(),
+            ),
+        };
+        let memory = last.and_then(|slice| slice.levels.get(&Stock::Memory));
+        found.push(Restart {
+            period: Period::new(ended_at.min(*at), until),
+            started_at: *at,
+            end,
+            ending,
+            memory_kills: *memory_kills,
+            memory: memory.map(|level| (level.peak, level.limit)),
+        });
+    }
+    found.retain(|restart| restart.period.overlaps(context.period));
+    found
+}
+
+/// The cause and the advice in `failure`, if it says that members wait for each other's terms. Only
+/// they know whose log is the most complete, so the doctor repeats their advice.
+pub fn stalemate(failure: &str) -> Option<(&str, String)> {
+    let (cause, advice) = failure.split_once(". ")?;
+    (Sign::of(failure) == Some(Sign::Stalemate)).then(|| (cause, format!("{advice}.")))
+}
+
+fn remedy(failure: &str) -> &'static str {
+    match Sign::of(failure) {
+        Some(Sign::NoInode) => {
+            "Delete small files outside its data folder, which `du --inodes` finds"
+        }
+        Some(Sign::NoSpace) => "Free space on its disk, outside its data folder",
+        Some(Sign::OldVersion) => "Upgrade it to the version of Laconic that the others run",
+        _ => "Remove the cause that this error names",
+    }
+}
+
+/// What to do about a member that has ended with `failure`.
+pub fn advice_after(failure: &str) -> String {
+    format!("{}, and start it again.", remedy(failure))
+}
+
+fn add_memory(suspect: &mut Suspect, last: &Restart) {
+    let full = last.memory.filter(|(used, limit)| part(*used, *limit) >= FULL_MEMORY);
+    if let Some(MemoryKills { count, limit, is_of_machine: true }) = last.memory_kills {
+        suspect.add(&format!(
+            "It probably ran out of its {} of memory: the kernel has killed {} on its machine for \
+             that reason since its last sign of life.",
+            size(limit),
+            counted(count, "process", "processes"),
+        ));
+    } else if let Some(MemoryKills { count, limit, .. }) = last.memory_kills {
+        suspect.add(&format!(
+            "It runs out of memory: the kernel has killed {} in its cgroup, whose limit is now {}.",
+            counted(count, "process", "processes"),
+            size(limit),
+        ));
+    } else if let Some((used, limit)) = full {
+        let share = percent(part(used, limit));
+        suspect.add(&format!("It had used {share} of its {} of memory.", size(limit)));
+    } else {
+        return;
+    }
+    suspect.advice = "Raise its memory limit.".into();
+    match last.memory {
+        _ if full.is_some() => suspect.add("Its keys, history and watchers take the memory."),
+        Some((used, _)) => {
+            suspect.add(&format!(
+                "Its history ends at only {}, so something took the rest in a short time, and has \
+                 left no trace. Large lists without pages can do that.",
+                size(used)
+            ));
+            suspect.advice = "Look for clients that list without pages, or raise its limit.".into();
+        }
+        None => {}
+    }
+}
+
+fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect> {
+    let last = restarts.last()?;
+    let name = context.name(rank);
+    let away = restarts.iter().map(|it| it.started_at.since(it.period.from).0).max();
+    let away = time(away.unwrap_or(0));
+    let end = restarts.iter().map(|restart| restart.end).max()?;
+    let away = match end {
+        End::Seen if restarts.len() == 1 => away,
+        End::Seen => format!("up to {away}"),
+        End::Bounded => format!("at most {away}, counted from its last sign of life"),
+        End::Unknown => "an unknown time".to_owned(),
+    };
+    let how_often = match restarts.len() {
+        1 => format!(", and was away for {away}"),
+        times => format!(" {times} times, and was away for {away}"),
+    };
+    let periods = restarts.iter().map(|restart| restart.period);
+    let mut suspect = Suspect::of_process(Kind::Crash, context, rank, periods);
+    suspect.has_unknown_start = end != End::Seen;
+    match &last.ending {
+        Ending::Stop => {
+            suspect.kind = Kind::Restart;
+            suspect.words = format!("{name} was stopped and restarted{how_often}.");
+            if !is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS) {
+                suspect.severity = Some(Severity::Note);
+            } else {
+                suspect.advice = "Find what stops it, such as a failing liveness probe.".into();
+            }
+        }
+        // An earlier version keeps no history, so an upgrade looks like this.
+        Ending::Never | Ending::Unknown if restarts.len() == 1 && last.memory_kills.is_none() => {
+            suspect.kind = Kind::Restart;
+            suspect.words = format!(
+                "{name} restarted{how_often}. {}",
+                context
+                    .by_product("It has no history from before.", "How it had ended is unknown.")
+            );
+            suspect.severity = Some(Severity::Note);
+        }
+        Ending::Failure(failure) => {
+            suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
+            suspect.advice = format!("{}.", remedy(failure)).into();
+        }
+        Ending::Crash | Ending::Never | Ending::Unknown => {
+            suspect.words = format!("{name} crashed or was killed{how_often}.");
+            suspect.advice = "Look into its log, and into `journalctl -k` for a lack of memory or \
+                              a reboot."
+                .into();
+            // Members that end at the same time have mostly lost their power or their host.
+            suspect.is_shared =
+                restarts.len() == 1 && end != End::Seen && last.memory_kills.is_none();
+            add_memory(&mut suspect, last);
+        }
+    }
+    if let Some(failure) =
+        failed_start(context, rank, Period::new(last.period.from, last.started_at))
+    {
+        suspect.add(&format!("In between, its start failed with: {failure}."));
+    }
+    let catching_up = last.period.until.since(last.started_at);
+    if catching_up >= UNNOTICED {
+        suspect.add(&format!("After its start, it could not serve for {}.", time(catching_up.0)));
+    }
+    Some(suspect)
+}
+
+/// One suspect for the orderly `restarts` of `rank`, and one for the others.
+pub fn suspects(context: &Context, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
+    let (orderly, others): (Vec<_>, _) = restarts.iter().partition(|it| it.ending == Ending::Stop);
+    [orderly, others].iter().filter_map(|same| suspect(context, rank, same)).collect()
+}

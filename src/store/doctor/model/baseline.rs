@@ -1,0 +1,68 @@
+//! What a cluster's past says about the present: what is new, and what will come back.
+
+use laconic_history::{Operation, Period, Slice};
+use laconic_raft::Micros;
+
+use super::context::{Context, HOUR, LONGEST_BACKOFF, MINUTE, SECOND};
+use super::suspect::{runs, runs_within, span};
+use super::thresholds::LOOP_MINUTES;
+
+/// What was seen this shortly before the end of the period may still go on.
+const RECENT: Micros = Micros::from_seconds(3);
+/// What the cluster has lived with for this long is a habit.
+pub const HABIT_AGE: Micros = HOUR;
+/// A shorter time with clients says nothing about what is normal.
+pub const SHORTEST_PAST: Micros = MINUTE;
+/// A pause is well beyond a gap if it is this many times as long. A backoff doubles each gap.
+const PAUSE_FACTOR: u64 = 3;
+/// Only these last gaps count, because a trouble can change its rhythm.
+const LAST_GAPS: usize = 32;
+
+/// The requests in `slice` that are clients' work. Monitoring and this doctor make the others.
+pub fn work(slice: &Slice) -> u64 {
+    let others = slice.operations.iter().filter(|row| {
+        [Operation::Maintenance, Operation::Login, Operation::Backup, Operation::Defragment]
+            .contains(&row.operation)
+    });
+    slice.total.requests.saturating_sub(others.map(|row| row.tally.requests).sum())
+}
+
+/// Whether what was `seen` still goes on, and clients have worked without it until lately. `shows`
+/// says whether a slice has it.
+pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {
+    let times = context.past().filter(|slice| shows(slice)).map(|slice| slice.period);
+    let times = runs(times, |period| *period).into_iter().map(span);
+    // A moment of it, as when a client starts, is no earlier time.
+    let like = times.filter(|time| 2 * time.length().0 >= seen.length().min(MINUTE).0);
+    let began = like.map(|time| time.from).fold(seen.from, Micros::min);
+    let is_calm = |slice: &Slice| work(slice) > 0 && slice.period.from + SHORTEST_PAST <= began;
+    let end = context.period.until;
+    seen.until + RECENT >= end && began + HABIT_AGE > end && context.past().any(is_calm)
+}
+
+/// Whether `count` of these `times` follow each other as quickly as in a loop.
+pub fn is_loop(times: impl IntoIterator<Item = Micros>, count: usize) -> bool {
+    let mut times = Vec::from_iter(times);
+    times.sort();
+    times.windows(count).any(|all| all[count - 1].since(all[0]).0 <= LOOP_MINUTES * MINUTE.0)
+}
+
+/// Whether any of these `times` reaches to the end of the period.
+pub fn is_present(context: &Context, times: &[Period]) -> bool {
+    times.iter().any(|time| time.until + RECENT >= context.period.until)
+}
+
+/// Whether what was seen at these `times` is present, or only in one of its usual gaps.
+pub fn goes_on(context: &Context, times: &[Period]) -> bool {
+    let times = runs_within(SECOND, times.iter().copied(), |time| *time);
+    let times = Vec::from_iter(times.into_iter().map(span));
+    let gaps = times.windows(2).rev().map(|pair| pair[1].from.since(pair[0].until));
+    let mut gaps = Vec::from_iter(gaps.take(LAST_GAPS));
+    gaps.sort();
+    let longest = gaps.pop().unwrap_or_default();
+    let second = gaps.pop().unwrap_or_default();
+    // A single long gap is no rhythm. It lies between two incidents.
+    let is_usual = longest <= LONGEST_BACKOFF || longest.0 <= PAUSE_FACTOR * second.0;
+    let pause = Micros(PAUSE_FACTOR * if is_usual { longest.0 } else { second.0 });
+    times.last().is_some_and(|last| last.until + RECENT + pause >= context.period.until)
+}

@@ -1,0 +1,175 @@
+//! The verdict, the troubles and the changes as a document. What is wrong now fits one screen.
+
+use laconic_history::time_of_day;
+use laconic_util::blocks::{Block, heading};
+use laconic_util::terminal::text;
+use laconic_util::words::counted;
+
+use crate::causes::trouble::Trouble;
+use crate::causes::verdict::{Status, Verdict};
+use crate::diagnosis::Diagnosis;
+use crate::etcd::contents;
+use crate::etcd::remarks::MessageCount;
+use crate::model::context::GAP;
+use crate::model::phrases::about;
+use crate::model::suspect::Severity;
+use crate::timeline::Moment;
+
+/// The lines that every terminal has.
+pub const SCREEN_LINES: usize = 24;
+/// At most this many headlines stand for the troubles that the first screen has no room for.
+const MAX_HEADLINES: usize = 5;
+/// A short timeline has this many last moments.
+const MAX_MOMENTS: usize = 30;
+/// A short list of other messages has this many.
+const MAX_MESSAGES: usize = 5;
+
+/// Since when a trouble was seen, and whether it is over.
+fn when(trouble: &Trouble, verdict: &Verdict) -> String {
+    let first = trouble.periods[0];
+    let last = trouble.periods[trouble.periods.len() - 1];
+    let began = time_of_day(first.from);
+    let pause = verdict.period.until.since(last.until).as_seconds();
+    let ago = about(pause);
+    // Most troubles are looked for only a little beyond the period.
+    let began =
+        if first.from < verdict.period.from { format!("{began} or earlier") } else { began };
+    match (trouble.periods.len(), trouble.is_ongoing) {
+        (1, _) if trouble.has_unknown_start => {
+            format!("Until {}, {ago} ago. Its start was not seen.", time_of_day(last.until))
+        }
+        (1, true) if verdict.sampled_from.is_some_and(|from| first.from <= from) => {
+            "Since the start of the samples, or earlier.".to_owned()
+        }
+        (1, true) if pause > GAP.as_seconds() => format!("Since {began}, last {ago} ago."),
+        (1, true) => format!("Since {began}."),
+        (1, false) => format!("From {began} for {}; it ended {ago} ago.", about(first.seconds())),
+        (times, true) => format!("{times} times since {began}, last {ago} ago. It goes on."),
+        (times, false) => format!("{times} times since {began}; the last ended {ago} ago."),
+    }
+}
+
+/// How much a trouble matters now, in a word or two.
+pub fn label(trouble: &Trouble) -> &'static str {
+    match trouble.severity {
+        Severity::Hurt if trouble.is_current() => "Hurt",
+        Severity::Hurt => "Hurt earlier",
+        Severity::Warning if trouble.is_current() => "Warning",
+        Severity::Warning => "Earlier warning",
+        Severity::Note if trouble.is_expected => "Expected",
+        Severity::Note => "Note",
+    }
+}
+
+/// The lines below the headline of a trouble, each with its label.
+pub fn details(trouble: &Trouble, verdict: &Verdict) -> Vec<(&'static str, String)> {
+    let remedy = if trouble.severity == Severity::Note { "If it matters" } else { "What to do" };
+    let mut lines = vec![
+        ("When", when(trouble, verdict)),
+        ("Effect", trouble.effect.clone()),
+        ("Evidence", trouble.words.clone()),
+        (remedy, trouble.advice.clone()),
+    ];
+    lines.retain(|(_, words)| !words.is_empty());
+    lines
+}
+
+fn headline(trouble: &Trouble) -> String {
+    format!("{} ({}, {})", trouble.headline, trouble.kind, label(trouble).to_lowercase())
+}
+
+fn entries(troubles: &[Trouble], verdict: &Verdict) -> Vec<Block> {
+    let entry = |trouble| {
+        let lines = details(trouble, verdict).into_iter();
+        let lines = lines.map(|(label, words)| {
+            let separator = if words.contains('\n') { '\n' } else { ' ' };
+            format!("{label}:{separator}{words}")
+        });
+        [heading(&headline(trouble)), Block::List(lines.collect())]
+    };
+    troubles.iter().flat_map(entry).collect()
+}
+
+/// The verdict, the first `count` of the `current` troubles in full, and the others' headlines.
+fn screen(verdict: &Verdict, current: &[Trouble], count: usize) -> Vec<Block> {
+    let (whole, rest) = current.split_at(count);
+    let mut blocks = vec![Block::Paragraph(verdict.words.clone())];
+    blocks.extend(entries(whole, verdict));
+    let mut headlines = Vec::from_iter(rest.iter().take(MAX_HEADLINES).map(headline));
+    if rest.len() > MAX_HEADLINES {
+        headlines.push(format!("and {} more", rest.len() - MAX_HEADLINES));
+    }
+    if !headlines.is_empty() {
+        blocks.extend([heading("Also wrong now, with details below"), Block::List(headlines)]);
+    }
+    blocks
+}
+
+/// What stands in place of the changes if there are none.
+pub const fn no_changes(diagnosis: &Diagnosis) -> &'static str {
+    if diagnosis.has_past {
+        "Nothing differs much from before."
+    } else {
+        "The members remember too little to compare with."
+    }
+}
+
+/// The verdict, the troubles and the changes. Every command shows them in these words.
+pub fn answer(diagnosis: &Diagnosis) -> Vec<Block> {
+    let Diagnosis { verdict, troubles, changes, .. } = diagnosis;
+    let (current, others) = troubles.split_at(troubles.partition_point(Trouble::is_current));
+    let fits =
+        |count: &usize| text(&screen(verdict, current, *count)).lines().count() <= SCREEN_LINES;
+    // A single trouble needs no list of headlines, however long it is.
+    let least = usize::from(current.len() == 1);
+    let count = (least..=current.len().min(MAX_HEADLINES)).rfind(fits).unwrap_or(least);
+    let mut blocks = screen(verdict, current, count);
+    blocks.extend(entries(&current[count..], verdict));
+    blocks.extend(entries(others, verdict));
+    // Most sources of etcd have no past, and the answer ends by saying so.
+    let lacks_past = !diagnosis.has_past && !diagnosis.unseen.is_empty();
+    if verdict.status != Status::Unknown && !lacks_past {
+        blocks.push(heading("What changed"));
+        blocks.push(if changes.is_empty() {
+            Block::Paragraph(no_changes(diagnosis).to_owned())
+        } else {
+            Block::List(changes.iter().map(|change| change.words.clone()).collect())
+        });
+    }
+    blocks
+}
+
+fn other_messages(all: &[MessageCount], is_full: bool) -> Vec<Block> {
+    if all.is_empty() {
+        return Vec::new();
+    }
+    let line = |MessageCount { member, quote, count, period }: &MessageCount| {
+        let (first, last) = (time_of_day(period.from), time_of_day(period.until));
+        let when =
+            if first == last { format!("at {first}") } else { format!("from {first} to {last}") };
+        format!("{member}, {} {when}: \"{quote}\"", counted(*count, "line", "lines"))
+    };
+
+    let shown = if is_full { all.len() } else { MAX_MESSAGES };
+    let mut lines = Vec::from_iter(all.iter().take(shown).map(line));
+    if all.len() > shown {
+        lines.push(format!("--full shows {} more.", all.len() - shown));
+    }
+    vec![heading("Other warnings and errors"), Block::List(lines)]
+}
+
+/// The timeline of etcd's logs, and the contents of its snapshot. They are short unless `is_full`.
+pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
+    let mut blocks = other_messages(&diagnosis.other_messages, is_full);
+    let all = &diagnosis.timeline;
+    let left_out = if is_full { 0 } else { all.len().saturating_sub(MAX_MOMENTS) };
+    if !all.is_empty() {
+        let earlier =
+            (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));
+        let line = |moment: &Moment| format!("{}: {}", time_of_day(moment.at_us), moment.words);
+        let lines = earlier.into_iter().chain(all[left_out..].iter().map(line));
+        blocks.extend([heading("What happened"), Block::List(lines.collect())]);
+    }
+    blocks.extend(diagnosis.contents.iter().flat_map(|it| contents::document(it, is_full)));
+    blocks
+}

@@ -1,0 +1,220 @@
+//! Finds what fills the quota, who has written it, and what makes room. It states only what was
+//! measured, because no rate of the past says how the writers will go on.
+
+use laconic_history::counts::{Storage, part};
+use laconic_history::{Level, MemberHistory, Period, Slice, Stock, Use};
+use laconic_util::words::{percent, size};
+
+use crate::etcd;
+use crate::model::advice::{Advice, DISARM, REVISION};
+use crate::model::baseline::{SHORTEST_PAST, work};
+use crate::model::context::{Context, SECOND};
+use crate::model::kind::Kind;
+use crate::model::phrases::{about, list, top_writer, under};
+use crate::model::suspect::Suspect;
+use crate::model::thresholds::{LARGE_SHARE, Percent};
+use crate::model::trend::stopped_compaction;
+use crate::workload::containment;
+use crate::workload::containment::Target;
+
+/// A client has changed if it writes this many times as much as before.
+const RISE: f64 = 2.0;
+/// The advice brings the store down to this part of its quota.
+const AIM: Percent = Percent(70);
+
+/// The slices of `member` up to the last alarm, which has stopped the growth, or else to the end.
+fn while_growing<'a>(
+    context: &Context<'a>,
+    member: &'a MemberHistory,
+    is_full: bool,
+) -> &'a [Slice] {
+    let has_alarm = |slice: &Slice| slice.standing.no_space_us > 0;
+    let slices = context.so_far(member);
+    let Some(last) = slices.iter().rposition(has_alarm).filter(|_| is_full) else { return slices };
+
+    let before = slices[..last].iter().rposition(|slice| !has_alarm(slice));
+    let raised = before.map_or(0, |place| place + 1);
+    &slices[..=raised]
+}
+
+/// The last level in `slices`, and the time in which the store got its last third, as far as they
+/// reach back.
+fn last_third(slices: &[Slice]) -> Option<(&Level, Period)> {
+    let levels = slices.iter().filter_map(|it| Some((it.period, it.levels.get(&Stock::Quota)?)));
+    let levels = Vec::from_iter(levels);
+    let (&(end, top), earlier) = levels.split_last()?;
+
+    let lower = earlier.iter().rfind(|(_, level)| level.value <= top.peak / 3 * 2);
+    let from = lower.map_or(levels[0].0.from, |(period, _)| period.until);
+    Some((top, Period::new(from, end.until)))
+}
+
+/// The writes of `period`, without the share of each row that was refused.
+fn accepted_writes(context: &Context, period: Period) -> Slice {
+    let mut sum = context.sum(period.widened(SECOND, SECOND));
+    let rows = sum.sources.iter_mut().chain(&mut sum.keys);
+    for tally in rows.map(|row| &mut row.tally).chain([&mut sum.total]) {
+        let refused = part(tally.failed, tally.requests);
+        tally.bytes_written = (tally.bytes_written as f64 * (1.0 - refused)) as u64;
+    }
+    sum
+}
+
+/// Those of the `written` rows whose clients wrote much less before `period`. `None` if the members
+/// remember too little to compare with.
+fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slice> {
+    let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
+    let past = Period::new(began, period.from);
+    if past.length() < SHORTEST_PAST {
+        return None;
+    }
+    // The writer may have been at it for most of the past, so its start counts by itself too.
+    let sums = [Period::new(began, began + SHORTEST_PAST), past].map(|period| context.sum(period));
+    let rate = |sum: &Slice, who: &str| {
+        let own = sum.sources.iter().filter(|row| row.who == who);
+        own.map(|row| row.tally.bytes_written).sum::<u64>() as f64 / sum.period.seconds()
+    };
+    let has_risen = |who: &str| sums.iter().any(|sum| rate(written, who) >= RISE * rate(sum, who));
+    let mut new = written.clone();
+    new.sources.retain(|row| has_risen(&row.who));
+    Some(new)
+}
+
+/// Whether a compaction alone makes enough room in this `quota`.
+const fn is_history(storage: &Storage, quota: u64) -> bool {
+    storage.old > 0 && storage.live <= AIM.of(quota) && storage.old >= storage.live / 4
+}
+
+fn add_storage(suspect: &mut Suspect, storage: &Storage) {
+    let Storage { live, old, .. } = *storage;
+    let never = if storage.was_compacted { "" } else { ": the history was never compacted" };
+    suspect.add(&format!(
+        "Current values take {}, and old versions {}{never}.",
+        size(live),
+        size(old)
+    ));
+    let is_large = |(_, own_live, own_old): &&(String, u64, u64)| {
+        LARGE_SHARE.is_reached(own_live + own_old, live + old)
+    };
+    if let Some((prefix, own_live, own_old)) = storage.prefixes.first().filter(is_large) {
+        let share = percent(part(own_live + own_old, live + old));
+        suspect.add(&format!("{prefix} holds {share} of their sum."));
+    }
+}
+
+/// The steps that make room. `writer` is the source to blame.
+fn room_advice(
+    context: &Context,
+    storage: Option<&Storage>,
+    writer: Option<&Use>,
+    is_full: bool,
+) -> Advice {
+    let disarm = if is_full { format!(" Then run {DISARM}.") } else { String::new() };
+    let compact = format!("`etcdctl compact {REVISION}`");
+    let quota = context.largest_quota();
+    let Some(storage) = storage else {
+        return format!("Delete what is not needed, and run {compact}.{disarm}").into();
+    };
+    if is_history(storage, quota) {
+        return format!("Run {compact}, which frees {}.{disarm}", size(storage.old)).into();
+    }
+
+    // The largest prefix may be idle and precious, so only the writer's prefix is named.
+    let place = writer.map_or_else(String::new, |source| under(&source.what));
+    let amount = match storage.live.checked_sub(AIM.of(quota)) {
+        Some(excess @ 1..) => format!("at least {} that are", size(excess)),
+        _ => "what is".to_owned(),
+    };
+    // After a restore or a change of the flag, the store can be several times its quota.
+    let factor = (storage.live + storage.old).div_ceil(AIM.of(quota).max(1)).max(2);
+    Advice::from([
+        format!(
+            "A compaction frees only {}. If all data are needed, set `--quota-backend-bytes={}` on \
+             all members.{disarm}",
+            size(storage.old),
+            quota.saturating_mul(factor),
+        ),
+        format!("Otherwise delete {amount} not needed{place}, and run {compact}.{disarm}"),
+    ])
+}
+
+/// The step that keeps old versions from filling the quota again.
+fn compaction_step(context: &Context, has_stopped: bool) -> String {
+    let (with, without): (Vec<_>, _) =
+        context.members().partition(|it| it.compacts_within.is_some());
+    let fit = "The quota must hold all that clients write in twice the retention.";
+    match (&with[..], &without[..]) {
+        _ if has_stopped => "Start the job again that compacted the history.".to_owned(),
+        ([], _) => format!(
+            "Make sure that something compacts often enough: Kubernetes' API server, or the \
+             members with --auto-compaction-retention. {fit}"
+        ),
+        (_, []) => format!("Shorten --auto-compaction-retention on all members. {fit}"),
+        ([model, ..], lacking) => format!(
+            "Give {} the --auto-compaction-retention of {}, because only the leader compacts.",
+            list(lacking.iter().map(|member| member.state.name())),
+            model.state.name(),
+        ),
+    }
+}
+
+/// Adds what fills the quota of `member`, who has written it, and the advice that fits.
+pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
+    if let Some(sources) = context.etcd() {
+        return etcd::quota::add_holders(context, sources, member, suspect);
+    }
+    let is_full = suspect.kind == Kind::QuotaFull;
+    let growing = while_growing(context, member, is_full);
+    let Some((level, period)) = last_third(growing) else { return };
+
+    // A full quota stops the compactions of Kubernetes, and that is an effect.
+    let stopped = stopped_compaction(growing).and(stopped_compaction(context.so_far(member)));
+    if let Some((interval, pause)) = stopped {
+        suspect.add(&format!(
+            "Compaction has stopped: it ran every {}, and last {} ago.",
+            about(interval.as_seconds()),
+            about(pause.as_seconds())
+        ));
+    }
+    // What fills it now says nothing about an earlier time.
+    let lasts = suspect.was_seen_in(context.end());
+    let storage = context.members().find_map(|member| member.state.storage.as_ref());
+    let storage = storage.filter(|it| it.live + it.old > 0 && lasts && context.is_now());
+    if let Some(storage) = storage {
+        add_storage(suspect, storage);
+    }
+
+    // A steady writer is not at fault for old versions that nobody has compacted.
+    let has_history = storage.is_none_or(|it| is_history(it, context.largest_quota()));
+    let mut written = accepted_writes(context, period);
+    containment::drop_contained(context, &mut written, level.limit.saturating_sub(level.value));
+    let writer = match new_writes(context, period, &written) {
+        Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| !has_history)),
+        None => top_writer(&written).filter(|_| !has_history || stopped.is_none()),
+    };
+    if let Some((source, words)) = &writer {
+        suspect.add(&format!("In {}, {words}", about(written.period.seconds())));
+        suspect.add(&containment::why_unstopped(context, &source.what));
+        suspect.culprit = source.who.clone().into();
+    } else {
+        suspect.add("No single client has begun to write much more.");
+    }
+    if is_full && lasts && written.sources.iter().any(|row| row.is_controller) {
+        suspect.add("Kubernetes cannot compact by itself now, because it begins that with a put.");
+    }
+
+    if !lasts {
+        suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();
+        return;
+    }
+    let source = writer.map(|(source, _)| source);
+    suspect.advice = room_advice(context, storage, source.as_ref(), is_full);
+    if has_history || stopped.is_some() {
+        suspect.advice.then(compaction_step(context, stopped.is_some()));
+    }
+    if let Some(Use { who, what, .. }) = source {
+        suspect.advice.then(format!("If those writes are a fault, correct or stop {who}."));
+        suspect.containment =
+            containment::command(context, suspect, Target::Prefix(&what), &written);
+    }
+}

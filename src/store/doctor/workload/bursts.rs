@@ -1,0 +1,203 @@
+//! Finds much work at once: floods, huge requests, and leases that end together.
+
+use std::collections::BTreeMap;
+
+use laconic_history::counts::part;
+use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
+use laconic_util::words::{capital, count, counted, percent};
+
+use crate::model::baseline::{HABIT_AGE, goes_on, is_loop, is_new};
+use crate::model::context::{Context, MINUTE};
+use crate::model::kind::Kind;
+use crate::model::phrases::{about, largest, rate, time, under};
+use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, runs, span, warning_if};
+use crate::model::thresholds::{EXPIRED_KEYS, EXPIRED_LEASES, FLOOD_REQUESTS, REPEATED_READS};
+
+/// A slow cluster limits a flood to this many requests a second, of which this many wait at once.
+const SLOWED_FLOOD_REQUESTS: f64 = 250.0;
+const SLOWED_FLOOD_WAITING: f64 = 16.0;
+/// A burst brings its threshold within this many seconds.
+const BURST_SECONDS: f64 = 5.0;
+/// A client whose work has stopped may still send this part of its requests, while it starts.
+const LEFTOVER: f64 = 0.1;
+
+/// Whether `client` floods its member in `slice`.
+fn is_flooding(client: &Use, slice: &Slice) -> bool {
+    let seconds = slice.period.seconds();
+    let rate = client.tally.requests as f64 / seconds;
+    // A slow cluster limits the rate, and then the requests in progress pile up. They do so too
+    // behind a stall, which is no flood.
+    let longest_stall = slice.syncs.longest_us.max(slice.processor.longest_pause_us) as f64;
+    let in_progress = client.tally.busy_us as f64 / 1e6 / seconds;
+    let is_dense = rate >= SLOWED_FLOOD_REQUESTS
+        && in_progress >= SLOWED_FLOOD_WAITING.max(rate * longest_stall / 1e6);
+    part(client.tally.requests, slice.total.requests) >= 0.5 && (rate >= FLOOD_REQUESTS || is_dense)
+}
+
+fn floods(context: &Context) -> Vec<Suspect> {
+    let mut by_client = BTreeMap::<&str, Vec<(Period, u64)>>::new();
+    for slice in context.members().flat_map(|member| context.around(member)) {
+        for client in slice.clients.iter().filter(|client| is_flooding(client, slice)) {
+            by_client.entry(&client.who).or_default().push((slice.period, client.tally.requests));
+        }
+    }
+    let mut found = Vec::new();
+    for (client, all) in by_client {
+        for run in runs(all, |(period, _)| *period) {
+            let period = span(run.iter().map(|(period, _)| *period));
+            let requests: u64 = run.iter().map(|(_, requests)| requests).sum();
+            if (requests as f64) < FLOOD_REQUESTS * (period.seconds() / BURST_SECONDS).max(1.0) {
+                continue;
+            }
+            let cluster = context.sum(period);
+            let occurrences = run.iter().map(|(period, _)| Occurrence::of(*period)).collect();
+            let mut suspect = Suspect::new(Kind::FloodingClient, client.to_owned(), occurrences);
+            suspect.resource = Resource::Load;
+            suspect.severity = warning_if(true);
+            suspect.words = format!(
+                "{client} sends {} requests a second, {} of all.",
+                rate(requests, period.seconds()),
+                percent(part(requests, cluster.total.requests)),
+            );
+            if let Some(top) = largest(&cluster.sources, |tally| tally.requests) {
+                let (operation, place) = (&top.operation, under(&top.what));
+                suspect.add(&format!("The most frequent is {operation}{place} by {}.", top.who));
+            }
+            suspect.advice = "Limit the rate of that client, or let it batch and watch.".into();
+            found.push(suspect);
+        }
+    }
+    found
+}
+
+/// Raises the `suspect` of the huge reads in these `slices`, if one client keeps repeating the same
+/// read and did not do so before. If its other work has stopped, it never gets past that read.
+fn judge_repeats(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
+    let reader = |slice: &Slice| {
+        let row = largest(&slice.sources, |tally| tally.bytes_returned)?;
+        Some((row.who.clone(), row.what.clone()))
+    };
+    let Some(last) = slices.last().and_then(|slice| reader(slice)) else { return };
+    let is_same = |slice: &Slice| reader(slice).as_ref() == Some(&last);
+    let times = Vec::from_iter(slices.iter().filter(|it| is_same(it)).map(|it| it.period));
+    let period = span(times.iter().copied()).joined(context.end());
+    let has_it = |slice: &Slice| {
+        is_same(slice) && slice.events.iter().any(|(_, it)| matches!(it, Event::HugeRead { .. }))
+    };
+    let is_habit = context.past().any(|it| has_it(it) && it.period.from + HABIT_AGE < period.until);
+    let is_repeated = is_loop(times.iter().map(|time| time.from), REPEATED_READS);
+    if is_habit || !is_repeated || !goes_on(context, &times) {
+        return;
+    }
+    let (who, what) = &last;
+    let other_work = |period: Period| {
+        let rows = context.sum(period).sources.into_iter().filter(|row| row.who == *who);
+        let others = rows.filter(|row| row.what != *what && !row.what.is_empty());
+        others.map(|row| row.tally.requests).sum::<u64>() as f64 / period.seconds()
+    };
+    let before = other_work(Period::new(period.from.since(MINUTE), period.from));
+    let has_stopped = other_work(Period::new(times[0].until, period.until)) < LEFTOVER * before;
+    suspect.culprit = who.clone().into();
+    suspect.add(&format!(
+        "The same read came {} times in {}.",
+        times.len(),
+        about(period.seconds())
+    ));
+    if has_stopped {
+        suspect.is_normal = false;
+        suspect.severity = Some(Severity::Hurt);
+        suspect.harm = format!("{who} does not get past that read: its other work has stopped.");
+        suspect.advice.first("Raise that client's limit on the size of a response.");
+    } else if is_new(context, period, has_it) {
+        suspect.is_normal = false;
+    }
+}
+
+/// Single requests that are large enough to delay others.
+fn huge_requests(context: &Context) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for member in context.members() {
+        let mut by_kind = BTreeMap::<_, Vec<_>>::new();
+        for slice in member.during(context.period) {
+            for (_, event) in &slice.events {
+                let (kind, words) = match event {
+                    Event::HugeRead { words } => (Kind::HugeRange, words),
+                    Event::HugeWrite { words } => (Kind::HugeWrite, words),
+                    _ => continue,
+                };
+                by_kind.entry(kind).or_default().push((slice, words));
+            }
+        }
+        let name = member.state.name();
+        for (kind, all) in by_kind {
+            let occurrences = all.iter().map(|(slice, _)| Occurrence::of(slice.period)).collect();
+            let (_, request) = all[all.len() - 1];
+            let advice = match kind {
+                Kind::HugeRange => "Let that client read in pages of 500 keys.",
+                _ => "Let that client write or delete in smaller parts.",
+            };
+            let mut suspect = Suspect {
+                is_normal: true,
+                resource: Resource::Load,
+                words: format!("{} was served by {name}.", capital(request)),
+                advice: advice.into(),
+                severity: warning_if(true),
+                ..Suspect::new(kind, name.clone(), occurrences)
+            };
+            // etcd's logs do not show whether the client's other work goes on.
+            if kind == Kind::HugeRange && context.etcd().is_none() {
+                let slices = Vec::from_iter(all.iter().map(|(slice, _)| *slice));
+                judge_repeats(context, &slices, &mut suspect);
+            }
+            found.push(suspect);
+        }
+    }
+    found
+}
+
+/// Leases that end, and take very many keys with them.
+fn mass_expiries(context: &Context) -> Vec<Suspect> {
+    let Some(member) = context.evidence.authority() else { return Vec::new() };
+    let level = |slice: &Slice, stock| slice.levels.get(&stock).map_or(0, |level| level.value);
+    let drops = context.around(member).windows(2).filter_map(|pair| {
+        let fewer = |stock| level(&pair[0], stock).saturating_sub(level(&pair[1], stock));
+        let (keys, leases) = (fewer(Stock::Keys), fewer(Stock::Leases));
+        let weight = part(keys, EXPIRED_KEYS).max(part(leases, EXPIRED_LEASES));
+        let is_many = weight * BURST_SECONDS >= pair[1].period.seconds();
+        (leases > 0 && is_many).then_some((pair[1].period, keys, leases))
+    });
+    let suspect = |run: Vec<(Period, u64, u64)>| {
+        let keys: u64 = run.iter().map(|(_, keys, _)| keys).sum();
+        let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
+        let occurrences = run.iter().map(|(period, ..)| Occurrence::of(*period)).collect();
+        let before = context.sum(context.lately(run[0].0.from));
+        let granter =
+            before.sources.iter().filter(|source| source.operation == Operation::LeaseGrant);
+        let granter = granter.max_by_key(|source| source.tally.requests);
+        let culprit = granter.map_or_else(String::new, |source| source.who.clone());
+        let mut suspect = Suspect::new(Kind::MassExpiry, culprit, occurrences);
+        suspect.resource = Resource::Load;
+        suspect.severity = warning_if(keys >= EXPIRED_KEYS || leases >= EXPIRED_LEASES);
+        suspect.words = format!(
+            "{} ended within {}, and {} keys were deleted with them.",
+            counted(leases, "lease", "leases"),
+            time(suspect.span().length().0),
+            count(keys),
+        );
+        if !suspect.culprit.names().is_empty() {
+            suspect.add(&format!("Most leases were granted to {}.", suspect.culprit));
+        }
+        suspect.advice = "Attach fewer keys to one lease, and vary the leases' times.".into();
+        suspect
+    };
+    runs(drops, |(period, ..)| *period).into_iter().map(suspect).collect()
+}
+
+/// A burst that hurts nobody is the work that a cluster is there for.
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let bursts = floods(context).into_iter().chain(mass_expiries(context));
+    bursts
+        .map(|suspect| Suspect { is_normal: true, ..suspect })
+        .chain(huge_requests(context))
+        .collect()
+}

@@ -1,0 +1,189 @@
+//! Finds the `laconic limit` that would contain a writer, and spare all others. It also
+//! knows what the present limits stop.
+
+use laconic_history::counts::{bytes_of, part};
+use laconic_history::names::is_lease_of_kubernetes;
+use laconic_history::{Operation, PrefixLimit, Slice, Stock, Use};
+use laconic_util::words::{percent, size};
+
+use crate::model::advice::quoted;
+use crate::model::context::Context;
+use crate::model::suspect::{Containment, Suspect};
+use crate::model::thresholds::Percent;
+use crate::model::trend::Growth;
+
+/// A prefix may take this part of the room that the others leave. There may be several culprits.
+const SHARE_OF_ROOM: Percent = Percent(25);
+/// This part of some writes stands for all of them.
+const NEARLY_ALL: Percent = Percent(90);
+
+/// What a writer writes to.
+pub enum Target<'a> {
+    Prefix(&'a str),
+    /// One key, which it keeps rewriting.
+    Key(&'a str),
+}
+
+impl<'a> Target<'a> {
+    /// The key that has nearly all writes to a prefix in `sum`, or else the same target. A member
+    /// checks a key against its whole store, but its history may miss a prefix's quiet writers.
+    fn narrowed(self, sum: &'a Slice) -> Target<'a> {
+        let Target::Prefix(prefix) = self else { return self };
+        let under = |rows: &'a [Use]| rows.iter().filter(move |row| row.what.starts_with(prefix));
+        let written = under(&sum.sources).map(|row| row.tally.bytes_written).sum();
+        let is_main = |key: &&Use| NEARLY_ALL.is_reached(key.tally.bytes_written, written);
+        under(&sum.keys).find(is_main).map_or(self, |key| Target::Key(&key.what))
+    }
+}
+
+/// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
+/// as the members remember.
+fn is_own(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
+    // The store of Kubernetes, and its leases, serve all controllers.
+    let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
+    let rows = context.past().flat_map(|slice| &slice.sources);
+    // A deletion names no controller, and no limit refuses it.
+    let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != Operation::Delete);
+    let is_of_other = |row: &Use| !suspect.culprit.overlap(&row.who.clone().into());
+    !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
+}
+
+/// Whether no other key begins with `key` in `sum`. Members of 0.3 do not look for such keys, so
+/// their history shows only the busiest.
+fn is_lone(key: &str, sum: &Slice) -> bool {
+    let mut rows = sum.keys.iter().filter(|row| row.what.starts_with(key));
+    rows.all(|row| row.what == key && !row.covers_other_keys)
+}
+
+/// The live and the old bytes of the largest known prefix that overlaps `prefix`.
+fn stored(context: &Context, prefix: &str) -> (u64, u64) {
+    let rows = context.members().flat_map(|it| &it.state.storage).flat_map(|it| &it.prefixes);
+    let own = rows.filter(|(it, ..)| prefix.starts_with(it) || it.starts_with(prefix));
+    own.map(|&(_, live, old)| (live, old)).max_by_key(|(live, old)| live + old).unwrap_or_default()
+}
+
+/// The part of the quota that the other prefixes leave to `prefix`.
+fn room(context: &Context, prefix: &str) -> Option<u64> {
+    let levels =
+        context.members().filter_map(|it| context.so_far(it).last()?.levels.get(&Stock::Quota));
+    let quota = levels.min_by_key(|level| level.limit)?;
+    let (live, old) = stored(context, prefix);
+    Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
+}
+
+/// The part of the written bytes in `sum` whose keys begin with `prefix`.
+fn share_under(sum: &Slice, prefix: &str) -> f64 {
+    let written = |rows: &[Use]| -> u64 {
+        let own = rows.iter().filter(|row| row.what.starts_with(prefix));
+        own.map(|row| row.tally.bytes_written).sum()
+    };
+    // The sources have only prefixes, and the keys only the busiest.
+    part(written(&sum.sources).max(written(&sum.keys)), sum.total.bytes_written).min(1.0)
+}
+
+fn round_size(bytes: u64) -> String {
+    match bytes {
+        10_000_000.. => format!("{}MB", bytes / 1_000_000),
+        _ => format!("{}kB", (bytes / 1_000).max(1)),
+    }
+}
+
+/// The command for the culprits of `suspect`, if there is a safe one.
+pub fn command(
+    context: &Context,
+    suspect: &Suspect,
+    target: Target,
+    sum: &Slice,
+) -> Option<Containment> {
+    let (prefix, rate) = match target.narrowed(sum) {
+        Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
+        Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
+            (key, Some("--writes=1".to_owned()))
+        }
+        Target::Prefix(_) | Target::Key(_) => return None,
+    };
+    if context.etcd().is_some() || limits(context).iter().any(|limit| limit.prefix == prefix) {
+        return None;
+    }
+
+    let allowance = SHARE_OF_ROOM.of(room(context, prefix)?);
+    let share = share_under(sum, prefix);
+
+    let mut flags = vec![format!("--bytes={}", round_size(allowance))];
+    flags.extend(rate);
+    flags.extend(context.endpoint().map(|url| format!("--endpoints={url}")));
+    // JSON cannot hold other bytes, and no argument can hold a zero.
+    let prefix = String::from_utf8(bytes_of(prefix)).ok().filter(|text| !text.contains('\0'))?;
+    let mut words = vec!["laconic".to_owned(), "limit".to_owned()];
+    if prefix.starts_with('-') {
+        words.extend(flags.into_iter().chain(["--".to_owned(), prefix]));
+    } else {
+        words.extend([prefix].into_iter().chain(flags));
+    }
+    Some(Containment { words, share })
+}
+
+/// The step of the advice that sets this limit.
+pub fn step(Containment { words, share }: &Containment) -> String {
+    let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
+    format!(
+        "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
+         bytes that were written. It does not stop puts to other keys, or the four further updates \
+         that its grace allows for each key.",
+        percent(*share),
+    )
+}
+
+fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
+    context.evidence.authority().map_or(&[], |member| &member.prefix_limits)
+}
+
+/// The limits that have bytes left, but fewer than the store has `room`. One without any left lets
+/// only its grace through, and nothing says how much that will be.
+fn holding<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
+    let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
+    limits(context).iter().filter(holds)
+}
+
+/// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
+pub fn drop_contained(context: &Context, sum: &mut Slice, room: u64) {
+    for limit in holding(context, room) {
+        sum.sources.retain(|row| !row.what.starts_with(&limit.prefix));
+        sum.keys.retain(|row| !row.what.starts_with(&limit.prefix));
+    }
+}
+
+/// A sentence on why a limit has not stopped the writes to `prefix`, if they have one.
+pub fn why_unstopped(context: &Context, prefix: &str) -> String {
+    let overlaps =
+        |it: &&PrefixLimit| prefix.starts_with(&it.prefix) || it.prefix.starts_with(prefix);
+    let Some(limit) = limits(context).iter().find(overlaps) else { return String::new() };
+
+    let PrefixLimit { prefix, bytes, max_bytes, .. } = limit;
+    let why = if *max_bytes == 0 {
+        "it has no --bytes".to_owned()
+    } else if bytes > max_bytes {
+        format!(
+            "that prefix holds {} instead of {}, as its grace can allow",
+            size(*bytes),
+            size(*max_bytes)
+        )
+    } else {
+        format!("it allows {} there, and covers no other keys", size(*max_bytes))
+    };
+    format!("The limit on {prefix} has not kept the quota free: {why}.")
+}
+
+/// In how many seconds the store's `growth` reaches the `quota`. That cannot be told if a limit
+/// will stop nearly all of the writes before then.
+pub fn seconds_until_full(context: &Context, growth: &Growth, quota: u64) -> Option<f64> {
+    let mut limits = holding(context, quota.saturating_sub(growth.value)).peekable();
+    if limits.peek().is_some() {
+        let sum = context.sum(growth.period);
+        let contained: f64 = limits.map(|limit| share_under(&sum, &limit.prefix)).sum();
+        if contained >= NEARLY_ALL.0 as f64 / 100.0 {
+            return None;
+        }
+    }
+    growth.seconds_until(quota)
+}

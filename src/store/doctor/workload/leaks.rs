@@ -1,0 +1,418 @@
+//! Finds what piles up or runs out: watchers, leases, waiters, connections, memory, and the life
+//! of a certificate.
+
+use laconic_history::counts::part;
+use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Operation, Period, Slice, Stock};
+use laconic_raft::Micros;
+use laconic_util::words::{count, number, percent, size};
+
+use super::locks::holder_step;
+use crate::model::baseline::{HABIT_AGE, is_new};
+use crate::model::context::{Context, GAP, MINUTE, SECOND};
+use crate::model::kind::Kind;
+use crate::model::phrases::{about, under};
+use crate::model::suspect::{Suspect, span};
+use crate::model::thresholds::*;
+use crate::model::trend::{Growth, growth, time_above};
+
+/// A client that still needs a lease renews it at least this often, in seconds.
+const LONGEST_RENEWAL_GAP: f64 = 200.0;
+/// A pile is of a usual height if it has had this part of it before.
+const USUAL_HEIGHT: Percent = Percent(67);
+/// gRPC's clients wait at most this long before they try again.
+const RETRY: Micros = Micros::from_seconds(120);
+/// A member needs fewer files than this for itself, besides a sixteenth of its limit.
+const OWN_FILES: u64 = 512;
+const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
+/// A pile grows if it gains this part of its height, or keeps gaining for a minute.
+const CLEAR_GROWTH: Percent = Percent(5);
+
+/// One thing that clients can pile up.
+struct Pile {
+    stock: Stock,
+    kind: Kind,
+    /// The name of the things in the pile, in the plural.
+    things: &'static str,
+    height: Height,
+    /// The flag that sets the pile's limit.
+    flag: Option<&'static str>,
+    /// The operation by which a client adds to the pile, if the history counts it.
+    action: Option<Operation>,
+    /// The errors that clients get at the limit.
+    errors: &'static [ErrorKind],
+    advice: &'static str,
+    /// The trouble and the advice if no client holds much of the pile.
+    spread: (Kind, &'static str),
+}
+
+const PILES: [Pile; 4] = [
+    Pile {
+        stock: Stock::Watchers,
+        kind: Kind::WatcherLeak,
+        things: "watchers",
+        height: WATCHERS,
+        flag: Some("--max-watchers"),
+        action: None,
+        errors: &[ErrorKind::TooManyWatchers],
+        advice: "Let that client cancel the watchers that it no longer reads. Its restart frees \
+                 them for now.",
+        spread: (Kind::ManyWatchers, "Spread the clients over more members."),
+    },
+    Pile {
+        stock: Stock::Leases,
+        kind: Kind::LeaseLeak,
+        things: "leases",
+        height: LEASES,
+        flag: None,
+        action: None,
+        errors: &[],
+        advice: "Let that client reuse or revoke its leases, or give them a shorter time. \
+                 `etcdctl lease list` shows them.",
+        spread: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
+    },
+    Pile {
+        stock: Stock::Waiters,
+        kind: Kind::LockQueue,
+        things: "clients that wait for a lock or an election",
+        height: WAITERS,
+        flag: None,
+        action: None,
+        errors: &[],
+        advice: LOCK_ADVICE,
+        spread: (Kind::LockQueue, LOCK_ADVICE),
+    },
+    Pile {
+        stock: Stock::Connections,
+        kind: Kind::ConnectionLeak,
+        things: "client connections",
+        height: CONNECTIONS,
+        flag: Some("--max-connections"),
+        action: Some(Operation::Connect),
+        errors: &[ErrorKind::TooManyConnections],
+        advice: "Let that client close its connections, or share one. A restart of it frees them \
+                 for now.",
+        spread: (
+            Kind::ManyConnections,
+            "Spread the clients over more members. If their number has not grown, each \
+             may leak connections.",
+        ),
+    },
+];
+
+/// The client that was granted the most leases in `period`. No member knows who holds one.
+pub fn lease_holder(context: &Context, period: Period) -> Option<Holder> {
+    let sources = context.sum(period).sources;
+    let grants = sources.into_iter().filter(|source| source.operation == Operation::LeaseGrant);
+    let top = grants
+        .filter(|source| !source.who.is_empty())
+        .max_by_key(|source| source.tally.requests)?;
+    Some(Holder { who: top.who, what: String::new(), amount: top.tally.requests })
+}
+
+/// Whether clients keep renewing the `leases` that the cluster had at the end of `period`.
+fn are_renewed(context: &Context, leases: u64, period: Period) -> bool {
+    let sum = context.sum(Period::new(period.until.since(MINUTE), period.until));
+    let renewals = sum.operations.iter().filter(|row| row.operation == Operation::KeepAlive);
+    let renewals: u64 = renewals.map(|row| row.tally.requests).sum();
+    renewals as f64 / sum.period.seconds() >= leases as f64 / LONGEST_RENEWAL_GAP
+}
+
+/// A pile at its highest in the period.
+struct Peak<'a> {
+    level: &'a Level,
+    /// The time in which the pile was high, or growing.
+    period: Period,
+    /// The pile's growth, if that lasted to the end of `period`.
+    growth: Option<Growth>,
+    holder: Option<Holder>,
+    /// Whether many clients hold the pile, and none a large part.
+    is_spread: bool,
+    is_nearly_full: bool,
+    /// The number of things that the holder adds in a second, if the pile stays level only because
+    /// older things end.
+    inflow: Option<f64>,
+}
+
+/// The median time to live of the leases at the end of `period`, if the evidence has it.
+pub fn lease_ttl(context: &Context, period: Period) -> Option<Micros> {
+    let ttl_us =
+        context.sum(Period::new(period.until.since(GAP), period.until)).standing.lease_ttl_us;
+    (ttl_us > 0).then_some(Micros(ttl_us))
+}
+
+/// For how long `member` has seen more leases than a tenth of `peak`.
+fn pile_age(member: &MemberHistory, peak: &Peak) -> Micros {
+    let is_high = |slice: &&Slice| {
+        slice.levels.get(&Stock::Leases).is_some_and(|it| 10 * it.value > peak.level.peak)
+    };
+    let slices = member.during(Period::new(Micros(0), peak.period.until)).iter();
+    span(slices.rev().take_while(is_high).map(|slice| slice.period)).length()
+}
+
+impl Pile {
+    /// How many new ones the largest holder of `level` takes in a second, if it has lately taken as
+    /// many as it holds. The member closes idle connections, so their leak levels off.
+    fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
+        let action = self.action?;
+        let holder = level.holders.first().filter(|it| it.amount >= self.height.growing)?;
+        let taken = |slice: &Slice| -> u64 {
+            let own = slice.sources.iter().filter(|row| row.who == holder.who);
+            own.filter(|row| row.operation == action).map(|row| row.tally.requests).sum()
+        };
+        let last_minute = member.during(context.end().widened(MINUTE, Micros(0)));
+        let period = span(last_minute.iter().filter(|it| taken(it) > 0).map(|it| it.period));
+        let count: u64 = last_minute.iter().map(taken).sum();
+        let is_high = |slice: &Slice| {
+            slice.levels.get(&self.stock).is_some_and(|it| it.peak >= self.height.growing)
+        };
+        let is_fed = count >= holder.amount && last_minute.last().is_some_and(is_high);
+        (is_fed && is_new(context, period, is_high)).then(|| count as f64 / period.seconds())
+    }
+
+    fn peak<'a>(&self, context: &Context, member: &'a MemberHistory) -> Option<Peak<'a>> {
+        let level_of = |place: usize| member.slices[place].levels.get(&self.stock);
+        let places = 0..member.slices.len();
+        let places = places.filter(|place| member.slices[*place].period.overlaps(context.period));
+        let peak_of = |place: &usize| level_of(*place).map_or(0, |level| level.peak);
+        // The first of several equal peaks is where the growth has ended.
+        let top = places.clone().rev().max_by_key(peak_of)?;
+        let level = level_of(top)?;
+        let growth = growth(&member.slices[..=top], self.stock);
+        let is_growing = growth.is_some() && level.peak >= self.height.growing;
+        let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
+        let inflow = self.inflow(context, member, level);
+        if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.height.many {
+            return None;
+        }
+
+        let high = places.filter(|place| 2 * peak_of(place) >= level.peak);
+        let high = span(high.map(|place| member.slices[place].period));
+        let period = growth.map_or(high, |growth| growth.period.joined(high));
+        let holder = match self.stock {
+            Stock::Leases if are_renewed(context, level.peak, member.slices[top].period) => {
+                return None;
+            }
+            Stock::Leases => lease_holder(context, context.lately(period.until)),
+            _ => level.holders.first().cloned(),
+        };
+        let is_spread =
+            holder.as_ref().is_some_and(|it| !LARGE_SHARE.is_reached(it.amount, level.peak));
+        let growth = growth.filter(|it| it.period.until + SECOND + SECOND >= period.until);
+        let holder = holder.filter(|_| !is_spread);
+        Some(Peak { level, period, growth, holder, is_spread, is_nearly_full, inflow })
+    }
+
+    /// Whether `peak` needs nobody: it has room, and does not grow beyond what the member knows.
+    fn is_normal(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> bool {
+        if peak.is_nearly_full || peak.inflow.is_some() {
+            return false;
+        }
+        let Some(growth) = peak.growth.filter(|_| peak.period.overlaps(context.end())) else {
+            return true;
+        };
+        let gained = (growth.per_second * growth.period.seconds()) as u64;
+        if growth.period.length() < MINUTE && !CLEAR_GROWTH.is_reached(gained, peak.level.peak) {
+            return true;
+        }
+        if self.stock == Stock::Leases && peak.level.peak < self.height.many {
+            // Nothing has leaked before the first of these leases could have expired.
+            let is_young = |ttl: Micros| pile_age(member, peak) <= ttl + GAP;
+            if lease_ttl(context, peak.period).is_some_and(is_young) {
+                return true;
+            }
+        }
+        // A slow leak was nearly as high an hour ago, but has not fallen since.
+        let earlier = member.during(Period::new(Micros(0), growth.period.from));
+        let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.stock));
+        let mut since_high =
+            levels.skip_while(|it| !USUAL_HEIGHT.is_reached(it.peak, peak.level.peak));
+        let has_fallen = since_high.any(|it| !USUAL_HEIGHT.is_reached(it.value, peak.level.peak));
+        let left = growth.seconds_until(peak.level.limit);
+        let is_far_off = growth.period.length() >= HABIT_AGE
+            && left.is_none_or(|it| it > FORECAST_HOURS * 3_600.0);
+        has_fallen || is_far_off || peak.is_spread
+    }
+
+    fn words(&self, name: &str, peak: &Peak, lasts: bool) -> String {
+        let Level { peak: height, limit, .. } = *peak.level;
+        let subject = if self.stock == Stock::Leases { "The cluster" } else { name };
+        let [has, are, gains] =
+            if lasts { ["has", "are", "gains"] } else { ["had", "were", "gained"] };
+        let mut words = format!("{subject} {has} {} {}", count(height), self.things);
+        if let Some(growth) = peak.growth {
+            words += &format!(", and {gains} {} a second", number(growth.per_second, 1));
+        }
+        words += ".";
+        if let Some(Holder { who, what, amount }) = &peak.holder {
+            let own = count(height.min(*amount));
+            words += &format!(" {own} of them {are} from {who}{}.", under(what));
+        } else if peak.is_spread {
+            words += &format!(" They {are} from many clients, and none has a large part.");
+        }
+        if let Some(rate) = peak.inflow.filter(|_| peak.growth.is_none()) {
+            words += &format!(" That client keeps opening {} a second.", number(rate, 1));
+        }
+        let left = peak.growth.and_then(|growth| growth.seconds_until(limit));
+        if let Some(seconds) = left.filter(|seconds| lasts && *seconds > 0.0) {
+            words +=
+                &format!(" The limit of {} is reached in about {}.", count(limit), about(seconds));
+        } else if peak.is_nearly_full {
+            words += &format!(" The limit is {}.", count(limit));
+        }
+        words
+    }
+
+    /// The most things that the clients of `member` can have wanted at once. A client that is
+    /// refused tries again within its longest backoff, so each has a refusal in a time of that
+    /// length.
+    fn demand(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> u64 {
+        let refusals = |slice: &Slice| -> u64 {
+            let errors = slice.errors.iter().filter(|it| self.errors.contains(&it.kind));
+            errors.map(|failures| failures.count).sum()
+        };
+        let ends = member.during(context.period).iter().filter(|slice| refusals(slice) > 0);
+        let windows =
+            ends.map(|last| Period::new(last.period.until.since(RETRY), last.period.until));
+        let refused = windows.map(|window| member.during(window).iter().map(refusals).sum()).max();
+        peak.level.limit.max(peak.level.peak) + refused.unwrap_or(0)
+    }
+
+    fn suspect(&self, context: &Context, member: &MemberHistory) -> Option<Suspect> {
+        let peak = self.peak(context, member)?;
+        let (kind, advice) = if peak.is_spread { self.spread } else { (self.kind, self.advice) };
+        let name = member.state.name();
+        let culprit = peak.holder.as_ref().map_or_else(|| name.clone(), |it| it.who.clone());
+        let mut suspect = Suspect {
+            words: self.words(&name, &peak, peak.period.overlaps(context.end())),
+            advice: advice.into(),
+            errors: self.errors,
+            is_normal: self.is_normal(context, member, &peak),
+            ..Suspect::warning(kind, culprit, peak.period)
+        };
+        if let Some(ttl) = lease_ttl(context, peak.period).filter(|_| self.stock == Stock::Leases) {
+            suspect.add(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
+        }
+        if let Some(holder) = peak.level.holders.first().filter(|_| self.stock == Stock::Waiters) {
+            suspect.advice.then(holder_step(&holder.what));
+        }
+        let has_limit = context.etcd().is_none() || member.open_files.is_some();
+        let Some(flag) = self.flag.filter(|_| peak.is_nearly_full && has_limit) else {
+            return Some(suspect);
+        };
+        suspect.limited_member = Some(member.state.rank);
+        let enough = 2 * self.demand(context, member, &peak);
+        if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
+            suspect
+                .add(&format!("That is because the process may open only {} files.", count(files)));
+            let files = (enough + OWN_FILES).max(2 * files).next_power_of_two();
+            suspect
+                .advice
+                .then(format!("Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."));
+        }
+        let is_flag_too_low = member.flags.get(flag).is_some_and(|limit| *limit < enough);
+        if is_flag_too_low || member.open_files.is_none() || self.stock != Stock::Connections {
+            suspect
+                .advice
+                .then(format!("`{flag}={enough}` allows twice the demand that was seen."));
+        }
+        Some(suspect)
+    }
+}
+
+fn last_level<'a>(context: &Context, member: &'a MemberHistory, stock: Stock) -> Option<&'a Level> {
+    member.during(context.period).last()?.levels.get(&stock)
+}
+
+fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let level = last_level(context, member, Stock::Memory)?;
+    let share =
+        NEARLY_FULL.is_reached(level.peak, level.limit).then(|| part(level.peak, level.limit))?;
+    let period = time_above(context.so_far(member), Stock::Memory, NEARLY_FULL)?;
+    let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), period);
+    suspect.members = vec![member.state.rank];
+    suspect.words = format!(
+        "{} uses {} of its {} of memory.",
+        suspect.culprit,
+        percent(share),
+        size(level.limit)
+    );
+    suspect.advice =
+        "Raise its limit before it is killed. Its keys, history and watchers take the \
+                      memory."
+            .into();
+    Some(suspect)
+}
+
+/// A connection that has all the streams that it may have. Further calls wait in the client.
+fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let full = Vec::from_iter(member.during(context.period).iter().filter_map(|slice| {
+        let level = slice.levels.get(&Stock::Streams).filter(|it| it.peak >= it.limit)?;
+        Some((slice.period, level))
+    }));
+    let (_, Level { limit, holders, .. }) = full.last()?;
+    let who = &holders.first()?.who;
+    let period = span(full.iter().map(|(period, _)| *period));
+    let mut suspect = Suspect::warning(Kind::StreamsUsedUp, who.clone(), period);
+    suspect.limited_member = Some(member.state.rank);
+    suspect.words = format!(
+        "The watches and other open calls of {who} take all {} streams of its connection to {}. \
+         Its further requests wait in the client, where no member sees them.",
+        count(*limit),
+        member.state.name(),
+    );
+    suspect.advice = format!(
+        "Let that client put its watchers on one stream, and cancel those that it no longer reads. \
+         Or set `--max-concurrent-streams={}`.",
+        2 * limit
+    )
+    .into();
+    Some(suspect)
+}
+
+fn ending_certificate(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let level = last_level(context, member, Stock::Certificate)?;
+    let Holder { who, what, .. } = level.holders.first()?;
+    let left = level.limit.saturating_sub(level.value);
+    if left > RENEWAL_SHARE.of(level.limit).min(RENEWAL_DAYS * 86_400) {
+        return None;
+    }
+    let name = member.state.name();
+    let (owner, which) = match who.as_str() {
+        "" => (name.clone(), format!("The certificate {what} of {name}")),
+        client => (client.to_owned(), format!("The certificate of the client {client}")),
+    };
+    let mut suspect = Suspect::warning(Kind::CertificateExpiring, owner, context.end());
+    suspect.words = format!("{which} expires in {}.", about(left as f64));
+    if left == 0 {
+        let ago = level.value - level.limit;
+        let since = context.period.until.since(Micros::from_seconds(ago + 1));
+        let period = Period::new(since.max(context.period.from), context.period.until);
+        suspect = Suspect::warning(Kind::CertificateExpired, suspect.culprit, period);
+        suspect.words = format!("{which} expired {} ago.", about(ago as f64));
+        suspect.errors = &[ErrorKind::Tls];
+    }
+    let then = if who.is_empty() {
+        "A member uses new files from its next connection on."
+    } else {
+        "That client cannot connect again without one."
+    };
+    suspect.advice = format!("Give it a new certificate. {then}").into();
+    Some(suspect)
+}
+
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for pile in &PILES {
+        // All members have the same leases.
+        let count = if pile.stock == Stock::Leases { 1 } else { usize::MAX };
+        found.extend(
+            context.members().filter_map(|member| pile.suspect(context, member)).take(count),
+        );
+    }
+    for member in context.members() {
+        found.extend(full_memory(context, member));
+        found.extend(full_connection(context, member));
+        found.extend(ending_certificate(context, member));
+    }
+    found
+}

@@ -1,0 +1,348 @@
+//! Finds the clients and controllers that ask for much.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use laconic_history::counts::controller::ENCRYPTED;
+use laconic_history::counts::{Tally, part};
+use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
+use laconic_history::{Operation, Period, Slice, Use};
+use laconic_util::words::{counted, percent, size};
+
+use super::containment;
+use super::containment::Target;
+use crate::model::baseline::is_new;
+use crate::model::context::Context;
+use crate::model::kind::Kind;
+use crate::model::phrases::{byte_rate, largest, list, rate, subject, time, under};
+use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_if};
+use crate::model::thresholds::*;
+
+/// A load can be the cause of a delay from this part of its threshold on.
+const SUSPICIOUS: f64 = 1.0 / 3.0;
+
+/// The requests that make up a load.
+struct LoadRequests {
+    /// Their sum. Its names are those of the heaviest row.
+    all: Use,
+    /// Everyone who has sent them.
+    senders: String,
+    seconds: f64,
+    /// What the whole cluster has done at the time.
+    cluster: Slice,
+}
+
+/// One way to ask for too much.
+struct Habit {
+    kind: Kind,
+    /// Whether a correct client would not do it. It is then worth a warning while it is new.
+    is_waste: bool,
+    rows: fn(&Slice) -> &[Use],
+    /// What rows must have in common to count together.
+    group: fn(&Use) -> &str,
+    /// How many seconds' worth of its threshold a row is.
+    weight: fn(&Use) -> f64,
+    /// It is reported after this many seconds.
+    patience: f64,
+    /// Whether it is heavy enough to delay other clients.
+    delays: fn(&LoadRequests) -> bool,
+    words: fn(&LoadRequests) -> String,
+    advice: &'static str,
+}
+
+fn requests_of(row: &Use, operation: Operation) -> f64 {
+    if row.operation == operation { row.tally.requests as f64 } else { 0.0 }
+}
+
+fn share_of_bytes(seen: &LoadRequests) -> String {
+    percent(part(seen.all.tally.bytes_written, seen.cluster.total.bytes_written).min(1.0))
+}
+
+/// The weight of the objects that a controller writes.
+fn objects_weight(row: &Use) -> f64 {
+    let usual_rate = if is_of_kubernetes(&row.who) { OBJECTS_OF_KUBERNETES } else { OBJECTS };
+    // The leases of nodes and of leaders are renewed all the time, on purpose.
+    let counts = row.is_controller && !is_lease_of_kubernetes(&row.what);
+    if counts { row.tally.commits as f64 / usual_rate } else { 0.0 }
+}
+
+const HABITS: [Habit; 8] = [
+    Habit {
+        kind: Kind::HugeRange,
+        is_waste: true,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |Use { tally, .. }| {
+            let returned = if tally.events > 0 { 0 } else { tally.bytes_returned };
+            (returned as f64 / 1e6 / READ_MEGABYTES).max(tally.read_us as f64 / 1e6 / READ_SECONDS)
+        },
+        patience: 3.0,
+        delays: |_| true,
+        words: |LoadRequests { all, senders, seconds, .. }| {
+            let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
+            let each = |sum: u64| sum / requests.max(1);
+            // Each source of etcd lacks one of these.
+            let reading =
+                (read_us > 0).then(|| format!("takes {} to read, and ", time(each(read_us))));
+            let keys = (keys > 0).then(|| format!("{} with ", counted(each(keys), "key", "keys")));
+            format!(
+                "{senders} sends expensive reads{}: {} ranges a second, each of which \
+                 {}returns {}{}.",
+                under(&all.what),
+                rate(requests, *seconds),
+                reading.unwrap_or_default(),
+                keys.unwrap_or_default(),
+                size(each(bytes_returned)),
+            )
+        },
+        advice: "Let that client list once, in pages and without sorting, and then watch.",
+    },
+    Habit {
+        kind: Kind::HotKey,
+        is_waste: true,
+        rows: |slice| &slice.keys,
+        group: |row| &row.what,
+        weight: |row| {
+            let rewrites = row.tally.commits as f64 / HOT_KEY_REWRITES;
+            let bytes = row.tally.bytes_written as f64 / 1e3 / HOT_KEY_KILOBYTES;
+            if row.is_controller { rewrites } else { rewrites.min(bytes) }
+        },
+        patience: 5.0,
+        delays: |_| false,
+        words: |seen| {
+            let verb = if seen.senders == subject(&seen.all.who) { "rewrites" } else { "rewrite" };
+            format!(
+                "{} {verb} {} {} times a second. That is {} of the bytes.",
+                seen.senders,
+                seen.all.what,
+                rate(seen.all.tally.commits, seen.seconds),
+                share_of_bytes(seen),
+            )
+        },
+        advice: "Let it write only when something has changed, and not in answer to its own write.",
+    },
+    Habit {
+        kind: Kind::HeavyWriter,
+        is_waste: false,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |row| {
+            objects_weight(row).max(row.tally.bytes_written as f64 / 1e6 / WRITTEN_MEGABYTES)
+        },
+        patience: 8.0,
+        delays: |seen| {
+            seen.all.tally.bytes_written as f64 / 1e6
+                >= SUSPICIOUS * WRITTEN_MEGABYTES * seen.seconds
+        },
+        words: |seen| {
+            let LoadRequests { all, senders, seconds, .. } = seen;
+            format!(
+                "{senders} writes {} times a second{}, {}. That is {} of the bytes.",
+                rate(all.tally.commits, *seconds),
+                under(&all.what),
+                byte_rate(all.tally.bytes_written, *seconds),
+                share_of_bytes(seen),
+            )
+        },
+        advice: "Slow that writer down, or move its data to another store.",
+    },
+    Habit {
+        kind: Kind::WriteConflicts,
+        is_waste: false,
+        rows: |slice| &slice.sources,
+        group: |row| &row.what,
+        weight: |Use { tally, .. }| {
+            if CONFLICT_SHARE.is_reached(tally.conflicts, tally.commits) {
+                tally.conflicts as f64 / CONFLICTS
+            } else {
+                0.0
+            }
+        },
+        patience: 4.0,
+        delays: |_| false,
+        words: |LoadRequests { all, senders, seconds, cluster }| {
+            let key = largest(&cluster.keys, |tally| tally.conflicts);
+            let key = key.filter(|key| 2 * key.tally.conflicts > all.tally.conflicts);
+            format!(
+                "Writers contend{}: {} compare-and-swaps a second from {senders} fail, {} of their \
+                 writes.",
+                key.map_or_else(|| under(&all.what), |key| format!(" for the key {}", key.what)),
+                rate(all.tally.conflicts, *seconds),
+                percent(part(all.tally.conflicts, all.tally.commits)),
+            )
+        },
+        advice: "Let them wait a random time before they retry, take a lock, or split the key.",
+    },
+    Habit {
+        kind: Kind::WatchFanOut,
+        is_waste: false,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |Use { tally, .. }| match tally.events {
+            0 => 0.0,
+            events => {
+                (events as f64 / EVENTS).max(tally.bytes_returned as f64 / 1e6 / READ_MEGABYTES)
+            }
+        },
+        patience: 3.0,
+        delays: |_| true,
+        words: |LoadRequests { all, senders, seconds, cluster }| {
+            let written = cluster.sources.iter().filter(|source| source.what == all.what);
+            let writes = written.map(|source| source.tally.commits).sum::<u64>();
+            let writes = if writes > 0 { writes } else { cluster.total.commits.max(1) };
+            format!(
+                "The watchers of {senders} get {} events a second{}, {}. Each write goes to {}.",
+                rate(all.tally.events, *seconds),
+                under(&all.what),
+                byte_rate(all.tally.bytes_returned, *seconds),
+                counted(all.tally.events / writes, "watcher", "watchers"),
+            )
+        },
+        advice: "Let those readers share one watcher, or write these keys less often.",
+    },
+    Habit {
+        kind: Kind::LoginStorm,
+        is_waste: true,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |row| {
+            (requests_of(row, Operation::Login) - row.tally.failed as f64).max(0.0) / LOGINS
+        },
+        patience: 4.0,
+        delays: |_| true,
+        words: |LoadRequests { all, senders, seconds, .. }| {
+            format!(
+                "{senders} logs in {} times a second. Each login checks a password, and takes {}.",
+                rate(all.tally.requests, *seconds),
+                time(all.tally.busy_us / all.tally.requests.max(1)),
+            )
+        },
+        advice: "Let that client keep its token, or use a client certificate.",
+    },
+    Habit {
+        kind: Kind::ConnectionChurn,
+        is_waste: true,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |row| requests_of(row, Operation::Connect) / CONNECTS,
+        // An API server opens hundreds while it starts.
+        patience: 8.0,
+        delays: |_| false,
+        words: |LoadRequests { all, senders, seconds, .. }| {
+            format!("{senders} opens {} connections a second.", rate(all.tally.requests, *seconds))
+        },
+        advice: "Let that client keep one connection for all its requests.",
+    },
+    Habit {
+        kind: Kind::WatchChurn,
+        is_waste: true,
+        rows: |slice| &slice.sources,
+        group: |row| &row.who,
+        weight: |row| requests_of(row, Operation::NewWatcher) / NEW_WATCHERS,
+        patience: 6.0,
+        delays: |_| false,
+        words: |LoadRequests { all, senders, seconds, .. }| {
+            let each_second = rate(all.tally.requests, *seconds);
+            format!("{senders} creates {each_second} watchers a second{}.", under(&all.what))
+        },
+        advice: "Let that client keep its watchers, and wait before it creates one again.",
+    },
+];
+
+impl Habit {
+    /// The rows that weigh enough in their slice, by group.
+    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a Use)>> {
+        let mut groups = BTreeMap::<&str, Vec<_>>::new();
+        for slice in context.members().flat_map(|member| context.around(member)) {
+            let mut own = BTreeMap::<&str, Vec<&Use>>::new();
+            for row in (self.rows)(slice).iter().filter(|row| (self.weight)(row) > 0.0) {
+                own.entry((self.group)(row)).or_default().push(row);
+            }
+            for (group, rows) in own {
+                if rows.iter().map(|row| (self.weight)(row)).sum::<f64>()
+                    >= SUSPICIOUS * slice.period.seconds()
+                {
+                    groups
+                        .entry(group)
+                        .or_default()
+                        .extend(rows.iter().map(|it| (slice.period, *it)));
+                }
+            }
+        }
+        groups
+    }
+
+    /// Whether the load of `group` in `period` is new to the cluster.
+    fn is_new(&self, context: &Context, group: &str, period: Period) -> bool {
+        is_new(context, period, |slice| {
+            let rows = (self.rows)(slice).iter().filter(|row| (self.group)(row) == group);
+            // An old slice is long, and may have had the load for only a part of its time.
+            let seconds = slice.period.seconds().min(period.seconds());
+            rows.map(self.weight).sum::<f64>() >= SUSPICIOUS * seconds
+        })
+    }
+
+    fn suspect(&self, context: &Context, run: &[(Period, &Use)]) -> Option<Suspect> {
+        let periods = BTreeSet::from_iter(run.iter().map(|(period, _)| *period));
+        let period = span(periods.iter().copied());
+        let mut rows = Vec::new();
+        run.iter().for_each(|(_, row)| row.add_to(&mut rows));
+        rows.sort_by(|one, other| (self.weight)(other).total_cmp(&(self.weight)(one)));
+        let heaviest = (self.weight)(&rows[0]);
+        let main = Vec::from_iter(rows.iter().filter(|row| 5.0 * (self.weight)(row) >= heaviest));
+        let mut tally = Tally::default();
+        main.iter().for_each(|row| tally.add(&row.tally));
+        let names = main.iter().take(3).flat_map(|row| alternatives(&row.who));
+        let senders = BTreeSet::from_iter(names.map(str::to_owned));
+
+        let weight: f64 = run.iter().map(|(_, row)| (self.weight)(row)).sum();
+        let seconds = period.seconds();
+        let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
+        let is_notable = active >= self.patience && weight >= seconds;
+        let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
+        if is_written_once || (!is_notable && weight < SUSPICIOUS) {
+            return None;
+        }
+        let culprit = Vec::from_iter(senders.iter().cloned());
+        let is_encrypted = senders.contains(ENCRYPTED);
+        let is_alarming =
+            is_notable && self.is_waste && self.is_new(context, (self.group)(&rows[0]), period);
+        let all = Use { tally, ..rows[0].clone() };
+        let named = list(senders.into_iter().filter(|name| !name.is_empty()));
+        let unknown = match self.kind {
+            Kind::WriteConflicts | Kind::WatchFanOut => "unknown clients",
+            _ => "A client",
+        };
+        let senders = if named.is_empty() { unknown.to_owned() } else { named };
+        let seen = LoadRequests { all, senders, seconds, cluster: context.sum(period) };
+        let mut suspect = Suspect {
+            resource: if (self.delays)(&seen) { Resource::Load } else { Resource::None },
+            words: (self.words)(&seen),
+            subject: seen.all.what.clone(),
+            advice: self.advice.into(),
+            severity: warning_if(is_notable),
+            is_normal: !is_alarming,
+            ..Suspect::new(self.kind, culprit, periods.into_iter().map(Occurrence::of).collect())
+        };
+        let target = match self.kind {
+            Kind::HotKey => Some(Target::Key(&seen.all.what)),
+            Kind::HeavyWriter => Some(Target::Prefix(&seen.all.what)),
+            _ => None,
+        };
+        suspect.containment =
+            target.and_then(|it| containment::command(context, &suspect, it, &seen.cluster));
+        if is_encrypted {
+            suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
+        }
+        Some(suspect)
+    }
+}
+
+pub fn suspects(context: &Context) -> Vec<Suspect> {
+    let mut found = Vec::new();
+    for habit in &HABITS {
+        let all =
+            habit.rows(context).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
+        found.extend(all.filter_map(|run| habit.suspect(context, &run)));
+    }
+    found
+}
