@@ -22,8 +22,8 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         return Disposition::Implausible;
     }
     let core = &mut context.core;
-    if append.round > core.promised_round {
-        core.promised_round = append.round;
+    if append.round > core.this_term.promised_round {
+        core.this_term.promised_round = append.round;
         core.promise(context.now, append.promise);
     } else {
         // The leader relies on this old round's promise, which may be longer than the newer
@@ -48,14 +48,14 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
 pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.promise_until = core.promise_until.min(*now);
-    core.inquiry = None;
-    core.told_timeout = Micros(0);
+    core.this_term.inquiry = None;
+    core.this_term.told_timeout = Micros(0);
     core.reset_election(*now);
     if transfer == Transfer::StartElection {
         core.election_at = *now;
     }
     let term = core.term;
-    if let Some(leader) = core.leader.take() {
+    if let Some(leader) = core.this_term.leader.take() {
         context.emit(Event::LeaderGivenUp { leader, term });
     }
 }
@@ -74,20 +74,20 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 /// is alive, because the network may duplicate messages (rule R21).
 fn hear(context: &mut Context<'_>, append: &Append) {
     // Another member may have named this leader already. The store still needs the event.
-    let is_first = context.core.heard_round == 0 && context.core.policies.has_streams();
-    if is_first || context.core.leader != Some(append.leader) {
-        context.core.leader = Some(append.leader);
+    let is_first = context.core.this_term.heard_round == 0 && context.core.policies.has_streams();
+    if is_first || context.core.this_term.leader != Some(append.leader) {
+        context.core.this_term.leader = Some(append.leader);
         context.emit(Event::LeaderHeard { leader: append.leader, term: append.term });
     }
     context.core.heard_commit = context.core.heard_commit.max(append.commit);
-    if append.round > context.core.heard_round {
+    if append.round > context.core.this_term.heard_round {
         inquiry::on_heard(context, append.question);
         let Context { core, now, .. } = context;
-        core.heard_round = append.round;
+        core.this_term.heard_round = append.round;
         core.heard_at = *now;
         *core.times_heard += 1;
         core.take_timeout(append.election_timeout);
-        core.told_inquiries = append.inquiries;
+        core.this_term.told_inquiries = append.inquiries;
         core.told_loss_ppm = Some(append.loss_ppm);
         core.take_round_trip(append.round_trip);
         core.reset_election(*now);
@@ -140,10 +140,10 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
 
 /// Notes who has accepted a chain before this member, in case the answer is lost (rule R32).
 fn note_hops(core: &mut Core, append: &Append) {
-    let is_newest = core.relayed.is_none_or(|known| known.round < append.round);
+    let is_newest = core.this_term.relayed.is_none_or(|known| known.round < append.round);
     if append.accepted.len() > 1 && is_newest {
         let Append { round, accepted: members, .. } = *append;
-        core.relayed = Some(Repeated { round, through: append.through(), members });
+        core.this_term.relayed = Some(Repeated { round, through: append.through(), members });
     }
 }
 
@@ -154,7 +154,7 @@ fn repeated(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
         known.through >= append.through() && rest.members().is_subset_of(known.members)
     };
     let is_asked = append.cause == Cause::Resend && append.wants_answer && !rest.is_empty();
-    core.relayed.filter(|known| is_asked && serves(known))
+    core.this_term.relayed.filter(|known| is_asked && serves(known))
 }
 
 /// Relays the append to the next hop (rule R14), or answers if this was the last, or if the others
@@ -169,7 +169,7 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
     if repeated.is_none()
         && let Some(next) = rest.first()
     {
-        if !context.core.passed_on.insert(append.round) {
+        if !context.core.this_term.passed_on.insert(append.round) {
             return context.mark(Mark::CopyNotPassedOn);
         }
         let relayed = Append { route: rest, ..append };
@@ -191,8 +191,8 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
 /// result has the newest round and the highest index. This is safe because all appends of a term
 /// come from one log (rule R13).
 fn owe(context: &mut Context<'_>, reply: AppendReply) {
-    context.mark_if(context.core.owed.is_some(), Mark::AcknowledgementsShared);
-    let owed = context.core.owed.get_or_insert(reply);
+    context.mark_if(context.core.this_term.owed.is_some(), Mark::AcknowledgementsShared);
+    let owed = context.core.this_term.owed.get_or_insert(reply);
     let through = owed.through.max(reply.through);
     if reply.round > owed.round {
         *owed = reply;
@@ -202,8 +202,8 @@ fn owe(context: &mut Context<'_>, reply: AppendReply) {
 
 /// The drain is over: acknowledges what was accepted in it.
 pub(super) fn acknowledge(context: &mut Context<'_>) {
-    if let Some(reply) = context.core.owed.take()
-        && let Some(leader) = context.core.leader
+    if let Some(reply) = context.core.this_term.owed.take()
+        && let Some(leader) = context.core.this_term.leader
     {
         context.send(leader, Message::AppendReply(reply));
     }

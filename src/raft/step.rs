@@ -25,7 +25,7 @@ use crate::state::loss::Integrity;
 use crate::state::mark::{Mark, Marks};
 use crate::state::random::Random;
 use crate::state::unhashed::Incidental;
-use crate::state::{Context, Core};
+use crate::state::{Context, Core, TermState};
 use crate::tuning::policy::Policies;
 
 impl Raft {
@@ -43,13 +43,9 @@ impl Raft {
             begun_with: count,
             random,
             term: 0,
-            voted_for: None,
-            leader: None,
+            this_term: TermState::default(),
             heard_at: now,
             times_heard: Incidental::default(),
-            heard_round: 0,
-            promised_round: 0,
-            passed_on: Incidental::default(),
             log: Log::default(),
             commit: 0,
             heard_commit: 0,
@@ -57,16 +53,8 @@ impl Raft {
             election_at: silent_until + Micros(first),
             silent_until,
             early_candidacy_at: None,
-            owed: None,
-            relayed: None,
-            told_timeout: Micros(0),
-            told_inquiries: 0,
             told_loss_ppm: None,
             usual_round_trip: Micros(0),
-            inquired_at: Vec::new(),
-            inquiry: None,
-            given_up: false,
-            met: None,
             round_trips: vec![RoundTrip::default(); count],
             storing: None,
             joined_in: 0,
@@ -75,7 +63,6 @@ impl Raft {
             integrity: Integrity::Whole,
             roll_call: None,
             awaited: None,
-            refused_pre_vote: None,
             has_diverged: false,
             outsider: None,
             policies: Policies::SELF_CONTAINED,
@@ -125,11 +112,11 @@ impl Raft {
                 Role::Leader(leader) if leader.is_in_touch(context.core, now) => {
                     return Some(Handled::Put(leader.propose(&mut context, command)));
                 }
-                _ => context.out.push(Output::Refused(ticket, context.core.leader)),
+                _ => context.out.push(Output::Refused(ticket, context.core.this_term.leader)),
             },
             Input::Read { ticket } => match role {
                 Role::Leader(leader) => leader.read(&mut context, ticket),
-                _ => context.out.push(Output::Refused(ticket, context.core.leader)),
+                _ => context.out.push(Output::Refused(ticket, context.core.this_term.leader)),
             },
             Input::Retune(tuning) => {
                 *context.core.tuning = tuning;
@@ -233,13 +220,13 @@ impl Raft {
 
     /// The leader as far as this replica knows; it goes into the `leader` key of datagrams.
     pub fn leader(&self) -> Option<Member> {
-        self.core.leader
+        self.core.this_term.leader
     }
 
     /// The leader, if it has been heard recently enough to send clients there.
     pub fn live_leader(&self, now: Micros) -> Option<Member> {
         let fresh = now < self.core.heard_at + self.core.believed_for();
-        self.core.leader.filter(|leader| *leader == self.core.me || fresh)
+        self.core.this_term.leader.filter(|leader| *leader == self.core.me || fresh)
     }
 
     /// Counts appends heard from leaders, so a change means that one was heard (rule R5).
@@ -289,7 +276,7 @@ impl Raft {
             member: self.core.me,
             role,
             term: self.core.term,
-            leader: self.core.leader,
+            leader: self.core.this_term.leader,
             commit: self.core.commit,
             heard_commit: self.core.heard_commit,
             last: self.core.log.last(),
@@ -309,7 +296,7 @@ impl Raft {
 
     /// Whether it has voted in its term.
     pub(super) const fn has_voted(&self) -> bool {
-        self.core.voted_for.is_some()
+        self.core.this_term.voted_for.is_some()
     }
 
     /// The latest configuration that this member knows to be committed.
@@ -344,7 +331,7 @@ impl Raft {
 
     /// The newest round of this term that this member has accepted; 0: none.
     pub const fn promised_round(&self) -> Round {
-        self.core.promised_round
+        self.core.this_term.promised_round
     }
 
     /// The match index and newest accepted round of each follower. Empty if this member does not
@@ -491,7 +478,7 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
         return Disposition::Implausible;
     }
     let mut transfer = None;
-    if append.round > context.core.heard_round {
+    if append.round > context.core.this_term.heard_round {
         *role = Role::Follower;
         transfer = append.transfer();
     }
@@ -528,10 +515,10 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
     if reason == Deposed::NoQuorum {
         // The leader kept asking all followers, so only those that replied are reachable (rule
         // R28).
-        context.core.met = Some(leader.healthy(context.core));
+        context.core.this_term.met = Some(leader.healthy(context.core));
     }
     *role = Role::Follower;
-    context.core.leader = None;
+    context.core.this_term.leader = None;
     context.core.reset_election(context.now);
     context.emit(Event::SteppedDown { term: context.core.term, reason });
     context.out.extend(reads.into_iter().map(|ticket| Output::Refused(ticket, None)));

@@ -2,9 +2,9 @@
 //! and on states that no cluster can reach.
 
 use laconic_campaign::test_seeds;
-use laconic_raft::safety_checks::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::message::Append;
+use laconic_raft::safety_checks::Grounds;
 use laconic_raft::{Entry, Event, Input, Member, Message, Micros, Output, Raft, RoleName, Term};
 
 use crate::cluster::{Cluster, Fate, fast, ms};

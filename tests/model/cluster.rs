@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use laconic_raft::safety_checks::Grounds;
 use laconic_raft::invariants::check_all;
+use laconic_raft::safety_checks::Grounds;
 use laconic_raft::{Deposed, Event, Marks, Member, Micros, Output, Raft};
 use rustc_hash::FxHashMap;
 

@@ -36,13 +36,15 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
         (Message::Append(_) | Message::AppendReply(_), Role::Leader(_)) => return,
         (Message::Append(append), _) => return on_append(role, core, append),
         (Message::AppendReply(_), _) => AnswerToOldLeadership,
-        (Message::Vote(request), _) if core.may_vote() => match (core.voted_for, core.leader) {
-            (Some(other), _) if other != from => VoteRefusedAsGiven,
-            (_, Some(_)) => VoteRefusedForLeader,
-            (_, None) if request.last < core.log.last() => VoteRefusedByLog,
-            (Some(_), None) => VoteRepeated,
-            (None, None) => return,
-        },
+        (Message::Vote(request), _) if core.may_vote() => {
+            match (core.this_term.voted_for, core.this_term.leader) {
+                (Some(other), _) if other != from => VoteRefusedAsGiven,
+                (_, Some(_)) => VoteRefusedForLeader,
+                (_, None) if request.last < core.log.last() => VoteRefusedByLog,
+                (Some(_), None) => VoteRepeated,
+                (None, None) => return,
+            }
+        }
         (Message::VoteReply(vote), Role::Candidate(_)) if vote.heard_commit > core.heard_commit => {
             VoteHintUsed
         }
@@ -54,7 +56,7 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
 fn on_append(role: &Role, core: &mut Core, append: &Append) {
     let Core { marks, log, .. } = core;
     if !matches!(role, Role::Follower) {
-        let is_new = append.round > core.heard_round;
+        let is_new = append.round > core.this_term.heard_round;
         marks.add(if is_new { CampaignEndedByLeader } else { CampaignOutlivedOldCopy });
     }
     marks.add_if(append.previous.index < core.commit, AppendBelowCommit);
@@ -62,7 +64,7 @@ fn on_append(role: &Role, core: &mut Core, append: &Append) {
         marks.add(AppendRefused);
         return marks.add_if(!append.accepted.is_empty(), ChainBroken);
     }
-    marks.add_if(append.round <= core.promised_round, OldRoundAccepted);
+    marks.add_if(append.round <= core.this_term.promised_round, OldRoundAccepted);
     marks.add_if(append.commit > append.through(), CommitHeldBack);
     if let (Some(first), Some(last)) = (append.entries.first(), append.entries.last())
         && log.term_at(append.previous.index + 1) == Some(first.term)

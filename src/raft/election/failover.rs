@@ -23,7 +23,7 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
 
     // If another member waits for the result of the inquiry, that member campaigns first.
     let inquiries = core.inquiries();
-    if let Some(inquiry) = &mut core.inquiry
+    if let Some(inquiry) = &mut core.this_term.inquiry
         && (!inquiry.answer_to.is_empty() || inquiry.replaces.is_some())
     {
         inquiry.asked = inquiries;
@@ -33,9 +33,9 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
 
     // All followers get their refusals at the same moment. They take turns, or votes would split.
     let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
-    core.inquiry = None;
+    core.this_term.inquiry = None;
     core.election_at = core.election_at.min(core.bound_until().max(*now) + wait);
-    if !std::mem::replace(&mut core.given_up, true) {
+    if !std::mem::replace(&mut core.this_term.given_up, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }
@@ -50,7 +50,8 @@ impl Core {
         }
 
         // Most ranks of the store have no member.
-        let followers = self.others().iter().filter(|member| Some(*member) != self.leader);
+        let followers =
+            self.others().iter().filter(|member| Some(*member) != self.this_term.leader);
         followers.filter(|member| place(*member) < place(self.me)).count() as u64
     }
 

@@ -52,8 +52,8 @@ fn must_ask_first(role: &Role, context: &Context<'_>, from: Member, request: Pre
     let core = &context.core;
     matches!(role, Role::Follower)
         && request.cause != Cause::Inquiry
-        && core.leader.is_some_and(|leader| leader != from)
-        && (!core.given_up || core.is_promised(context.now))
+        && core.this_term.leader.is_some_and(|leader| leader != from)
+        && (!core.this_term.given_up || core.is_promised(context.now))
 }
 
 /// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
@@ -80,8 +80,13 @@ pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
     let (asked, next_at) =
-        if core.given_up { (core.inquiries(), core.bound_until()) } else { (0, *now) };
-    core.inquiry.get_or_insert(Inquiry { asked, next_at, answer_to: Vec::new(), replaces: None })
+        if core.this_term.given_up { (core.inquiries(), core.bound_until()) } else { (0, *now) };
+    core.this_term.inquiry.get_or_insert(Inquiry {
+        asked,
+        next_at,
+        answer_to: Vec::new(),
+        replaces: None,
+    })
 }
 
 /// A refused pre-vote names the leader of this term.
@@ -97,11 +102,11 @@ pub(crate) fn on_named(context: &mut Context<'_>, refusal: PreVoteReply) {
 /// Without inquiries, the leader counts as just heard.
 pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     let Context { core, now, .. } = context;
-    if core.leader.is_some() || !core.peers().contains(leader) {
+    if core.this_term.leader.is_some() || !core.peers().contains(leader) {
         return;
     }
     core.marks.add(Mark::LeaderNamed);
-    core.leader = Some(leader);
+    core.this_term.leader = Some(leader);
     if core.inquiries() > 0 {
         begin(context);
     } else {
@@ -123,8 +128,8 @@ pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
 fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
     core.inquiries() > 0
         && matches!(role, Role::Follower)
-        && core.leader.is_some()
-        && !core.given_up
+        && core.this_term.leader.is_some()
+        && !core.this_term.given_up
 }
 
 /// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
@@ -135,14 +140,17 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     if has_a_leader_to_ask(role, core) {
         begin(context);
         proceed(role, context);
-    } else if core.met.is_some() && core.leader.is_some() && core.inquiries() > 0 {
+    } else if core.this_term.met.is_some()
+        && core.this_term.leader.is_some()
+        && core.inquiries() > 0
+    {
         core.marks.add(Mark::LeaderAskedOnceMore);
         let asked = core.inquiries() - 1;
         let now = context.now;
         let inquiry = begin(context);
         inquiry.asked = asked;
         inquiry.next_at = now;
-        context.core.inquired_at.clear();
+        context.core.this_term.inquired_at.clear();
         proceed(role, context);
     } else {
         voting::begin(role, context);
@@ -151,37 +159,38 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
 
 /// Whether the inquiry under way has something to do.
 pub(crate) fn is_due(context: &Context<'_>) -> bool {
-    context.core.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
+    context.core.this_term.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
 /// Asks the leader again, or gives up on it.
 pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
-    let (Some(leader), Some(mut inquiry)) = (core.leader, core.inquiry.take()) else {
+    let (Some(leader), Some(mut inquiry)) = (core.this_term.leader, core.this_term.inquiry.take())
+    else {
         return;
     };
     if inquiry.asked < core.inquiries() {
         inquiry.asked += 1;
         if inquiry.asked == 1 {
-            core.inquired_at.clear();
+            core.this_term.inquired_at.clear();
         }
-        core.inquired_at.push(*now);
-        let question = core.inquired_at.len() as u64;
+        core.this_term.inquired_at.push(*now);
+        let question = core.this_term.inquired_at.len() as u64;
         let timeout = core.inquiry_timeout(leader);
         let is_last = inquiry.asked == core.inquiries();
         inquiry.next_at = *now
             + if is_last { timeout } else { inquiry_gap(timeout, core.inquiries(), inquiry.asked) };
-        core.inquiry = Some(inquiry);
+        core.this_term.inquiry = Some(inquiry);
         let term = core.term + 1;
         let last = core.log.last();
         let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
         return context.send(leader, message);
     }
-    if core.told_timeout > core.tuning.election_timeout_min() {
+    if core.this_term.told_timeout > core.tuning.election_timeout_min() {
         // The old leader's timeout no longer applies.
-        core.told_timeout = Micros(0);
+        core.this_term.told_timeout = Micros(0);
     }
-    if !std::mem::replace(&mut core.given_up, true) {
+    if !std::mem::replace(&mut core.this_term.given_up, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }
@@ -194,7 +203,7 @@ pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
         // Rule R7: only time ends a promise, so the answer waits for that.
         core.marks.add(Mark::PreVoteHeldByPromise);
         inquiry.next_at = core.bound_until();
-        core.inquiry = Some(inquiry);
+        core.this_term.inquiry = Some(inquiry);
         return;
     }
     core.reset_election(*now);
@@ -212,17 +221,17 @@ pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
 /// refuses the waiting pre-votes.
 pub(crate) fn on_heard(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
-    core.given_up = false;
-    core.met = None;
+    core.this_term.given_up = false;
+    core.this_term.met = None;
     // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
-    if let Some(began) = place.and_then(|place| core.inquired_at.get(place).copied())
-        && let Some(leader) = core.leader
+    if let Some(began) = place.and_then(|place| core.this_term.inquired_at.get(place).copied())
+        && let Some(leader) = core.this_term.leader
     {
-        core.inquired_at.clear();
+        core.this_term.inquired_at.clear();
         core.round_trips[leader.rank()].sample(began, *now, 2);
     }
-    let Some(inquiry) = core.inquiry.take() else {
+    let Some(inquiry) = core.this_term.inquiry.take() else {
         return;
     };
     core.marks.add_if(inquiry.asked > 0, Mark::LeaderKept);
@@ -239,9 +248,9 @@ pub(crate) fn on_refusal(
     reply: PreVoteReply,
 ) -> Disposition {
     let Context { core, now, .. } = context;
-    let of_leader = core.leader == Some(from) && reply.term == core.term;
+    let of_leader = core.this_term.leader == Some(from) && reply.term == core.term;
     let most = core.inquiries();
-    match &mut core.inquiry {
+    match &mut core.this_term.inquiry {
         Some(inquiry) if of_leader => {
             core.marks.add(Mark::LeaderDenied);
             inquiry.asked = most;
@@ -259,8 +268,8 @@ impl Core {
     /// then silent on purpose.
     pub fn inquiries(&self) -> u64 {
         match self.tuning.inquiries {
-            0 => u64::from(self.told_timeout >= NOT_WATCHING),
-            own => own.max(self.told_inquiries),
+            0 => u64::from(self.this_term.told_timeout >= NOT_WATCHING),
+            own => own.max(self.this_term.told_inquiries),
         }
     }
 

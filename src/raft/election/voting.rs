@@ -60,9 +60,9 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
     }
     // The old leader's timeout no longer applies to the next attempt.
     core.marks.add_if(in_turn, Mark::StoodInTurn);
-    if core.told_timeout > core.tuning.election_timeout_min() {
+    if core.this_term.told_timeout > core.tuning.election_timeout_min() {
         core.marks.add(Mark::StatedTimeoutDropped);
-        core.told_timeout = Micros(0);
+        core.this_term.told_timeout = Micros(0);
     }
     core.reset_election(*now);
     if core.is_alone() {
@@ -73,19 +73,19 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
         return lead_if_alone(role, context);
     }
     // Too few members replied in the last election, so ask the others first.
-    let met_before = core.met.filter(|met| met.len() < core.others_needed());
-    let spared = core.leader.filter(|leader| !core.has_met(*leader));
+    let met_before = core.this_term.met.filter(|met| met.len() < core.others_needed());
+    let spared = core.this_term.leader.filter(|leader| !core.has_met(*leader));
     // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
     // candidate may have lost time on a crashed member.
-    let is_blind = !core.tuning.pre_vote && core.term > 0 && core.leader.is_none();
+    let is_blind = !core.tuning.pre_vote && core.term > 0 && core.this_term.leader.is_none();
     let asked = match met_before {
         Some(met) => not_met(core, met, spared),
         None if is_blind => core.others(),
         None => first_asked(core, spared),
     };
     if core.tuning.pre_vote {
-        core.met = Some(met_before.unwrap_or_default());
-        let suspect = core.leader.filter(|_| core.given_up);
+        core.this_term.met = Some(met_before.unwrap_or_default());
+        let suspect = core.this_term.leader.filter(|_| core.this_term.given_up);
         let new = new_candidacy(core, *now, asked);
         // The voters check on the old leader first (rule R28). Estimate that time from this
         // member's own link.
@@ -153,7 +153,7 @@ fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet
     *role = Role::Candidate(Candidacy { spared, suspect, ..new });
     context.core.reset_election(context.now);
     context.start_term(term);
-    context.core.voted_for = Some(context.core.me);
+    context.core.this_term.voted_for = Some(context.core.me);
     context.emit(Event::BecameCandidate { term });
     ask(role, context, asked, Cause::Campaign);
 }
@@ -235,7 +235,7 @@ pub(crate) fn on_pre_vote(
     let is_report = request.takes_out().is_some_and(|member| member != from);
     // A caller that decides about members also tells the removed ones.
     let can_ask_leader =
-        context.core.leader.is_some() && !context.core.policies.caller_decides_members();
+        context.core.this_term.leader.is_some() && !context.core.policies.caller_decides_members();
     if seems_not_to_know && !is_report && can_ask_leader {
         // Only the leader can notify a removed member, which may never ask the leader itself (rule
         // R41).
@@ -279,7 +279,7 @@ pub(crate) fn is_behind(core: &Core, last: Position) -> bool {
 /// Refuses a pre-vote.
 pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) {
     if context.core.policies.has_streams() {
-        context.core.refused_pre_vote = Some((from, request));
+        context.core.this_term.refused_pre_vote = Some((from, request));
     }
     answer_pre_vote(context, from, request, false);
 }
@@ -287,7 +287,7 @@ pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
 /// The leader has transferred its role. Its successor's pre-vote may have overtaken that news, and
 /// would not be repeated before the next election timeout (rule R38).
 pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
-    let refused = context.core.refused_pre_vote.take();
+    let refused = context.core.this_term.refused_pre_vote.take();
     if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
         on_pre_vote(role, context, from, request);
     }
@@ -297,7 +297,8 @@ fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, gr
     let term = context.core.term;
     let campaign_term = request.term;
     let cause = request.cause;
-    let reply = PreVoteReply { term, campaign_term, granted, cause, leader: context.core.leader };
+    let reply =
+        PreVoteReply { term, campaign_term, granted, cause, leader: context.core.this_term.leader };
     context.send(from, Message::PreVoteReply(reply));
 }
 
@@ -318,13 +319,13 @@ fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Posi
 /// election later, the attempt of `other` counts as a failed election (rule R28).
 fn yield_to_another(role: &mut Role, context: &mut Context<'_>, other: Member) {
     let core = &mut context.core;
-    core.met.get_or_insert_default().insert(other);
+    core.this_term.met.get_or_insert_default().insert(other);
     if matches!(role, Role::PreCandidate(_)) {
         context.mark(Mark::PreCandidateYielded);
         *role = Role::Follower;
     }
     // Cancel an inquiry that no other member waits for, or it would start an election here.
-    context.core.inquiry.take_if(|inquiry| inquiry.answer_to.is_empty());
+    context.core.this_term.inquiry.take_if(|inquiry| inquiry.answer_to.is_empty());
     context.core.defer_election(context.now);
 }
 
@@ -369,14 +370,14 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
     if !core.may_answer_candidate(request.last) {
         return Disposition::Stale;
     }
-    let free = core.voted_for.is_none_or(|candidate| candidate == from);
-    if !free || core.leader.is_some() || is_behind(core, request.last) {
+    let free = core.this_term.voted_for.is_none_or(|candidate| candidate == from);
+    if !free || core.this_term.leader.is_some() || is_behind(core, request.last) {
         return refuse_vote(context, from, request.cause);
     }
     let term = core.term;
     let heard_commit = core.heard_commit;
-    if core.voted_for.is_none() {
-        core.voted_for = Some(from);
+    if core.this_term.voted_for.is_none() {
+        core.this_term.voted_for = Some(from);
         // Only the first request renews the timer, or copies could delay an election (rule R21).
         core.reset_election(context.now);
         context.emit(Event::Voted { candidate: from, term });
@@ -518,8 +519,8 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
 /// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
 /// in this term, for a member that it had promoted (rule R35).
 pub(crate) fn lead_if_alone(role: &mut Role, context: &mut Context<'_>) {
-    let Core { storing, term, voted_for, .. } = &*context.core;
-    let is_stored = storing.as_ref().is_none_or(|it| it.has_state(*term, *voted_for));
+    let Core { storing, term, this_term, .. } = &*context.core;
+    let is_stored = storing.as_ref().is_none_or(|it| it.has_state(*term, this_term.voted_for));
     if matches!(role, Role::Candidate(_)) && context.core.is_alone() && is_stored {
         lead(role, context, None);
     }
@@ -532,6 +533,6 @@ fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
     assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
-    context.core.leader = Some(context.core.me);
+    context.core.this_term.leader = Some(context.core.me);
     *role = Role::Leader(Box::new(Leader::open(context, suspect)));
 }

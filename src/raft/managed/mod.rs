@@ -189,7 +189,9 @@ impl Raft {
         let context = &mut Context { core: &mut self.core, now, out };
         match &mut self.role {
             Role::Leader(leader) => leader.progress[member.rank()].stream.on_heard(now),
-            Role::Follower | Role::PreCandidate(_) if context.core.leader == Some(member) => {
+            Role::Follower | Role::PreCandidate(_)
+                if context.core.this_term.leader == Some(member) =>
+            {
                 self.role = Role::Follower;
                 follower::on_leader_bytes(context);
             }
@@ -254,7 +256,7 @@ impl Raft {
         out: &mut Vec<Output>,
     ) {
         if let Raft { core, role: Role::Follower } = self
-            && core.leader == Some(member)
+            && core.this_term.leader == Some(member)
         {
             failover::on_refused(&mut Context { core, now, out }, member, leased_until);
         }
@@ -262,7 +264,7 @@ impl Raft {
 
     /// The leader, unless it has failed to answer an inquiry.
     pub fn trusted_leader(&self) -> Option<Member> {
-        self.core.leader.filter(|_| !self.core.given_up)
+        self.core.this_term.leader.filter(|_| !self.core.this_term.given_up)
     }
 
     /// The healthy voters that were not sent all that this leader has committed.
@@ -297,7 +299,7 @@ impl Raft {
     /// The last synced index. `None` while the term, vote or promise is not synced (rule R47).
     pub fn synced_through(&self) -> Option<Index> {
         let storing = self.core.storing.as_ref()?;
-        storing.has_state(self.core.term, self.core.voted_for).then(|| storing.through())
+        storing.has_state(self.core.term, self.core.this_term.voted_for).then(|| storing.through())
     }
 
     /// Whether a read request that `member` sent in `term` confirms this leader by itself, because

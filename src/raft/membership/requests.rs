@@ -74,6 +74,6 @@ pub(crate) fn ask_leader(context: &mut Context<'_>, question: Question) {
     let cause = Cause::Inquiry;
     let message = Message::PreVote(PreVote { term, last, cause, question: question.encode() });
     let is_heard = *now < core.heard_at + core.believed_for();
-    let to = core.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
+    let to = core.this_term.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
     out.push(Output::Send { to, message, why: Why::Own(cause) });
 }

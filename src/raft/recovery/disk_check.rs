@@ -205,7 +205,8 @@ pub(crate) fn on_objection(
 fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
     // The objection may answer a question from before those acknowledgements.
-    let has_same_log = last.term == term || (core.term == term && core.promised_round > 0);
+    let has_same_log =
+        last.term == term || (core.term == term && core.this_term.promised_round > 0);
     let is_late = term < core.term || (has_same_log && last.index >= held);
     if is_late || !core.may_vote() || core.loss().is_some() || matches!(role, Role::Leader(_)) {
         return;

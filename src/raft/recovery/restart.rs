@@ -35,7 +35,7 @@ impl Raft {
         let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
             stored;
         core.term = term;
-        core.voted_for = voted_for;
+        core.this_term.voted_for = voted_for;
         core.log = log;
         core.commit = commit.min(core.log.last_index());
         core.heard_commit = core.commit;
@@ -64,7 +64,7 @@ impl Raft {
     /// disk.
     pub fn is_stored(&self) -> bool {
         let term = self.core.term;
-        let voted_for = self.core.voted_for;
+        let voted_for = self.core.this_term.voted_for;
         let last = self.needed_through();
         let waits = |one: &Storing| one.is_under_way() || one.lacks(term, voted_for, last);
         !self.core.storing.as_ref().is_some_and(waits)
@@ -85,7 +85,7 @@ impl Raft {
         let last = self.needed_through();
         let core = &mut self.core;
         let term = core.term;
-        let voted_for = core.voted_for;
+        let voted_for = core.this_term.voted_for;
         let commit = core.commit;
         let storing = core.storing.as_mut().filter(|storing| !storing.is_under_way())?;
         if !storing.lacks(term, voted_for, last) {
@@ -199,7 +199,7 @@ impl Raft {
         if let Some(objection) = objection {
             core.marks.add(Mark::OldDiskObjectedTo);
             let term = core.term;
-            let leader = core.leader;
+            let leader = core.this_term.leader;
             let campaign_term = objection.to_term();
             let granted = false;
             let cause = Cause::Inquiry;

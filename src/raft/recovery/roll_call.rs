@@ -22,7 +22,7 @@ impl Core {
     /// Ends the roll call if this member has all that a leader has committed.
     pub fn maybe_end_roll_call(&mut self, leads: bool) {
         let Some(RollCall { is_in_doubt, .. }) = self.roll_call else { return };
-        let follows = self.promised_round > 0 && self.commit >= self.heard_commit;
+        let follows = self.this_term.promised_round > 0 && self.commit >= self.heard_commit;
         let has_commit_of_term = self.log.term_at(self.commit) == Some(self.term);
         if (leads || follows) && has_commit_of_term && self.loss().is_none() {
             self.roll_call = None;

@@ -37,22 +37,12 @@ pub(crate) struct Core {
     pub random: Random,
     /// Latest term seen (§5.1).
     pub term: Term,
-    /// The member that got this replica's vote in `term`.
-    pub voted_for: Option<Member>,
-    /// The leader of `term`, as far as heard. A pre-candidate goes on naming it (rule R18).
-    pub leader: Option<Member>,
-    /// When `leader` was last heard, in microseconds.
+    /// The state that is valid only in `term`.
+    pub this_term: TermState,
+    /// When a leader was last heard, in microseconds.
     pub heard_at: Micros,
     /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
     pub times_heard: Incidental<u64>,
-    /// Newest round received in `term`. Only a newer one resets the election timer (rule R21).
-    pub heard_round: Round,
-    /// Newest round accepted in `term`: the promises of this round and of all earlier ones are
-    /// given.
-    pub promised_round: Round,
-    /// The rounds of this term that this member relayed along a chain (rule R14). The model checker
-    /// ignores them, because the network may duplicate any message anyway.
-    pub passed_on: Incidental<RecentRounds>,
     /// The log.
     pub log: Log,
     /// Highest index known to be committed and held here.
@@ -68,16 +58,6 @@ pub(crate) struct Core {
     pub early_candidacy_at: Option<Micros>,
     /// No candidacy before this time: the silence after the start.
     pub silent_until: Micros,
-    /// The acknowledgement of what has been accepted in the current drain, not sent yet.
-    pub owed: Option<AppendReply>,
-    /// The entries that earlier hops are known to hold, from the newest chain that this member
-    /// accepted in `term` (rule R32).
-    pub relayed: Option<Repeated>,
-    /// The election timeout that the newest append stated, within this member's own bounds; zero:
-    /// none (rule R29).
-    pub told_timeout: Micros,
-    /// The number of inquiries that the newest append asked for (rule R29); zero: none.
-    pub told_inquiries: u64,
     /// The loss that the newest append of any term reported, in parts per million (rule R29).
     /// `None`: no leader was heard yet.
     pub told_loss_ppm: Option<u64>,
@@ -85,16 +65,6 @@ pub(crate) struct Core {
     /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
     /// the resend timeout is long enough.
     pub usual_round_trip: Micros,
-    /// When each question of the latest inquiry was sent. The reply then gives the round trip to
-    /// the leader.
-    pub inquired_at: Vec<Micros>,
-    /// The question to a silent leader that is under way (rule R28).
-    pub inquiry: Option<Inquiry>,
-    /// Whether the leader of this term has left the inquiries unanswered since it was last heard.
-    pub given_up: bool,
-    /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
-    /// `None`: neither has happened in this term since a leader was last heard.
-    pub met: Option<MemberSet>,
     /// Round trip to each other member, by rank, measured in every role.
     pub round_trips: Vec<RoundTrip>,
     /// How much of this state is on disk. `None`: this member has no disk (rule R20).
@@ -111,8 +81,6 @@ pub(crate) struct Core {
     /// `None` once a managed member has caught up with a leader, and for any other member.
     pub roll_call: Option<RollCall>,
     pub awaited: Option<Awaited>,
-    /// The latest pre-vote of this term that a member with streams has refused for its leader.
-    pub refused_pre_vote: Option<(Member, PreVote)>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
@@ -126,15 +94,54 @@ pub(crate) struct Core {
     pub marks: Incidental<Marks>,
 }
 
+/// The state that is valid for one term. Each new term begins with the default.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct TermState {
+    /// The member that got this replica's vote in this term.
+    pub voted_for: Option<Member>,
+    /// The leader of this term, as far as heard. A pre-candidate goes on naming it (rule R18).
+    pub leader: Option<Member>,
+    /// Newest round received in this term. Only a newer one resets the election timer (rule R21).
+    pub heard_round: Round,
+    /// Newest round accepted in this term: the promises of this round and of all earlier ones are
+    /// given.
+    pub promised_round: Round,
+    /// The rounds that this member relayed along a chain (rule R14). The model checker
+    /// ignores them, because the network may duplicate any message anyway.
+    pub passed_on: Incidental<RecentRounds>,
+    /// The acknowledgement of what has been accepted in the current drain, not sent yet.
+    pub owed: Option<AppendReply>,
+    /// The entries that earlier hops are known to hold, from the newest chain that this member
+    /// accepted in this term (rule R32).
+    pub relayed: Option<Repeated>,
+    /// The election timeout that the newest append stated, within this member's own bounds; zero:
+    /// none (rule R29).
+    pub told_timeout: Micros,
+    /// The number of inquiries that the newest append asked for (rule R29); zero: none.
+    pub told_inquiries: u64,
+    /// When each question of the latest inquiry was sent. The reply then gives the round trip to
+    /// the leader.
+    pub inquired_at: Vec<Micros>,
+    /// The question to a silent leader that is under way (rule R28).
+    pub inquiry: Option<Inquiry>,
+    /// Whether the leader has left the inquiries unanswered since it was last heard.
+    pub given_up: bool,
+    /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
+    /// `None`: neither has happened in this term since a leader was last heard.
+    pub met: Option<MemberSet>,
+    /// The latest pre-vote that a member with streams has refused for its leader.
+    pub refused_pre_vote: Option<(Member, PreVote)>,
+}
+
 impl Core {
     /// Whether `member` was reachable during a failed election.
     pub fn has_met(&self, member: Member) -> bool {
-        self.met.is_some_and(|met| met.contains(member))
+        self.this_term.met.is_some_and(|met| met.contains(member))
     }
 
     /// Notes that `member` is reachable.
     pub fn meet(&mut self, member: Member) {
-        self.met.iter_mut().for_each(|met| met.insert(member));
+        self.this_term.met.iter_mut().for_each(|met| met.insert(member));
     }
 
     /// Number of others that a commit needs: f.
@@ -267,7 +274,7 @@ impl Core {
         self.early_candidacy_at = None;
         let low = self.tuning.election_timeout_min_us;
         let high = self.tuning.election_timeout_max_us;
-        let (low, high) = match self.told_timeout.0 {
+        let (low, high) = match self.this_term.told_timeout.0 {
             0 => (low, high),
             told => (told, told * high / low),
         };
@@ -288,7 +295,7 @@ impl Core {
     /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
     pub fn take_timeout(&mut self, stated: Micros) {
         let least = Micros(self.tuning.resend_timeout_us * 2);
-        self.told_timeout = match stated.0 {
+        self.this_term.told_timeout = match stated.0 {
             0 => stated,
             _ => stated.clamp(least, NOT_WATCHING),
         };
@@ -298,7 +305,7 @@ impl Core {
     /// it.
     pub fn believed_for(&self) -> Micros {
         let own = self.tuning.election_timeout_min();
-        if self.told_timeout.0 > 0 { own.min(self.told_timeout) } else { own }
+        if self.this_term.told_timeout.0 > 0 { own.min(self.this_term.told_timeout) } else { own }
     }
 
     /// Delays this member's election, so that another candidate can finish first (rule R25).
@@ -309,14 +316,15 @@ impl Core {
 
     /// When a member that does not lead has to be woken: at once, if it owes an acknowledgement.
     pub fn deadline(&self) -> Micros {
-        let inquiry = self.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
+        let inquiry =
+            self.this_term.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
         let next = self.candidacy_at().min(inquiry).min(self.asks_at).min(self.asks_others_at());
-        if self.owed.is_some() { Micros(0) } else { next }
+        if self.this_term.owed.is_some() { Micros(0) } else { next }
     }
 
     /// When to start an election. None starts during an inquiry.
     pub fn candidacy_at(&self) -> Micros {
-        if self.inquiry.is_some() {
+        if self.this_term.inquiry.is_some() {
             return Micros::NEVER;
         }
         self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
@@ -396,22 +404,9 @@ impl Context<'_> {
     /// Enters a higher term (§5.1).
     pub fn start_term(&mut self, term: Term) {
         assert!(term > self.core.term, "a term begins twice");
-        self.mark_if(self.core.owed.is_some(), Mark::AcknowledgementDropped);
+        self.mark_if(self.core.this_term.owed.is_some(), Mark::AcknowledgementDropped);
         self.core.term = term;
-        self.core.voted_for = None;
-        self.core.leader = None;
-        self.core.owed = None;
-        self.core.relayed = None;
-        self.core.told_timeout = Micros(0);
-        self.core.told_inquiries = 0;
-        self.core.inquired_at.clear();
-        self.core.inquiry = None;
-        self.core.given_up = false;
-        self.core.met = None;
-        self.core.refused_pre_vote = None;
-        self.core.heard_round = 0;
-        self.core.promised_round = 0;
-        self.core.passed_on = Incidental::default();
+        self.core.this_term = TermState::default();
         self.emit(Event::TermStarted { term });
     }
 

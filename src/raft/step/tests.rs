@@ -61,7 +61,7 @@ fn a_stated_election_timeout_is_spread_as_widely_as_the_own_one() {
     let mut core = core(course());
     let (low, high) = (core.tuning.election_timeout_min_us, core.tuning.election_timeout_max_us);
     for told in [0, low / 2] {
-        core.told_timeout = Micros(told);
+        core.this_term.told_timeout = Micros(told);
         let mut drawn = Vec::new();
         for _ in 0..200 {
             core.reset_election(ms(5));
@@ -92,9 +92,9 @@ fn a_leader_is_believed_in_for_the_timeout_that_it_stated_but_no_longer_than_the
     let mut core = core(course());
     let own = core.tuning.election_timeout_min();
     assert_eq!(core.believed_for(), own);
-    core.told_timeout = ms(500);
+    core.this_term.told_timeout = ms(500);
     assert_eq!(core.believed_for(), ms(500));
-    core.told_timeout = NOT_WATCHING;
+    core.this_term.told_timeout = NOT_WATCHING;
     assert_eq!(core.believed_for(), own);
 }
 

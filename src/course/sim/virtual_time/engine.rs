@@ -6,8 +6,8 @@ mod outages;
 
 use laconic_basis::faults::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
-use laconic_raft::safety_checks::Grounds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
+use laconic_raft::safety_checks::Grounds;
 use laconic_raft::{Member, MemberSet, Micros, Raft};
 use laconic_records::archive::RecordFileError;
 use laconic_records::{Address, Fact, OperationKind, Record, SIMULATOR, Sink, Text};

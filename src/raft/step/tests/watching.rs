@@ -100,7 +100,7 @@ fn the_store_hears_of_a_leader_that_a_third_member_has_named_first() {
     let mut follower = Driven { raft, now: Micros(0) };
     follower.raft.manage();
     follower.raft.core.term = term;
-    follower.raft.core.leader = Some(leader);
+    follower.raft.core.this_term.leader = Some(leader);
 
     let heard = Event::LeaderHeard { leader, term };
     assert!(events(&follower.hear(leader, Message::Append(append.clone()))).contains(&heard));
