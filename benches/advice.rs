@@ -4,11 +4,11 @@
 
 use std::process::ExitCode;
 
-use laconic_basis::limits::Limits;
-use laconic_basis::tuning_file;
-use laconic_basis::tuning_file::EMBEDDED;
 use laconic_budget::{BudgetReport, apply};
 use laconic_campaign::random_stream::RandomStream;
+use laconic_model::limits::Limits;
+use laconic_model::tuning_file;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 use laconic_tune::{

@@ -148,7 +148,7 @@ fn run(bytes: &mut Unstructured) -> Result<()> {
     let count = if bytes.arbitrary()? { 3 } else { 5 };
     let names = ["course", "fast", "quiet", "lossy", "adaptive", "textbook", "wan", "eager"];
     let tuning =
-        laconic_basis::tuning_file::load(*bytes.choose(&names)?).expect("a profile").tuning;
+        laconic_model::tuning_file::load(*bytes.choose(&names)?).expect("a profile").tuning;
     let mut now = Micros(0);
     let mut raft = Raft::new(Member(0), count, tuning, 7, now);
     let mut committed: Vec<Entry> = Vec::new();

@@ -1,7 +1,7 @@
 //! Text that is a profile: its knobs keep to their limits.
 #![no_main]
 
-use laconic_basis::tuning_file;
+use laconic_model::tuning_file;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {

@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{complain, print};
-use member::{Member, POLL_INTERVAL};
+use member::{MemberProcess, POLL_INTERVAL};
 
 const MEMBERS: u16 = 3;
 /// A member needs up to 11 s to transfer leadership, to answer its last requests, and to find out
@@ -57,7 +57,7 @@ fn address(port: u16) -> String {
 }
 
 /// The member with this `rank`. Each member has two ports: one for clients, then one for peers.
-fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Result<Member> {
+fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Result<MemberProcess> {
     let folder = &arguments.folder;
     let name = format!("m{}", rank + 1);
     let client_url = format!("http://{}", address(first_port + 2 * rank));
@@ -90,10 +90,10 @@ fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Resul
     command.process_group(0);
     let log = folder.join(format!("{name}.log"));
     command.stderr(File::options().create(true).append(true).open(log)?);
-    Ok(Member::new(name, folder, command))
+    Ok(MemberProcess::new(name, folder, command))
 }
 
-fn stop(members: &mut [Member]) {
+fn stop(members: &mut [MemberProcess]) {
     for member in members.iter_mut() {
         member.ask_to_stop();
     }
@@ -153,7 +153,7 @@ fn announce(arguments: &ClusterArguments, port: u16) -> Result<(), Failure> {
 }
 
 fn supervise(
-    members: &mut [Member],
+    members: &mut [MemberProcess],
     arguments: &ClusterArguments,
     port: u16,
 ) -> Result<ExitStatus, Failure> {
@@ -167,10 +167,10 @@ fn supervise(
                 None => {}
             }
         }
-        if members.iter().all(Member::has_ended) {
+        if members.iter().all(MemberProcess::has_ended) {
             return Err(Failure::environment("all members have stopped"));
         }
-        if !is_announced && members.iter().all(Member::has_started) {
+        if !is_announced && members.iter().all(MemberProcess::has_started) {
             is_announced = true;
             announce(arguments, port)?;
         }
@@ -188,7 +188,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<ExitStatus, Failure> {
     let port = first_port(arguments)?;
     private::restrict(&folder.join("crash"), "box");
     interrupt::watch().map_err(Failure::environment)?;
-    let members: io::Result<Vec<Member>> =
+    let members: io::Result<Vec<MemberProcess>> =
         (0..MEMBERS).map(|rank| member(arguments, port, rank)).collect();
     let mut members = members.map_err(|error| Failure::io(folder, error))?;
     let result = supervise(&mut members, arguments, port);

@@ -1,7 +1,7 @@
 //! `laconic list`: the built-in scenarios and profiles.
 
 use clap::Args;
-use laconic_basis::tuning_file::ExplainedProfile;
+use laconic_model::tuning_file::ExplainedProfile;
 use laconic_sim::scenario::{Scenario, names};
 use laconic_util::columns::Columns;
 use serde_json::json;

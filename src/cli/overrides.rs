@@ -1,7 +1,7 @@
 //! `--set KEY=VALUE`: other values for settings and for keys of a scenario, without a file.
 
-use laconic_basis::tuning_file::in_unit_of;
 use laconic_budget::{Adjusted, adjust, written};
+use laconic_model::tuning_file::in_unit_of;
 use laconic_raft::Tuning;
 use laconic_records::KnobChange;
 use laconic_sim::scenario::{ExtendedScenario, Warning};

@@ -1,7 +1,7 @@
 //! `laconic profiles`: what the profiles are for, and one in full.
 
 use clap::{Args, Subcommand};
-use laconic_basis::tuning_file::{EMBEDDED, ExplainedProfile, explain};
+use laconic_model::tuning_file::{EMBEDDED, ExplainedProfile, explain};
 use laconic_util::blocks::Block;
 use laconic_util::terminal::text;
 use serde_json::json;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use laconic_basis::run_info::RunInfo;
-use laconic_foreign::log::{self, Line, Request};
-use laconic_foreign::observe::LogExporter;
+use laconic_import::log::{self, Line, Request};
+use laconic_import::observe::LogExporter;
 use laconic_instruments::metrics::KeptMetrics;
+use laconic_model::run_info::RunInfo;
 use laconic_raft::Micros;
 use laconic_records::Sink;
 use laconic_records::archive::{RunFiles, RunRecords};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_basis::run_info::read_run;
+use laconic_model::run_info::read_run;
 use laconic_records::archive::{HistoryError, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record};
 use laconic_sim::external::ExternalRun;

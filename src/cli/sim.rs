@@ -1,10 +1,10 @@
 //! `laconic sim`: scenarios in virtual time or over real UDP.
 
 mod arguments;
-mod campaign;
 mod engines;
 mod printed;
 mod programs;
+mod series;
 mod size;
 
 use std::hash::{BuildHasher, RandomState};
@@ -21,8 +21,8 @@ use super::output::{check_files, claim, complain, open, print, write};
 use super::overrides::Overrides;
 use super::trace::{DrawingOptions, draw_run};
 use arguments::Job;
-use campaign::Campaign;
 use engines::{Done, Engine};
+use series::Series;
 
 pub use arguments::SimArguments;
 pub(super) use arguments::parse_seed;
@@ -58,8 +58,8 @@ pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
         return run_one(arguments, &engine, job);
     }
     let folders = jobs.len();
-    let campaign = Campaign::new(has_several(arguments), arguments.repeat, arguments.json);
-    let status = campaign.run(&engine, jobs)?;
+    let series = Series::new(has_several(arguments), arguments.repeat, arguments.json);
+    let status = series.run(&engine, jobs)?;
     if let Some(out) = arguments.out.as_ref().filter(|_| !arguments.json) {
         print(&format!(
             "Written: {}, {folders} folders (next: laconic budget FOLDER)\n",

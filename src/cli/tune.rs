@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
-use laconic_basis::tuning_file;
+use laconic_model::tuning_file;
 use laconic_sim::scenario::{ExtendedScenario, Scenario};
 use laconic_tune::{
     AcceptedPrice, Finalist, Objective, Progress, Runner, Search, SearchJournal, SearchObserver,

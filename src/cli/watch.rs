@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use laconic_foreign::etcd::capture::{Capture, CaptureError};
-use laconic_foreign::etcd::gaps::nobody;
-use laconic_foreign::etcd::live::Live;
-use laconic_foreign::etcd::tap::Tap;
+use laconic_import::etcd::capture::{Capture, CaptureError};
+use laconic_import::etcd::gaps::nobody;
+use laconic_import::etcd::live::Live;
+use laconic_import::etcd::tap::Tap;
 use laconic_instruments::metrics::{SeenHandle, SeenMetrics};
 use laconic_instruments::scrape::Endpoint;
 use laconic_raft::{Cause, Event, Member, Term};

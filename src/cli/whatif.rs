@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use laconic_basis::run_info::RunInfo;
 use laconic_budget::{diff, written};
+use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RunRecords;
 use laconic_sim::virtual_time::Retuning;

@@ -1,14 +1,14 @@
 //! Everything that the page can set: knobs and scenario keys with their limits and descriptions,
 //! events and faults.
 
-use laconic_basis::tuning_file::{EMBEDDED, TuningFileError, explain, load};
+use laconic_model::tuning_file::{EMBEDDED, TuningFileError, explain, load};
 use laconic_raft::{choices_of, limits_of};
 use laconic_sim::scenario::names;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::bench::{MAX_REQUESTS, MAX_SECONDS};
 use super::lessons::{Lesson, lessons};
+use super::settings::{MAX_REQUESTS, MAX_SECONDS};
 
 /// A knob as the page offers it.
 #[derive(Debug, Serialize)]
@@ -160,12 +160,12 @@ pub(super) fn catalogue() -> Result<Value, TuningFileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::Bench;
+    use crate::settings::Settings;
 
-    fn parse(pairs: &[(&str, &str)]) -> Result<Bench, String> {
+    fn parse(pairs: &[(&str, &str)]) -> Result<Settings, String> {
         let mut link = form_urlencoded::Serializer::new(String::new());
         link.extend_pairs(pairs);
-        Bench::parse(&link.finish())
+        Settings::parse(&link.finish())
     }
 
     #[test]

@@ -69,8 +69,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::bench::Bench;
     use crate::picture::picture;
+    use crate::settings::Settings;
     use laconic_raft::Event;
     use laconic_records::{Fact, Record};
 
@@ -103,8 +103,8 @@ mod tests {
         let lessons = lessons();
         assert_eq!(lessons.len(), 17);
         for Lesson { title, link, against, steps, sees, less, .. } in lessons {
-            let bench = Bench { against, ..Bench::parse(&link).unwrap() };
-            let picture = json!(picture(&bench, &|| true).unwrap());
+            let settings = Settings { against, ..Settings::parse(&link).unwrap() };
+            let picture = json!(picture(&settings, &|| true).unwrap());
             let sides = [&picture, &picture["before"]].into_iter().filter(|side| !side.is_null());
             let mut seen = BTreeSet::new();
             for Step { from_ms, to_ms, caption, .. } in steps {
@@ -130,7 +130,7 @@ mod tests {
     fn records_of(title: &str) -> Vec<Record> {
         let lessons = lessons();
         let lesson = lessons.iter().find(|lesson| lesson.title == title).unwrap();
-        Bench::parse(&lesson.link).unwrap().run(&mut ()).unwrap().records
+        Settings::parse(&lesson.link).unwrap().run(&mut ()).unwrap().records
     }
 
     #[test]

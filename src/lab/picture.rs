@@ -11,8 +11,8 @@ use laconic_tune::{Examined, Objective};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::bench::Bench;
-use super::stage::Stage;
+use super::animation::Animation;
+use super::settings::Settings;
 
 /// The most records of a run. Each takes about 70 bytes.
 const MAX_RECORDS: usize = 1_500_000;
@@ -54,7 +54,8 @@ pub(super) struct Headline {
 pub(super) struct Drawn {
     headline: Vec<Headline>,
     report: BudgetReport,
-    stage: Stage,
+    #[serde(rename = "stage")]
+    animation: Animation,
     /// The scenario with all its keys.
     scenario: Value,
 }
@@ -92,29 +93,29 @@ pub struct Kept {
     pub outcome: Value,
 }
 
-/// Builds the stage during a run, and stops a run that is cancelled or too large.
-struct StageBuilder<'a> {
-    stage: Stage,
+/// Builds the animation during a run, and stops a run that is cancelled or too large.
+struct AnimationBuilder<'a> {
+    animation: Animation,
     records: usize,
     wanted: Wanted<'a>,
 }
 
-impl Sink for StageBuilder<'_> {
+impl Sink for AnimationBuilder<'_> {
     fn record(&mut self, record: &Record) {
         self.records += 1;
-        self.stage.record(record);
+        self.animation.record(record);
     }
 }
 
-impl Observer for StageBuilder<'_> {
+impl Observer for AnimationBuilder<'_> {
     fn join(&mut self, replica: &Replica) {
-        self.stage.timers.push(replica.deadline().0);
+        self.animation.timers.push(replica.deadline().0);
     }
 
     fn sample(&mut self, _: Micros, _: Micros, _: &Replica) {}
 
     fn acted(&mut self, now: Micros, local: Micros, replica: &Replica) {
-        self.stage.note_leases(now, local, replica);
+        self.animation.note_leases(now, local, replica);
     }
 
     fn goes_on(&self) -> bool {
@@ -122,12 +123,12 @@ impl Observer for StageBuilder<'_> {
     }
 }
 
-/// Runs `bench`, and stops early if it is no longer `wanted`.
-fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPicture> {
-    let experiment = &bench.experiment;
-    let stage = Stage::new(experiment.scenario.replicas);
-    let mut builder = StageBuilder { stage, records: 0, wanted };
-    let run = bench.run(&mut builder)?;
+/// Runs `settings`, and stops early if it is no longer `wanted`.
+fn drawn(settings: &Settings, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPicture> {
+    let experiment = &settings.experiment;
+    let animation = Animation::new(experiment.scenario.replicas);
+    let mut builder = AnimationBuilder { animation, records: 0, wanted };
+    let run = settings.run(&mut builder)?;
     if !wanted() {
         return Err(NoPicture::Unwanted);
     }
@@ -137,41 +138,41 @@ fn drawn(bench: &Bench, wanted: Wanted<'_>) -> Result<(Drawn, RunOutcome), NoPic
     }
     let examined = experiment.examine(&experiment.tuning, run).map_err(|e| e.to_string())?;
     let Examined { mut rerun, mut outcome, requests, .. } = examined;
-    outcome.setup.profile = bench.profile();
-    rerun.report.run.profile = bench.profile();
-    rerun.report.run.command = bench.command();
-    let mut stage = builder.stage;
-    stage.finish(&requests);
+    outcome.setup.profile = settings.profile();
+    rerun.report.run.profile = settings.profile();
+    rerun.report.run.command = settings.command();
+    let mut animation = builder.animation;
+    animation.finish(&requests);
     let headline = headline(&rerun.report);
     let scenario = experiment.scenario.to_json();
-    Ok((Drawn { headline, report: rerun.report, stage, scenario }, outcome))
+    Ok((Drawn { headline, report: rerun.report, animation, scenario }, outcome))
 }
 
-/// The picture of the run `bench` and of the run that it is compared with.
-pub(super) fn picture(bench: &Bench, wanted: Wanted<'_>) -> Result<Picture, NoPicture> {
-    let (drawn_run, outcome) = drawn(bench, wanted)?;
-    let before = bench.against.as_deref().map(Bench::parse).transpose()?;
+/// The picture of the run `settings` and of the run that it is compared with.
+pub(super) fn picture(settings: &Settings, wanted: Wanted<'_>) -> Result<Picture, NoPicture> {
+    let (drawn_run, outcome) = drawn(settings, wanted)?;
+    let before = settings.against.as_deref().map(Settings::parse).transpose()?;
     let before = before.map(|before| drawn(&before, wanted)).transpose()?.map(|(run, _)| run);
     let changes = before.as_ref().map(|before| {
         let mut changes = diff(&before.report, &drawn_run.report);
-        changes.forked_at_us = bench.retuning().map(|retuning| retuning.at.0);
+        changes.forked_at_us = settings.retuning().map(|retuning| retuning.at.0);
         html::changes(&changes)
     });
     Ok(Picture {
         problems: html::problems(&drawn_run.report.run),
         drawn: drawn_run,
-        command: bench.command(),
+        command: settings.command(),
         outcome: json!(outcome),
-        knobs: Some(bench.experiment.tuning.clone()),
-        remarks: bench.remarks.clone(),
+        knobs: Some(settings.experiment.tuning.clone()),
+        remarks: settings.remarks.clone(),
         before,
         changes,
     })
 }
 
 /// The report's sections as HTML. The page links to the report instead, but the route is released.
-pub(super) fn parts(bench: &Bench, wanted: Wanted<'_>) -> Result<String, NoPicture> {
-    Ok(parts_of(&drawn(bench, wanted)?.0.report))
+pub(super) fn parts(settings: &Settings, wanted: Wanted<'_>) -> Result<String, NoPicture> {
+    Ok(parts_of(&drawn(settings, wanted)?.0.report))
 }
 
 /// The sections of `report` as HTML.
@@ -182,14 +183,14 @@ pub(super) fn parts_of(report: &BudgetReport) -> String {
 /// The picture of a run that was kept.
 pub(super) fn of_kept(kept: Kept) -> Picture {
     let Kept { report, records, requests, scenario, outcome } = kept;
-    let mut stage = Stage::new(report.run.replicas);
-    records.iter().for_each(|record| stage.record(record));
-    stage.finish(&requests);
+    let mut animation = Animation::new(report.run.replicas);
+    records.iter().for_each(|record| animation.record(record));
+    animation.finish(&requests);
     let headline = headline(&report);
     Picture {
         command: report.run.command.clone(),
         problems: html::problems(&report.run),
-        drawn: Drawn { headline, report, stage, scenario },
+        drawn: Drawn { headline, report, animation, scenario },
         outcome,
         knobs: None,
         remarks: Vec::new(),
@@ -257,7 +258,7 @@ mod tests {
     use laconic_raft::Event;
 
     fn pictured(link: &str) -> Value {
-        json!(picture(&Bench::parse(link).unwrap(), &|| true).unwrap())
+        json!(picture(&Settings::parse(link).unwrap(), &|| true).unwrap())
     }
 
     /// Nothing but the link decides, and nothing that looks on changes the run.
@@ -271,10 +272,10 @@ mod tests {
 
     #[test]
     fn the_stage_ends_where_the_cluster_does() {
-        let bench = Bench::parse("scenario=crash-3&seed=3").unwrap();
-        let (drawn, outcome) = drawn(&bench, &|| true).unwrap();
-        let stage = json!(drawn.stage);
-        let states = stage["states"].as_array().unwrap();
+        let settings = Settings::parse("scenario=crash-3&seed=3").unwrap();
+        let (drawn, outcome) = drawn(&settings, &|| true).unwrap();
+        let animation = json!(drawn.animation);
+        let states = animation["states"].as_array().unwrap();
         let last = |of: &Value, place: usize| of.as_array().unwrap().last().unwrap()[place].clone();
         let dead = states.iter().filter(|of| last(of, 1) == json!(4)).count();
         let killed = drawn.report.events.iter().filter(|event| event.kind == "killed").count();
@@ -285,7 +286,7 @@ mod tests {
         let commits: Vec<u64> = states.iter().map(|of| last(of, 4).as_u64().unwrap()).collect();
         let entries = outcome.messages.committed_puts + outcome.messages.elections;
         assert!(commits.iter().any(|commit| *commit >= entries), "{commits:?}, {entries}");
-        let requests = stage["requests"].as_array().unwrap();
+        let requests = animation["requests"].as_array().unwrap();
         assert_eq!(requests.len(), outcome.conclusion.history.len());
         let put = requests.iter().find(|of| of[4] != 0 && of[6] == "ok").unwrap();
         let [asked, replied, answered] = [0, 3, 1].map(|place| put[place].as_u64().unwrap());
@@ -310,8 +311,8 @@ mod tests {
 
     #[test]
     fn a_run_that_nobody_wants_ends_at_once() {
-        let bench = Bench::parse("requests=20000&lifetime=1000").unwrap();
-        assert_eq!(picture(&bench, &|| false).unwrap_err(), NoPicture::Unwanted);
+        let settings = Settings::parse("requests=20000&lifetime=1000").unwrap();
+        assert_eq!(picture(&settings, &|| false).unwrap_err(), NoPicture::Unwanted);
     }
 
     #[test]
@@ -325,14 +326,14 @@ mod tests {
     /// Changes at the same moment merge into one state.
     #[test]
     fn a_replicas_states_are_in_order_and_differ_in_time() {
-        let mut stage = Stage::new(3);
+        let mut animation = Animation::new(3);
         let source = laconic_raft::Member(1);
         for event in [Event::TermStarted { term: 2 }, Event::Committed { through: 7 }] {
             let fact = laconic_records::Fact::State(event);
-            stage.record(&Record { at: Micros(5), source, fact });
+            animation.record(&Record { at: Micros(5), source, fact });
         }
         assert_eq!(
-            json!(stage)["states"][1],
+            json!(animation)["states"][1],
             json!([[0, 0, 0, 0, 0, null], [5, 0, 2, 0, 7, null]])
         );
     }

@@ -17,10 +17,10 @@ use laconic_util::local_page::{Guard, HTML, Refusal, refused, response};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
-use super::bench::Bench;
 use super::export::{Exported, export, report};
 use super::page::page;
 use super::picture::{Kept, NoPicture, Wanted, of_kept, parts, parts_of, picture, refusal};
+use super::settings::Settings;
 use super::spread::spread;
 
 /// The most bytes of a link, with the one that it is compared with.
@@ -91,15 +91,15 @@ impl Lab {
     async fn respond<T: Serialize + 'static>(
         &self,
         request: Request<Incoming>,
-        make: fn(&Bench, Wanted<'_>) -> Result<T, NoPicture>,
+        make: fn(&Settings, Wanted<'_>) -> Result<T, NoPicture>,
     ) -> Result<Response<Full<Bytes>>, Refusal> {
         let body = Limited::new(request.into_body(), MAX_LINK_BYTES).collect().await;
         let line = || format!("a link has at most {MAX_LINK_BYTES} bytes");
         let body = body.map_err(|_| (StatusCode::PAYLOAD_TOO_LARGE, line()))?.to_bytes();
         let json = self.work(move |wanted| {
             let link = String::from_utf8_lossy(&body);
-            let made = Bench::parse(&link).map_err(NoPicture::from);
-            match made.and_then(|bench| make(&bench, wanted)) {
+            let made = Settings::parse(&link).map_err(NoPicture::from);
+            match made.and_then(|settings| make(&settings, wanted)) {
                 Ok(made) => serde_json::to_vec(&made).map_err(|error| error.to_string()),
                 Err(NoPicture::Refused(line)) => Err(line),
                 Err(NoPicture::Unwanted) => Err(String::new()),
@@ -111,7 +111,7 @@ impl Lab {
 
     async fn exported(&self, what: &str, link: &str) -> Result<Response<Full<Bytes>>, Refusal> {
         let (what, link) = (what.to_owned(), link.to_owned());
-        let made = self.work(move |_| export(&Bench::parse(&link)?, &what)).await?;
+        let made = self.work(move |_| export(&Settings::parse(&link)?, &what)).await?;
         let made = made.map_err(|line| (StatusCode::BAD_REQUEST, line))?;
         let Exported { name, kind, content } = made.ok_or_else(unknown)?;
         let mut response = response(kind, content.into());
@@ -132,7 +132,7 @@ impl Lab {
             (&Method::GET, "/", _) => Ok(response(HTML, self.page.clone())),
             (&Method::GET, "/report", Some([.., page])) => Ok(response(HTML, page.clone())),
             (&Method::GET, "/report", None) => {
-                let page = self.work(move |_| report(&Bench::parse(&link)?)).await?;
+                let page = self.work(move |_| report(&Settings::parse(&link)?)).await?;
                 Ok(response(HTML, page.map_err(|line| (StatusCode::BAD_REQUEST, line))?.into()))
             }
             (&Method::POST, "/run", Some([json, ..]))

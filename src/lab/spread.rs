@@ -5,8 +5,8 @@ use laconic_tune::{ComparedRow, RunFigures, side_by_side};
 use rayon::prelude::*;
 use serde::Serialize;
 
-use super::bench::Bench;
 use super::picture::{NoPicture, Wanted};
+use super::settings::Settings;
 
 /// The number of seeds, starting with the run's own.
 const SEEDS: u64 = 20;
@@ -20,34 +20,34 @@ pub(super) struct Spread {
     chart: String,
 }
 
-/// Runs `bench` and the compared run with each seed. Stops early if no longer `wanted`.
-pub(super) fn spread(bench: &Bench, wanted: Wanted<'_>) -> Result<Spread, NoPicture> {
-    let before = bench.against.as_deref().map(Bench::parse).transpose()?;
+/// Runs `settings` and the compared run with each seed. Stops early if no longer `wanted`.
+pub(super) fn spread(settings: &Settings, wanted: Wanted<'_>) -> Result<Spread, NoPicture> {
+    let before = settings.against.as_deref().map(Settings::parse).transpose()?;
     let mut runs = Vec::new();
     if let Some(before) = &before {
         runs.push(("before".to_owned(), measured(before, wanted)?));
     }
     let name = if before.is_some() { "now" } else { "this run" };
-    runs.push((name.to_owned(), measured(bench, wanted)?));
-    let rows = side_by_side(&bench.experiment.scenario.name, &runs);
+    runs.push((name.to_owned(), measured(settings, wanted)?));
+    let rows = side_by_side(&settings.experiment.scenario.name, &runs);
     let panels = rows.chunks(runs.len()).filter(|rows| rows.iter().any(|row| row.values.p90 > 0.0));
     let panel = |rows: &[ComparedRow]| SpreadPanel {
         title: rows[0].objective.title().to_owned(),
         rows: rows.iter().map(ComparedRow::drawn).collect(),
     };
-    let title = format!("{SEEDS} seeds from {}", bench.seed());
+    let title = format!("{SEEDS} seeds from {}", settings.seed());
     let chart = spreads(&title, &panels.map(panel).collect::<Vec<_>>());
     Ok(Spread { rows, chart: chart.as_ref().map(Chart::html).unwrap_or_default() })
 }
 
-fn measured(bench: &Bench, wanted: Wanted<'_>) -> Result<Vec<RunFigures>, NoPicture> {
-    let seeds: Vec<u64> = (0..SEEDS).map(|place| bench.seed().wrapping_add(place)).collect();
+fn measured(settings: &Settings, wanted: Wanted<'_>) -> Result<Vec<RunFigures>, NoPicture> {
+    let seeds: Vec<u64> = (0..SEEDS).map(|place| settings.seed().wrapping_add(place)).collect();
     let run = |seed: &u64| {
         if !wanted() {
             return Err(NoPicture::Unwanted);
         }
-        let tuning = &bench.experiment.tuning;
-        let figures = bench.experiment.measure_retuned(tuning, bench.retuning(), *seed);
+        let tuning = &settings.experiment.tuning;
+        let figures = settings.experiment.measure_retuned(tuning, settings.retuning(), *seed);
         figures.map_err(|error| NoPicture::Refused(error.to_string()))
     };
     seeds.par_iter().map(run).collect()
@@ -61,12 +61,13 @@ mod tests {
 
     #[test]
     fn the_spread_is_that_of_the_runs_on_these_seeds() {
-        let bench = Bench::parse("scenario=simple-1&seed=5&against=profile%3Dtextbook").unwrap();
-        let told = json!(spread(&bench, &|| true).unwrap());
+        let settings =
+            Settings::parse("scenario=simple-1&seed=5&against=profile%3Dtextbook").unwrap();
+        let told = json!(spread(&settings, &|| true).unwrap());
         let rows = told["rows"].as_array().unwrap();
         assert_eq!((&rows[0]["profile"], &rows[1]["profile"]), (&json!("before"), &json!("now")));
         let run = |seed: u64| {
-            let experiment = &bench.experiment;
+            let experiment = &settings.experiment;
             let run = experiment.measure(&experiment.tuning, seed).unwrap();
             run.messages as f64 / run.puts as f64
         };
@@ -75,6 +76,6 @@ mod tests {
         assert_eq!(rows[1]["objective"], json!("messages_per_commit"));
         assert_eq!(rows[1]["median"], json!(costs[10]));
         assert!(told["chart"].as_str().unwrap().contains("messages per commit"));
-        assert_eq!(spread(&bench, &|| false).unwrap_err(), NoPicture::Unwanted);
+        assert_eq!(spread(&settings, &|| false).unwrap_err(), NoPicture::Unwanted);
     }
 }

@@ -1,20 +1,20 @@
 //! The message-budget profiler. Begin with [`Analysis`](crate::budget::Analysis).
 
-pub use laconic_basis::limits::{Limits, StatedBy};
-pub use laconic_basis::run_info::{FactsError, RunInfo, read_run};
 pub use laconic_budget::html::html;
 pub use laconic_budget::{
     Analysis, BudgetReport, Chart, Difference, FrontPlot, FrontPoint, Phases, SpreadPanel,
     SpreadRow, Standing, apply, chart, chart_names, diff, document, escaped, html_of_difference,
     markdown, page, spreads, summary, turn, written,
 };
+pub use laconic_model::limits::{Limits, StatedBy};
+pub use laconic_model::run_info::{FactsError, RunInfo, read_run};
 pub use laconic_util::blocks::{Block, Table};
 pub use laconic_util::terminal::text;
 pub use laconic_util::words::limited;
 
 /// The proven minimums of messages.
 pub mod bounds {
-    pub use laconic_basis::bounds::{
+    pub use laconic_model::bounds::{
         Demand, LedSpan, Lingered, ample_lag, batches_by_linger, fewest_batches, fewest_messages,
         messages_per_batch, others_needed, simulator_floor, textbook, thrifty_star, with_loss,
     };

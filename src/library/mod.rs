@@ -15,7 +15,7 @@ pub mod sim;
 
 /// Profiles, which are sets of settings. Begin with [`load`](crate::tuning_file::load).
 pub mod tuning_file {
-    pub use laconic_basis::tuning_file::{
+    pub use laconic_model::tuning_file::{
         EMBEDDED, ExplainedKnob, ExplainedProfile, Profile, TuningFileError, base_of, explain,
         load, parse,
     };

@@ -14,7 +14,7 @@ pub use laconic_raft::{
 
 /// Checks that every vote, commit and lease is justified by what the other members did.
 pub mod grounds {
-    pub use laconic_raft::safety_checks::Grounds;
+    pub use laconic_raft::safety_checks::SafetyChecks as Grounds;
 }
 
 /// Checks the safety properties of the Raft paper while a cluster runs.

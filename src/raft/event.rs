@@ -195,7 +195,7 @@ pub enum Event {
         term: Term,
         /// Highest commit index heard of before. This leader answers only puts above it (R3).
         heard_commit: Index,
-        /// Index of the empty entry that opens the term (§8).
+        /// Index of the no-op entry that starts the term (§8).
         opened: Index,
     },
     /// This replica stopped leading.

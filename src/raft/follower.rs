@@ -9,7 +9,7 @@ use crate::state::{Context, Core};
 
 /// Handles an append of the current term. The caller has made this replica a follower.
 pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Disposition {
-    hear(context, &append);
+    on_leader_heard(context, &append);
     let core = &mut context.core;
     let before = (core.log.last(), core.commit);
     // Logs agree up to the commit index (§5.4.3), so nothing there needs to be checked.
@@ -37,9 +37,9 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     }
     // Rule R11: only what this append has checked is known to agree with the leader.
     context.commit_through(append.commit.min(append.through()));
-    let is_news = before != (context.core.log.last(), context.core.commit);
-    let is_duplicate = !append.entries.is_empty() && !is_news;
-    pass_on(context, append);
+    let is_new = before != (context.core.log.last(), context.core.commit);
+    let is_duplicate = !append.entries.is_empty() && !is_new;
+    relay_or_reply(context, append);
     if is_duplicate { Disposition::Duplicate } else { Disposition::Accepted }
 }
 
@@ -49,7 +49,7 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.promise_until = core.promise_until.min(*now);
     core.this_term.inquiry = None;
-    core.this_term.told_timeout = Micros(0);
+    core.this_term.advised_timeout = Micros(0);
     core.reset_election(*now);
     if transfer == Transfer::StartElection {
         core.election_at = *now;
@@ -72,7 +72,7 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 
 /// Notes the leader, its timeout and its commit index. An old round does not show that the leader
 /// is alive, because the network may duplicate messages (rule R21).
-fn hear(context: &mut Context<'_>, append: &Append) {
+fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
     // Another member may have named this leader already. The store still needs the event.
     let is_first = context.core.this_term.heard_round == 0 && context.core.policies.has_streams();
     if is_first || context.core.this_term.leader != Some(append.leader) {
@@ -86,10 +86,10 @@ fn hear(context: &mut Context<'_>, append: &Append) {
         core.this_term.heard_round = append.round;
         core.heard_at = *now;
         *core.times_heard += 1;
-        core.take_timeout(append.election_timeout);
-        core.this_term.told_inquiries = append.inquiries;
-        core.told_loss_ppm = Some(append.loss_ppm);
-        core.take_round_trip(append.round_trip);
+        core.adopt_timeout(append.election_timeout);
+        core.this_term.advised_inquiries = append.inquiries;
+        core.reported_loss_ppm = Some(append.loss_ppm);
+        core.adopt_round_trip(append.round_trip);
         core.reset_election(*now);
     }
 }
@@ -121,7 +121,7 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
             return false;
         }
         core.log.truncate_from(index);
-        core.storing.iter_mut().for_each(|storing| storing.truncate_from(index));
+        core.persistence.iter_mut().for_each(|persistence| persistence.truncate_from(index));
         context.emit(Event::Truncated { first: index, last });
     }
     for run in append.entries[known..].chunk_by(|one, next| one.term == next.term) {
@@ -140,10 +140,10 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
 
 /// Notes who has accepted a chain before this member, in case the answer is lost (rule R32).
 fn note_hops(core: &mut Core, append: &Append) {
-    let is_newest = core.this_term.relayed.is_none_or(|known| known.round < append.round);
+    let is_newest = core.this_term.chain_ack.is_none_or(|known| known.round < append.round);
     if append.accepted.len() > 1 && is_newest {
         let Append { round, accepted: members, .. } = *append;
-        core.this_term.relayed = Some(Repeated { round, through: append.through(), members });
+        core.this_term.chain_ack = Some(Repeated { round, through: append.through(), members });
     }
 }
 
@@ -154,12 +154,12 @@ fn repeated(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
         known.through >= append.through() && rest.members().is_subset_of(known.members)
     };
     let is_asked = append.cause == Cause::Resend && append.wants_answer && !rest.is_empty();
-    core.this_term.relayed.filter(|known| is_asked && serves(known))
+    core.this_term.chain_ack.filter(|known| is_asked && serves(known))
 }
 
 /// Relays the append to the next hop (rule R14), or answers if this was the last, or if the others
 /// need not hear it again.
-fn pass_on(context: &mut Context<'_>, append: Append) {
+fn relay_or_reply(context: &mut Context<'_>, append: Append) {
     let rest = append.route.rest();
     if !context.core.may_vote() && append.route.len() > 1 {
         // A learner's copy does not count, so it takes no part in a chain (rule R39).
@@ -169,7 +169,7 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
     if repeated.is_none()
         && let Some(next) = rest.first()
     {
-        if !context.core.this_term.passed_on.insert(append.round) {
+        if !context.core.this_term.relayed_rounds.insert(append.round) {
             return context.mark(Mark::CopyNotPassedOn);
         }
         let relayed = Append { route: rest, ..append };
@@ -181,7 +181,7 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
     let reply = AppendReply { repeated, ..answer_to(context, &append, None) };
     let direct = repeated.is_none() && append.accepted == MemberSet::only(context.core.me);
     if direct && context.core.tuning.shared_acknowledgements {
-        owe(context, reply);
+        defer_ack(context, reply);
     } else {
         context.send(append.leader, Message::AppendReply(reply));
     }
@@ -190,19 +190,19 @@ fn pass_on(context: &mut Context<'_>, append: Append) {
 /// Delays the acknowledgement until the socket is drained, and merges it with the others. The
 /// result has the newest round and the highest index. This is safe because all appends of a term
 /// come from one log (rule R13).
-fn owe(context: &mut Context<'_>, reply: AppendReply) {
-    context.mark_if(context.core.this_term.owed.is_some(), Mark::AcknowledgementsShared);
-    let owed = context.core.this_term.owed.get_or_insert(reply);
-    let through = owed.through.max(reply.through);
-    if reply.round > owed.round {
-        *owed = reply;
+fn defer_ack(context: &mut Context<'_>, reply: AppendReply) {
+    context.mark_if(context.core.this_term.pending_ack.is_some(), Mark::AcknowledgementsShared);
+    let pending_ack = context.core.this_term.pending_ack.get_or_insert(reply);
+    let through = pending_ack.through.max(reply.through);
+    if reply.round > pending_ack.round {
+        *pending_ack = reply;
     }
-    owed.through = through;
+    pending_ack.through = through;
 }
 
-/// The drain is over: acknowledges what was accepted in it.
+/// Sends the pending acknowledgement, after the caller has read all queued messages.
 pub(super) fn acknowledge(context: &mut Context<'_>) {
-    if let Some(reply) = context.core.this_term.owed.take()
+    if let Some(reply) = context.core.this_term.pending_ack.take()
         && let Some(leader) = context.core.this_term.leader
     {
         context.send(leader, Message::AppendReply(reply));

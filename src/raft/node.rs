@@ -34,9 +34,9 @@ pub(super) struct Candidacy {
     pub asked_at: Micros,
     /// The members that were reachable in a failed election of this term. `None`: this is the first
     /// election since a leader was heard (rule R28).
-    pub met_before: Option<MemberSet>,
+    pub reachable_before: Option<MemberSet>,
     /// The silent previous leader. It is asked last (rule R25).
-    pub spared: Option<Member>,
+    pub silent_leader: Option<Member>,
     /// The previous leader, unless it has replied since the inquiry. If this replica wins, it
     /// starts as a suspect (rules R16, R28).
     pub suspect: Option<Member>,

@@ -24,7 +24,7 @@ use crate::state::estimate::RoundTrip;
 use crate::state::loss::Integrity;
 use crate::state::mark::{Mark, Marks};
 use crate::state::random::Random;
-use crate::state::unhashed::Incidental;
+use crate::state::unhashed::Unhashed;
 use crate::state::{Context, Core, TermState};
 use crate::tuning::policy::Policies;
 
@@ -40,12 +40,12 @@ impl Raft {
         let core = Core {
             me,
             count,
-            begun_with: count,
+            initial_members: count,
             random,
             term: 0,
             this_term: TermState::default(),
             heard_at: now,
-            times_heard: Incidental::default(),
+            times_heard: Unhashed::default(),
             log: Log::default(),
             commit: 0,
             heard_commit: 0,
@@ -53,22 +53,22 @@ impl Raft {
             election_at: silent_until + Micros(first),
             silent_until,
             early_candidacy_at: None,
-            told_loss_ppm: None,
+            reported_loss_ppm: None,
             usual_round_trip: Micros(0),
             round_trips: vec![RoundTrip::default(); count],
-            storing: None,
+            persistence: None,
             joined_in: 0,
-            asks_at: Micros::NEVER,
+            join_request_at: Micros::NEVER,
             incarnations: Incarnations::default(),
             integrity: Integrity::Whole,
             roll_call: None,
             awaited: None,
             has_diverged: false,
-            outsider: None,
+            removed_candidate: None,
             policies: Policies::SELF_CONTAINED,
             promotes: None,
-            marks: Incidental::default(),
-            tuning: Incidental { value: tuning },
+            marks: Unhashed::default(),
+            tuning: Unhashed { value: tuning },
         };
         Raft { core, role: Role::Follower }
     }
@@ -109,7 +109,7 @@ impl Raft {
                 return Some(Handled::Message(disposition));
             }
             Input::Propose { ticket, command } => match role {
-                Role::Leader(leader) if leader.is_in_touch(context.core, now) => {
+                Role::Leader(leader) if leader.has_quorum_contact(context.core, now) => {
                     return Some(Handled::Put(leader.propose(&mut context, command)));
                 }
                 _ => context.out.push(Output::Refused(ticket, context.core.this_term.leader)),
@@ -204,11 +204,11 @@ impl Raft {
         }
     }
 
-    /// Whether a put would be accepted now: this replica leads and is in touch with a quorum (rule
+    /// Whether a put would be accepted now: this replica leads and has contact with a quorum (rule
     /// R6).
     pub fn accepts_proposals(&self, now: Micros) -> bool {
         match &self.role {
-            Role::Leader(leader) => leader.is_in_touch(&self.core, now),
+            Role::Leader(leader) => leader.has_quorum_contact(&self.core, now),
             _ => false,
         }
     }
@@ -225,7 +225,7 @@ impl Raft {
 
     /// The leader, if it has been heard recently enough to send clients there.
     pub fn live_leader(&self, now: Micros) -> Option<Member> {
-        let fresh = now < self.core.heard_at + self.core.believed_for();
+        let fresh = now < self.core.heard_at + self.core.leader_trust_period();
         self.core.this_term.leader.filter(|leader| *leader == self.core.me || fresh)
     }
 
@@ -381,16 +381,16 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
             leader.transfer_leadership(context, context.core.others());
         }
         step_down(role, context, Deposed::NoQuorum);
-    } else if context.now >= context.core.asks_others_at() {
+    } else if context.now >= context.core.disk_check_at() {
         disk_check::ask(context);
-    } else if context.now >= context.core.asks_at {
+    } else if context.now >= context.core.join_request_at {
         requests::ask(context);
     } else if inquiry::is_due(context) {
         inquiry::proceed(role, context);
     } else if context.now >= context.core.candidacy_at() {
         inquiry::on_election_timeout(role, context);
     } else {
-        voting::maybe_ask_again(role, context);
+        voting::maybe_retry(role, context);
     }
 }
 
@@ -416,7 +416,7 @@ fn on_message(
         return Disposition::Stale;
     }
     if matches!(message, Message::Vote(_)) {
-        voting::note_outsider(role, context.core, from);
+        voting::note_removed_candidate(role, context.core, from);
     }
     match &message {
         Message::PreVote(request) => return inquiry::on_pre_vote(role, context, from, *request),
@@ -431,7 +431,7 @@ fn on_message(
             }
             let disposition = voting::on_pre_vote_reply(role, context, from, *reply);
             if matches!(role, Role::PreCandidate(_)) {
-                inquiry::on_named(context, *reply);
+                inquiry::on_leader_hint(context, *reply);
             }
             return disposition;
         }
@@ -440,7 +440,7 @@ fn on_message(
     if message.term() > context.core.term {
         become_follower(role, context, message.term());
         if let Message::PreVoteReply(reply) = &message {
-            inquiry::on_named(context, *reply);
+            inquiry::on_leader_hint(context, *reply);
         }
     }
     coverage::on_message(role, context.core, from, &message);
@@ -503,7 +503,7 @@ pub(super) fn become_follower(role: &mut Role, context: &mut Context<'_>, term: 
     step_down(role, context, Deposed::HigherTerm);
     *role = Role::Follower;
     context.start_term(term);
-    context.core.end_stated_wait(context.now);
+    context.core.end_advised_timeout(context.now);
 }
 
 /// Ends a leadership, if there is one. Reads that waited are released at once (rule R2).
@@ -515,7 +515,7 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
     if reason == Deposed::NoQuorum {
         // The leader kept asking all followers, so only those that replied are reachable (rule
         // R28).
-        context.core.this_term.met = Some(leader.healthy(context.core));
+        context.core.this_term.reachable = Some(leader.healthy(context.core));
     }
     *role = Role::Follower;
     context.core.this_term.leader = None;

@@ -33,9 +33,9 @@ use super::locator::Locator;
 pub const ALIGNED_BYTES: usize = 8;
 /// The length of a batch without entries.
 pub const MIN_BYTES: usize = 80;
-/// Where a batch states its length.
+/// Where a batch records its length.
 pub const LENGTH: Range<usize> = 24..28;
-/// Where it states its zeros.
+/// Where it records its zeros.
 pub const ZEROS: Range<usize> = 76..80;
 /// The length of a batch that closes its segment.
 pub const CLOSING_BYTES: usize = MIN_BYTES + 16;
@@ -142,7 +142,7 @@ pub fn whole(bytes: &[u8], id: u64) -> Option<&[u8]> {
     (word(batch, 0) == xxh3_64_with_seed(&batch[8..], id)).then_some(batch)
 }
 
-/// The checksum that the batch at the start of `bytes` states.
+/// The checksum that the batch at the start of `bytes` records.
 pub fn checksum(bytes: &[u8]) -> u64 {
     word(bytes, 0)
 }
@@ -156,7 +156,7 @@ fn follows(bytes: &[u8], number: u64, before: u64) -> bool {
     word(bytes, 1) == number && word(bytes, 2) == before
 }
 
-/// The length that the batch at the start of `bytes` states. It may be damaged.
+/// The length that the batch at the start of `bytes` records. It may be damaged.
 pub fn stated_length(bytes: &[u8]) -> usize {
     word(bytes, 3) as u32 as usize
 }

@@ -40,7 +40,7 @@ pub fn start_of(volume: &dyn Volume, name: &str, length: usize) -> io::Result<Ve
 struct Candidate {
     name: String,
     number: u64,
-    /// The store's ID and the number that its header states, if it has a whole header.
+    /// The store's ID and the number that its header records, if it has a whole header.
     header: io::Result<Option<(u64, u64)>>,
 }
 

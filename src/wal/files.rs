@@ -67,13 +67,13 @@ pub trait Files {
     /// See [`Files::names`].
     fn remove(&mut self, name: &str) -> io::Result<()>;
 
-    /// Syncs a file's data to disk.
+    /// Makes a file's data durable, with fdatasync.
     ///
     /// # Errors
     /// See [`Files::names`].
     fn sync(&mut self, name: &str) -> io::Result<()>;
 
-    /// Syncs the creation, renaming and removal of files to disk.
+    /// Makes the creation, renaming and removal of files durable, with an fsync of the directory.
     ///
     /// # Errors
     /// See [`Files::names`].

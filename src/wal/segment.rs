@@ -123,7 +123,7 @@ impl Header {
     }
 }
 
-/// The offset of the first batch in a segment whose header states this `page`.
+/// The offset of the first batch in a segment whose header records this `page`.
 pub const fn first_batch(page: usize) -> usize {
     if page > 0 { parity::both_pages(page).end } else { HEADER_BYTES }
 }

@@ -2,7 +2,7 @@
 //! log with parity has better evidence: see `parity_repair`.
 //!
 //! A batch overwrites zeros. A power loss can leave any of its sectors unwritten, or written only
-//! up to some byte. So it can only add zeros at the ends of sectors. Each batch states how many
+//! up to some byte. So it can only add zeros at the ends of sectors. Each batch records how many
 //! such zeros it has, and a bad batch is torn only if it has more.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;

@@ -1,9 +1,9 @@
 //! Every message is accounted for, and so is every microsecond of a latency.
 
-use laconic_basis::run_info::RunInfo;
 use laconic_budget::Analysis;
 use laconic_budget::report::BudgetReport;
 use laconic_campaign::test_seeds;
+use laconic_model::run_info::RunInfo;
 use laconic_raft::Member;
 use laconic_records::{Fact, Record, Sink};
 use laconic_sim::delays::Delays;

@@ -1,9 +1,9 @@
 //! Each finding must fire on runs that have the flaw by construction, at three magnitudes on ten
 //! seeds, and must not fire on runs without the flaw.
 
-use laconic_basis::limits::Limits;
 use laconic_budget::report::BudgetReport;
 use laconic_campaign::test_seeds;
+use laconic_model::limits::Limits;
 use laconic_raft::tuning::{FanOut, HeartbeatAnswers, Reads};
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::Fact;

@@ -1,9 +1,9 @@
 //! The costs of fan-outs, computed and measured on the same arrivals: they agree within one percent
 //! (design §3).
 
-use laconic_basis::bounds;
-use laconic_basis::bounds::others_needed;
 use laconic_campaign::test_seeds;
+use laconic_model::bounds;
+use laconic_model::bounds::others_needed;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::FanOut;
 
@@ -79,7 +79,7 @@ fn a_batch_takes_two_hops_thriftily_and_one_a_follower_along_a_chain() {
 /// than the floor for its delay.
 fn check_floors(scenarios: &[&str]) {
     for name in scenarios {
-        for (profile, _) in laconic_basis::tuning_file::EMBEDDED {
+        for (profile, _) in laconic_model::tuning_file::EMBEDDED {
             let scenario = crate::scenario(name);
             let report = analysed(&scenario, &tuning(profile), false, 2).report;
             let f = report.trade_off.others_needed;

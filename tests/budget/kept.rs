@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::{Compression, read::GzDecoder, write::GzEncoder};
-use laconic_basis::run_info::{RunInfo, read_run};
 use laconic_budget::html::html;
 use laconic_budget::report::{
     FailedCheck, FindingVerdict, Recommendation, Spread, Verification, VerifiedRow,
@@ -23,6 +22,7 @@ use laconic_budget::{
     Analysis, BudgetReport, Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, chart,
     chart_names, diff, document, markdown, page, spreads, summary,
 };
+use laconic_model::run_info::{RunInfo, read_run};
 use laconic_raft::{Cause, Disposition, Event, Kind, Member, Micros, To, Why};
 use laconic_records::archive::{RunRecords, read_history};
 use laconic_records::{AnswerKind, ClientRequest, Fact, Fate, Record, SIMULATOR};

@@ -10,9 +10,9 @@ mod formats;
 mod kept;
 mod verification;
 
-use laconic_basis::tuning_file;
 use laconic_budget::BudgetReport;
 use laconic_budget::report::{Finding, FindingVerdict};
+use laconic_model::tuning_file;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::scenario::Scenario;
 use laconic_tune::{Experiment, Rerun};

@@ -1,8 +1,8 @@
 //! The savings that findings expect, compared with the savings that reruns show.
 
-use laconic_basis::tuning_file::EMBEDDED;
 use laconic_budget::apply;
 use laconic_budget::report::{FindingVerdict, Verification, VerifiedRow};
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Control;
 use laconic_records::Knob;

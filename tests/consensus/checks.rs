@@ -4,7 +4,7 @@
 use laconic_campaign::test_seeds;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
 use laconic_raft::message::Append;
-use laconic_raft::safety_checks::Grounds;
+use laconic_raft::safety_checks::SafetyChecks;
 use laconic_raft::{Entry, Event, Input, Member, Message, Micros, Output, Raft, RoleName, Term};
 
 use crate::cluster::{Cluster, Fate, fast, ms};
@@ -66,8 +66,8 @@ impl Puppets {
         assert_eq!(self.rafts[usize::from(rank)].status().role, RoleName::Leader);
     }
 
-    /// What `rank` does, and what it then counts others for, as [`Grounds`] sees it.
-    fn grounds(&self, grounds: &mut Grounds, rank: u8, event: &Event) -> Result<(), Broken> {
+    /// What `rank` does, and what it then counts others for, as [`SafetyChecks`] sees it.
+    fn grounds(&self, grounds: &mut SafetyChecks, rank: u8, event: &Event) -> Result<(), Broken> {
         let raft = &self.rafts[usize::from(rank)];
         grounds.observe(raft, self.now, event)?;
         grounds.after_step(raft, Some(self.now), |member| self.rafts.get(member.rank()))
@@ -166,7 +166,7 @@ fn a_truncated_commit_is_seen() {
 #[test]
 fn a_member_that_votes_twice_is_seen() {
     let puppets = Puppets::new();
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let voted = |candidate| Event::Voted { candidate: Member(candidate), term: 1 };
     assert_eq!(puppets.grounds(&mut grounds, 2, &voted(0)), Ok(()));
     assert_eq!(puppets.grounds(&mut grounds, 2, &voted(0)), Ok(()));
@@ -182,7 +182,7 @@ fn a_member_that_votes_twice_is_seen() {
 #[test]
 fn a_leader_without_a_majority_of_votes_is_seen() {
     let puppets = Puppets::new();
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let leads = |term| Event::BecameLeader { term, heard_commit: 0, opened: 1 };
     for term in [1, 2] {
         let stands = Event::BecameCandidate { term };
@@ -198,7 +198,7 @@ fn a_leader_without_a_majority_of_votes_is_seen() {
 #[test]
 fn half_of_an_even_number_of_votes_is_no_majority() {
     let puppets = Puppets::of(4);
-    let mut grounds = Grounds::new(4);
+    let mut grounds = SafetyChecks::new(4);
     let leads = Event::BecameLeader { term: 1, heard_commit: 0, opened: 1 };
     puppets.grounds(&mut grounds, 0, &Event::BecameCandidate { term: 1 }).expect("one vote");
     let voted = Event::Voted { candidate: Member(0), term: 1 };
@@ -212,7 +212,7 @@ fn half_of_an_even_number_of_votes_is_no_majority() {
 #[test]
 fn a_vote_or_a_candidacy_under_a_promise_is_seen() {
     let mut puppets = Puppets::new();
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let promise = ms(300);
     let mut one = append(2, 1, (0, 0), &[1]);
     one.promise = promise;
@@ -236,7 +236,7 @@ fn a_leader_that_commits_an_entry_of_an_earlier_term_by_counting_is_seen() {
     let mut puppets = Puppets::new();
     puppets.append(0, 2, 1, &[1], 0);
     puppets.crown(0);
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let broken = Broken::OldTermCounted { leader: Member(0), index: 1 };
     let committed = |through| Event::Committed { through };
     assert_eq!(puppets.grounds(&mut grounds, 0, &committed(1)), Err(broken));
@@ -252,7 +252,7 @@ fn a_follower_that_is_counted_for_what_it_has_not_is_seen() {
     let mut puppets = Puppets::new();
     puppets.append(0, 2, 1, &[1, 1], 0);
     puppets.crown(0);
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let woken = Event::TermStarted { term: 2 };
     assert_eq!(puppets.grounds(&mut grounds, 0, &woken), Ok(()), "it counts nobody yet");
     let sent = |through| {
@@ -273,7 +273,7 @@ fn a_lease_behind_which_no_promises_stand_is_seen() {
     let mut puppets = Puppets::new();
     puppets.crown(0);
     let term = puppets.rafts[0].term();
-    let mut grounds = Grounds::new(3);
+    let mut grounds = SafetyChecks::new(3);
     let woken = Event::TermStarted { term };
     let route = laconic_raft::message::Route::direct(Member(1));
     let promising = |promise| Append { route, promise, ..append(0, term, (0, 0), &[term]) };

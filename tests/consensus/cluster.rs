@@ -37,7 +37,7 @@ pub fn fast() -> Tuning {
 }
 
 fn profile(name: &str) -> Tuning {
-    laconic_basis::tuning_file::load(name).expect("a profile").tuning
+    laconic_model::tuning_file::load(name).expect("a profile").tuning
 }
 
 /// Like [`fast`], but each append is answered immediately.

@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, Fate, Flight, course, ms};
 const PRICE_US: u64 = 500;
 
 fn textbook() -> Tuning {
-    laconic_basis::tuning_file::load("textbook").expect("a profile").tuning
+    laconic_model::tuning_file::load("textbook").expect("a profile").tuning
 }
 
 fn adaptive(base: Tuning) -> Tuning {
@@ -240,7 +240,7 @@ fn limits_on_idle_messages_are_kept() {
 fn no_decision_causes_an_election() {
     for seed in 0..test_seeds::count(1_000) {
         let profile = ["textbook", "course", "eager"][seed as usize % 3];
-        let base = laconic_basis::tuning_file::load(profile).expect("a profile").tuning;
+        let base = laconic_model::tuning_file::load(profile).expect("a profile").tuning;
         let count = [3, 5, 5, 9][seed as usize % 4];
         let mut cluster = Cluster::new(count, seed, adaptive(base));
         let way = 100 + seed * 37 % 3_000;

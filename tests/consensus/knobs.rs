@@ -6,7 +6,7 @@ use laconic_raft::tuning::{Control, Violation};
 use crate::cluster::course;
 
 fn textbook() -> Tuning {
-    laconic_basis::tuning_file::load("textbook").expect("a profile").tuning
+    laconic_model::tuning_file::load("textbook").expect("a profile").tuning
 }
 
 /// The knob that breaks its rule, if any.

@@ -1,6 +1,6 @@
 //! The programs in `replicas/`.
 
-use laconic_foreign::symptoms::SymptomKind;
+use laconic_import::symptoms::SymptomKind;
 
 /// Each program and what is wrong with it.
 pub const PROGRAMS: [(&str, Option<SymptomKind>); 12] = [

@@ -11,11 +11,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use laconic_basis::tuning_file;
-use laconic_foreign::Ground;
-use laconic_foreign::infer::{Inference, Inferred, Timing};
-use laconic_foreign::log::Line;
-use laconic_foreign::observe::observe;
+use laconic_import::Ground;
+use laconic_import::infer::{Inference, Inferred, Timing};
+use laconic_import::log::Line;
+use laconic_import::observe::observe;
+use laconic_model::tuning_file;
 use laconic_raft::Cause;
 use laconic_records::{Fact, OperationKind, Record};
 use laconic_sim::delays::Delays;
@@ -56,7 +56,7 @@ fn infer(lines: &[Line], replicas: usize, matrix: &mut Matrix) -> u64 {
         match line {
             Line::Message(message) => {
                 let truth = message.why.unwrap().cause();
-                let blind = laconic_foreign::message::Message {
+                let blind = laconic_import::message::Message {
                     why: None,
                     answers: None,
                     number: None,

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use laconic_foreign::course::judge;
-use laconic_foreign::infer::Inferred;
-use laconic_foreign::lexicon::suggest;
-use laconic_foreign::log::Line;
-use laconic_foreign::symptoms::{SymptomKind, worst_first};
+use laconic_import::course::judge;
+use laconic_import::infer::Inferred;
+use laconic_import::lexicon::suggest;
+use laconic_import::log::Line;
+use laconic_import::symptoms::{SymptomKind, worst_first};
 use laconic_raft::{Member, Micros, Why};
 use serde_json::Value;
 

@@ -1,9 +1,9 @@
 //! Small programs, each with its own message format and flaw (`replicas/`), analysed from their
 //! datagrams alone. `kept/` has the datagrams of one run of each, and its correct lexicon.
 
-use laconic_foreign::import::Learnt;
-use laconic_foreign::lexicon::{Lexicon, suggest};
-use laconic_foreign::symptoms::SymptomKind;
+use laconic_import::import::Learnt;
+use laconic_import::lexicon::{Lexicon, suggest};
+use laconic_import::symptoms::SymptomKind;
 use laconic_records::archive::datagram::Datagram;
 
 use super::flaws::PROGRAMS;

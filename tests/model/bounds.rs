@@ -174,7 +174,7 @@ impl Bounds {
     /// fixed and silence is never taken for loss. Election timeouts are all the same, since the
     /// explorer chooses whose runs out first.
     pub fn tuning(&self) -> Tuning {
-        let fast = laconic_basis::tuning_file::load("fast").expect("a profile").tuning;
+        let fast = laconic_model::tuning_file::load("fast").expect("a profile").tuning;
         let promise_us = if self.pre_vote { UNIT_US } else { 0 };
         let tuning = Tuning {
             heartbeat_interval_us: UNIT_US,

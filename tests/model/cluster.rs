@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use laconic_raft::invariants::check_all;
-use laconic_raft::safety_checks::Grounds;
+use laconic_raft::safety_checks::SafetyChecks;
 use laconic_raft::{Deposed, Event, Marks, Member, Micros, Output, Raft};
 use rustc_hash::FxHashMap;
 
@@ -381,7 +381,7 @@ impl Cluster {
     /// R32). Leases are checked through reads, because clocks differ here.
     fn check_counted(&self, state: &State) -> Result<(), String> {
         let raft = |member: Member| self.nodes_of(state).nth(member.rank()).map(|node| &node.raft);
-        let mut grounds = Grounds::new(self.bounds.members.into());
+        let mut grounds = SafetyChecks::new(self.bounds.members.into());
         let ended = self.nodes_of(state).filter_map(|node| node.former.as_deref());
         ended.for_each(|raft| grounds.note_end(raft));
         let leaders = self.nodes_of(state).map(|node| &node.raft).filter(|raft| raft.is_leader());

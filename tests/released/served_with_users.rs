@@ -3,7 +3,7 @@
 //! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
 //! has requests to the JSON gateway, and what that program answered before it stopped. A password
 //! is its user's name in capitals. Since 0.3.0 the stores also have limits by prefix, and since
-//! 0.4.0 a full prefix has used its grace. `tests/serve/keep_release.py` writes these files.
+//! 0.4.0 a full prefix has used its overdraft. `tests/serve/keep_release.py` writes these files.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -111,7 +111,7 @@ def write_before_snapshot(member: Member) -> Client:
         root.put(b"large/%d" % (1 + turn % 2), bytes([turn]) * 1_000_000)
     root.put(b"full/a", b"first")
     limit(member, "full/", "--bytes=10")
-    # The prefix is full, so this update needs its grace.
+    # The prefix is full, so this update needs its overdraft.
     until(lambda: root.put(b"full/a", b"grace"))
     assert root.put(b"app/a", b"1") == COMPACTED
     root.call("Compact", revision=COMPACTED, physical=True)

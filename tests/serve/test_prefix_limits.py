@@ -34,7 +34,7 @@ def test_r86_only_the_puts_of_a_full_prefix_fail_until_it_has_room(lab: Lab) -> 
         it.client.method("Put").future({"key": b"/a/1", "value": bytes(60)}) for it in members * 10
     ]
     errors = [call.exception().details() for call in calls if call.exception()]
-    # Ten puts fit, and the grace allows four more.
+    # Ten puts fit, and the overdraft allows four more.
     assert len(errors) == 16 and all("/a/ may hold 1000 bytes" in error for error in errors)
     with fails("RESOURCE_EXHAUSTED", "/a/ may hold"):
         follower.client.call("Txn", success=[put(b"/b/1"), put(b"/a/2")])
@@ -56,7 +56,7 @@ def test_r86_a_lock_can_be_taken_under_a_full_prefix_while_a_member_is_down(lab:
         follower.client.put(b"/service/other")
 
 
-def test_r86_the_used_grace_survives_a_snapshot(lab: Lab) -> None:
+def test_r86_the_used_overdraft_survives_a_snapshot(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"/a/1")
     limit(member, "/a/", "--bytes=1")

@@ -323,7 +323,7 @@ def test_r86_a_cluster_with_a_member_of_0_2_refuses_a_limit(lab: Lab) -> None:
 
 
 @pytest.mark.extended
-def test_r86_the_grace_begins_only_when_no_member_of_0_3_is_left(lab: Lab) -> None:
+def test_r86_the_overdraft_begins_only_when_no_member_of_0_3_is_left(lab: Lab) -> None:
     new, old = members = [Member(lab), members_of(lab, "55edc3c")[0]]
     found(members)
     new.client.put(b"/a/1")

@@ -1,9 +1,9 @@
 //! The reruns behind the advice, the first screen and the curves of a report.
 
-use laconic_basis::limits::Limits;
 use laconic_budget::BudgetReport;
 use laconic_budget::first_screen::FirstScreen;
 use laconic_budget::html::Additions;
+use laconic_model::limits::Limits;
 use laconic_tune::{
     AcceptedPrice, Advice, Curve, Detail, ExtendedExperiment, Judge, advise, curves, first_screen,
     measure_findings, propose_findings, verification,

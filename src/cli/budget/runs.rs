@@ -2,17 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_basis::faults::AppliedFault;
-use laconic_basis::message_times;
-use laconic_basis::message_times::{MessageTime, TimeSamples};
-use laconic_basis::run_info::RunInfo;
 use laconic_budget::brief::brief;
 use laconic_budget::external::{has_gaps, is_external, mark_unknown};
 use laconic_budget::html::html_with;
 use laconic_budget::outages;
 use laconic_budget::report::{LimitRow, Model};
 use laconic_budget::{Analysis, BudgetReport, Chart, chart, document};
-use laconic_foreign::Program;
+use laconic_import::Program;
+use laconic_model::faults::AppliedFault;
+use laconic_model::message_times;
+use laconic_model::message_times::{MessageTime, TimeSamples};
+use laconic_model::run_info::RunInfo;
 use laconic_raft::Micros;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Fact, SIMULATOR, Sink};

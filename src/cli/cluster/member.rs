@@ -17,7 +17,7 @@ use crate::cli::output::complain;
 pub const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const RESTART_AFTER: Duration = Duration::from_secs(3);
 
-pub struct Member {
+pub struct MemberProcess {
     name: String,
     /// The folder of the whole cluster.
     folder: PathBuf,
@@ -42,13 +42,13 @@ enum State {
     Ended,
 }
 
-impl Member {
-    /// A member that `command` starts at the first call of [`Member::supervise`].
-    pub fn new(name: String, folder: &Path, mut command: Command) -> Member {
+impl MemberProcess {
+    /// A member that `command` starts at the first call of [`MemberProcess::supervise`].
+    pub fn new(name: String, folder: &Path, mut command: Command) -> MemberProcess {
         // A member stops when its input closes, and writes its notices to its output.
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let state = State::Due(Instant::now());
-        Member {
+        MemberProcess {
             name,
             folder: folder.to_owned(),
             command,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use laconic_basis::tuning_file;
+use laconic_model::tuning_file;
 use laconic_raft::{Micros, Tuning};
 use laconic_sim::delays::Delays;
 use laconic_sim::fold::MessageTable;

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_basis::limits::Limits;
-use laconic_basis::tuning_file;
 use laconic_budget::page;
+use laconic_model::limits::Limits;
+use laconic_model::tuning_file;
 use laconic_sim::scenario::{COURSE, ExtendedScenario};
 use laconic_tune::{
     ComparedProfile, Comparison, Experiment, ExtendedExperiment, Judge, Scorecard,

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_foreign::etcd::capture::{Capture, CaptureError, Packet};
+use laconic_import::etcd::capture::{Capture, CaptureError, Packet};
 use laconic_util::text_file;
 use laconic_util::text_file::Stream;
 

@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use laconic_basis::run_info::read_run;
-use laconic_foreign::course::{judge, lines};
-use laconic_foreign::datagram::{self, Datagram};
-use laconic_foreign::hindsight::{self, Explained};
-use laconic_foreign::infer::Timing;
-use laconic_foreign::lexicon::{Lexicon, Suggestion, suggest};
-use laconic_foreign::log::Line;
-use laconic_foreign::symptoms::{Symptom, worst_first};
+use laconic_import::course::{judge, lines};
+use laconic_import::datagram::{self, Datagram};
+use laconic_import::hindsight::{self, Explained};
+use laconic_import::infer::Timing;
+use laconic_import::lexicon::{Lexicon, Suggestion, suggest};
+use laconic_import::log::Line;
+use laconic_import::symptoms::{Symptom, worst_first};
+use laconic_model::run_info::read_run;
 use laconic_raft::Micros;
 use laconic_records::Fact;
 use laconic_records::archive::RunRecords;

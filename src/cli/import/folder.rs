@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use laconic_basis::tuning_file;
-use laconic_foreign::Program;
-use laconic_foreign::import::{Importer, Learnt, Silences};
-use laconic_foreign::infer::{Inferred, Timing};
-use laconic_foreign::log::Line;
-use laconic_foreign::symptoms::Fields;
+use laconic_import::Program;
+use laconic_import::import::{Importer, Learnt, Silences};
+use laconic_import::infer::{Inferred, Timing};
+use laconic_import::log::Line;
+use laconic_import::symptoms::Fields;
+use laconic_model::tuning_file;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::archive::{FileHeader, RecordFile};
 use laconic_records::{Record, SIMULATOR, Sink};

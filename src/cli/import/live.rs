@@ -5,9 +5,9 @@ use std::mem::{replace, take};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
-use laconic_basis::run_info::RunInfo;
 use laconic_budget::{Analysis, BudgetReport};
-use laconic_foreign::Program;
+use laconic_import::Program;
+use laconic_model::run_info::RunInfo;
 use laconic_records::{ClientRequest, Record, Sink};
 use serde::Deserialize;
 use serde_json::Value;

@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use laconic_foreign::infer::Timing;
-use laconic_foreign::log::{Line, LogError, LogReader};
+use laconic_import::infer::Timing;
+use laconic_import::log::{Line, LogError, LogReader};
 use laconic_raft::{Member, Micros};
 use laconic_sim::folder::begin;
 use laconic_util::text_file::{Stream, open_text, shell_word};

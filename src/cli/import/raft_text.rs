@@ -6,11 +6,11 @@ use std::io::{Cursor, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use laconic_foreign::infer::Timing;
-use laconic_foreign::log::Line;
-use laconic_foreign::message::SeenMessage;
-use laconic_foreign::names::Names;
-use laconic_foreign::raft_text::{Log, Logged, Logs, TimeReader};
+use laconic_import::infer::Timing;
+use laconic_import::log::Line;
+use laconic_import::message::SeenMessage;
+use laconic_import::names::Names;
+use laconic_import::raft_text::{Log, Logged, Logs, TimeReader};
 use laconic_raft::{Member, Micros};
 use laconic_sim::folder::begin;
 use laconic_util::text_file::{Stream, open_text, printable, shell_word};

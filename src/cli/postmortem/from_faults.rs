@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use laconic_basis::faults::AppliedFault;
-use laconic_basis::run_info::read_run;
 use laconic_budget::outages;
 use laconic_budget::outages::event_of;
+use laconic_model::faults::AppliedFault;
+use laconic_model::run_info::read_run;
 use laconic_raft::Member;
 use laconic_records::archive::read_history;
 use laconic_util::blocks::{Block, heading};

@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic_basis::faults::{APPLIED_FAULTS, AppliedFault};
-use laconic_basis::run_info::RunInfo;
-use laconic_basis::tuning_file;
-use laconic_basis::tuning_file::Profile;
 use laconic_budget::html::html_with;
 use laconic_budget::outages;
 use laconic_budget::report::LimitRow;
 use laconic_budget::{Analysis, BudgetReport};
 use laconic_instruments::metrics::{OpenMetrics, ended_now};
+use laconic_model::faults::{APPLIED_FAULTS, AppliedFault};
+use laconic_model::run_info::RunInfo;
+use laconic_model::tuning_file;
+use laconic_model::tuning_file::Profile;
 use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Record, Sink};

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use laconic_budget::{self as budget, html, markdown, page};
-use laconic_foreign::symptoms::SymptomKind;
+use laconic_import::symptoms::SymptomKind;
 use laconic_util::blocks::{Block, Table};
 use laconic_util::interrupt;
 use laconic_util::terminal::text;

@@ -44,7 +44,7 @@ pub fn warning(jobs: &[Job], real: bool) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
     use laconic_sim::delays::Delays;
     use laconic_sim::virtual_time::{Keep, VirtualOptions, run};
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use laconic_basis::tuning_file::TuningFileError;
+use laconic_model::tuning_file::TuningFileError;
 use laconic_wal::StoreError;
 
 use super::arguments::BadArguments;

@@ -4,8 +4,8 @@
 use std::fmt::Display;
 use std::io;
 
-use laconic_basis::tuning_file::Profile;
 use laconic_instruments::{Output, Sinks};
+use laconic_model::tuning_file::Profile;
 use laconic_raft::{Disposition, Micros};
 use laconic_records::{Fact, Garbage, Membership, MonotonicClock, Record, Sink, Work};
 use laconic_replica::Replica;

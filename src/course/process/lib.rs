@@ -42,7 +42,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use laconic_basis::tuning_file;
+use laconic_model::tuning_file;
 use laconic_records::MonotonicClock;
 use laconic_wal::StoreError;
 

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use laconic_basis::tuning_file::Profile;
 use laconic_instruments::RecordingCost;
 use laconic_instruments::metrics::exposition::Format;
 use laconic_instruments::metrics::{MetricsSink, ProcessGauges, status_json};
 use laconic_instruments::scrape::Endpoint;
+use laconic_model::tuning_file::Profile;
 use laconic_raft::Micros;
 use laconic_records::{Membership, Record, Sink, Work};
 use laconic_replica::Replica;

@@ -10,9 +10,9 @@ mod last_metrics;
 use std::iter::once;
 use std::path::{Path, PathBuf};
 
-use laconic_basis::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
-use laconic_basis::tuning_file;
-use laconic_basis::tuning_file::EMBEDDED;
+use laconic_model::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
+use laconic_model::tuning_file;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::archive::{RecordFileError, RecordReader, RunRecords};
 use laconic_records::{

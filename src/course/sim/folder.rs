@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
 use laconic_records::archive::datagram;
 use laconic_records::{Address, ClientRequest, OperationKind, request_id};

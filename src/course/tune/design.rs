@@ -72,7 +72,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
 
     #[test]
     fn each_part_of_each_range_is_drawn_from_once() {

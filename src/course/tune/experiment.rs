@@ -1,8 +1,8 @@
 //! Reruns a scenario in virtual time, either with a full analysis or cheaply enough for a search.
 
-use laconic_basis::run_info::RunInfo;
 use laconic_budget::report::BudgetReport;
 use laconic_budget::{Analysis, Phases};
+use laconic_model::run_info::RunInfo;
 use laconic_raft::{Micros, Tuning};
 use laconic_records::archive::RecordFileError;
 use laconic_records::{ClientRequest, Record, Sink};
@@ -245,7 +245,7 @@ mod tests {
     use std::collections::HashMap;
 
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
     use laconic_records::AnswerKind;
     use laconic_sim::history::ClientOperation;
 

@@ -117,7 +117,7 @@ fn check_same(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
     use laconic_raft::{Event, Tuning};
     use laconic_records::Fact;
     use laconic_sim::scenario::Scenario;

@@ -327,7 +327,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
 
     fn base(name: &str) -> Tuning {
         tuning_file::load(name).unwrap().tuning

@@ -1,8 +1,8 @@
 //! Predicts an etcd cluster's messages by replaying its requests through our core, with knobs that
 //! imitate etcd.
 
-use laconic_basis::tuning_file;
 use laconic_budget::report::{BudgetReport, Model, ModelRow};
+use laconic_model::tuning_file;
 use laconic_raft::{Cause, Micros, Tuning};
 use laconic_records::{ClientRequest, Fact, Record, Sink};
 use laconic_replica::Replica;

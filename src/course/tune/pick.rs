@@ -1,7 +1,7 @@
 //! Lets the judge decide on the result of a search. The search sees only its own scenarios, so its
 //! winner may be slow after a crash or under loss.
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
 use laconic_util::blocks::{Block, heading};
 

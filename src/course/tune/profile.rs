@@ -1,7 +1,7 @@
 //! Writes the picked trial as a profile. Comments give its origin, and each knob's old value and
 //! trade-off.
 
-use laconic_basis::tuning_file::EMBEDDED;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_records::{KnobChange, changed_knobs};
 use laconic_util::columns::Columns;
 

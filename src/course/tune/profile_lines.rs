@@ -1,6 +1,6 @@
 //! The lines of a profile that the program writes.
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_util::words::count;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use laconic_basis::bounds::ample_lag;
+use laconic_model::bounds::ample_lag;
 use laconic_raft::{Cause, Deposed, Event, Index, Kind, Member, Micros, Term, Tuning, Why};
 use laconic_records::{Fact, Record};
 use rustc_hash::{FxHashMap, FxHashSet};

@@ -4,7 +4,7 @@
 //! Only the replicas have recorded such a run. What only a simulator can know is unknown: the text
 //! says so, and the JSON has `null`.
 
-use laconic_basis::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
+use laconic_model::run_info::{EXTERNAL_ENGINE, OWN_PROFILE, UNKNOWN_PROFILE};
 use laconic_util::blocks::{Block, heading};
 use serde_json::Value;
 

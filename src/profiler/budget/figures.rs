@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use laconic_basis::bounds;
-use laconic_basis::run_info::RunInfo;
+use laconic_model::bounds;
+use laconic_model::run_info::RunInfo;
 use laconic_raft::{Cause, Micros, Tuning, Why};
 use laconic_records::Fate;
 use laconic_util::words::time;

@@ -1,7 +1,7 @@
 //! What the knobs allow each other: how far one can be turned, and a tuning with some of them
 //! turned.
 
-use laconic_basis::tuning_file::number_hint;
+use laconic_model::tuning_file::number_hint;
 use laconic_raft::Tuning;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_is_as_seldom_as_timeout_and_promise_allow() {
-        let course = laconic_basis::tuning_file::load("course").unwrap().tuning;
+        let course = laconic_model::tuning_file::load("course").unwrap().tuning;
         let longest = |election_timeout_min_us, promise_us, heartbeat_interval_us| {
             longest_heartbeat_us(&Tuning {
                 election_timeout_min_us,

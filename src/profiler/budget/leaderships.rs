@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use laconic_basis::bounds::LedSpan;
+use laconic_model::bounds::LedSpan;
 use laconic_raft::{Cause, Event, Index, Member, MemberSet, Micros, Term, Why};
 use laconic_records::{Fact, Record};
 

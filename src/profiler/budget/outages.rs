@@ -1,6 +1,6 @@
 //! The cause of each election, and the time without service.
 
-use laconic_basis::faults::AppliedFault;
+use laconic_model::faults::AppliedFault;
 use laconic_records::{AnswerKind, ClientRequest};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::words::{counted, moment, time};

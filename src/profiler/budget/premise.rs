@@ -1,7 +1,7 @@
 //! The failure detection that a floor assumes: which followers must notice a dead leader, and how
 //! soon. It follows from the run's knobs (design §6).
 
-use laconic_basis::bounds::{LedSpan, others_needed};
+use laconic_model::bounds::{LedSpan, others_needed};
 use laconic_raft::tuning::{Control, HeartbeatTo};
 use laconic_raft::{Micros, Tuning};
 use laconic_util::words::time;
@@ -81,7 +81,7 @@ pub fn most_entries(tuning: &Tuning) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use laconic_basis::tuning_file;
+    use laconic_model::tuning_file;
 
     #[test]
     fn the_set_of_listeners_follows_the_knobs() {

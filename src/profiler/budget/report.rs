@@ -7,9 +7,9 @@ mod message_row;
 mod model;
 mod rerun;
 
-pub use laconic_basis::limits::LimitRow;
-use laconic_basis::limits::Spent;
-pub use laconic_basis::run_info::{ChangedKnob, RunVerdict};
+pub use laconic_model::limits::LimitRow;
+use laconic_model::limits::Spent;
+pub use laconic_model::run_info::{ChangedKnob, RunVerdict};
 use laconic_records::archive::Program;
 use laconic_records::under_both;
 use serde::{Serialize, Serializer};

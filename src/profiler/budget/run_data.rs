@@ -1,8 +1,8 @@
 //! The data of a run as the fold leaves it. Figures and findings are made from it.
 
-use laconic_basis::bounds;
-use laconic_basis::bounds::Demand;
-use laconic_basis::run_info::RunInfo;
+use laconic_model::bounds;
+use laconic_model::bounds::Demand;
+use laconic_model::run_info::RunInfo;
 use laconic_raft::Micros;
 
 use super::disks::Disks;

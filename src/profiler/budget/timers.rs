@@ -1,7 +1,7 @@
 //! Changes settings as a person means it: times have units, and the timers that depend on the given
 //! ones follow.
 
-use laconic_basis::tuning_file::in_unit_of;
+use laconic_model::tuning_file::in_unit_of;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::Reads;
 use laconic_records::{KnobChange, changed_knobs};
@@ -170,7 +170,7 @@ impl Timers<'_> {
 
 #[cfg(test)]
 mod tests {
-    use laconic_basis::tuning_file::{EMBEDDED, load};
+    use laconic_model::tuning_file::{EMBEDDED, load};
 
     use super::*;
 

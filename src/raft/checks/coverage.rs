@@ -16,7 +16,7 @@ pub(crate) fn before_step(role: &Role, core: &mut Core, now: Micros, input: &Inp
         (Input::Retune(new), _) if core.is_promised(now + new.promise()) => RetunedUnderPromise,
         (Input::Propose { .. }, Role::Leader(leader)) if leader.is_window_full(core) => WindowFull,
         (Input::Read { .. }, Role::Leader(leader)) => match leader.lease_until(core) {
-            _ if core.commit < leader.opened => ReadBeforeOpening,
+            _ if core.commit < leader.noop_index => ReadBeforeOpening,
             None | Some(Micros(0)) => return,
             Some(until) if now < until => ReadUnderLease,
             Some(_) => LeaseLapsed,
@@ -97,7 +97,7 @@ pub(crate) fn after_step(role: &Role, core: &mut Core, now: Micros, commit: Inde
                 marks.add(if has_lease { ReadsReleasedByLease } else { ReadsReleasedByRound });
             }
             (Output::Commit { .. }, Role::Leader(leader)) => {
-                marks.add_if(commit + 1 < leader.opened, OldTermCommitted);
+                marks.add_if(commit + 1 < leader.noop_index, OldTermCommitted);
             }
             (Output::Event(Event::BecameLeader { opened, .. }), Role::Leader(leader)) => {
                 marks.add_if(commit + 1 < *opened, ElectedWithBacklog);

@@ -11,7 +11,7 @@ use crate::types::{Index, Member, MemberSet, Micros, Round, Term};
 
 /// What must be remembered of the cluster's past.
 #[derive(Clone, Debug, Default)]
-pub struct Grounds {
+pub struct SafetyChecks {
     /// Each member's vote in each term. A readmitted member counts as a new voter (rule R39), so
     /// the key includes the incarnation in which it joined.
     votes: BTreeMap<(Term, Member, u32), Member>,
@@ -19,26 +19,26 @@ pub struct Grounds {
     promised: Vec<Micros>,
     /// Each member's promise, term and newest round at its last complete sync. It may never have
     /// sent anything later (rule R34).
-    told: Vec<(Micros, Term, Round)>,
+    synced: Vec<(Micros, Term, Round)>,
     /// The newest round of each term that each member had accepted before a restart.
     accepted: BTreeMap<(Member, Term), Round>,
     /// The members that crashed with unsynced state.
-    untold: MemberSet,
+    crashed_unsynced: MemberSet,
     /// The members that restarted with an old copy of their disk.
     outdated: MemberSet,
     /// The terms whose leaders transferred leadership (rule R38).
     handed_over: BTreeSet<Term>,
 }
 
-impl Grounds {
+impl SafetyChecks {
     /// For a cluster of `count` members that has done nothing yet.
-    pub fn new(count: usize) -> Grounds {
-        Grounds {
+    pub fn new(count: usize) -> SafetyChecks {
+        SafetyChecks {
             votes: BTreeMap::new(),
             promised: vec![Micros(0); count],
-            told: vec![(Micros(0), 0, 0); count],
+            synced: vec![(Micros(0), 0, 0); count],
             accepted: BTreeMap::new(),
-            untold: MemberSet::EMPTY,
+            crashed_unsynced: MemberSet::EMPTY,
             outdated: MemberSet::EMPTY,
             handed_over: BTreeSet::new(),
         }
@@ -48,20 +48,21 @@ impl Grounds {
     /// vote or promise (rule R34).
     pub fn note_end(&mut self, before: &Raft) {
         let member = before.member();
-        let (promised, term, round) = self.told[member.rank()];
+        let (promised, term, round) = self.synced[member.rank()];
         for (term, round) in [(term, round), (before.term(), before.promised_round())] {
             let accepted = self.accepted.entry((member, term)).or_default();
             *accepted = round.max(*accepted);
         }
         if before.is_stored() {
-            self.untold.remove(member);
+            self.crashed_unsynced.remove(member);
         } else {
-            self.untold.insert(member);
+            self.crashed_unsynced.insert(member);
             self.promised[member.rank()] = promised;
         }
     }
 
-    /// `member` restarted from an old copy of its disk. Call this after [`Grounds::note_begin`].
+    /// `member` restarted from an old copy of its disk. Call this after
+    /// [`SafetyChecks::note_begin`].
     pub fn note_outdated(&mut self, member: Member) {
         self.outdated.insert(member);
     }
@@ -70,7 +71,7 @@ impl Grounds {
     pub fn note_begin(&mut self, after: &Raft) {
         let member = after.member();
         self.outdated.remove(member);
-        if self.untold.contains(member) {
+        if self.crashed_unsynced.contains(member) {
             let stored = (after.term(), after.has_voted());
             let joined_in = after.joined_in();
             self.votes.retain(|(term, voter, incarnation), _| {
@@ -132,7 +133,7 @@ impl Grounds {
         let rank = raft.member().rank();
         self.promised[rank] = raft.promise_until().max(self.promised[rank]);
         if raft.is_stored() {
-            self.told[rank] = (self.promised[rank], raft.term(), raft.promised_round());
+            self.synced[rank] = (self.promised[rank], raft.term(), raft.promised_round());
         }
         self.check_counted(raft, &other)?;
         now.map_or(Ok(()), |now| self.check_lease(raft, now, other))

@@ -35,7 +35,7 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
     let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
     core.this_term.inquiry = None;
     core.election_at = core.election_at.min(core.bound_until().max(*now) + wait);
-    if !std::mem::replace(&mut core.this_term.given_up, true) {
+    if !std::mem::replace(&mut core.this_term.leader_timed_out, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }

@@ -40,25 +40,30 @@ pub(crate) fn on_pre_vote(
         leader.answer_inquiry(context, from, request);
         return Disposition::Accepted;
     }
-    if leader_is_asked_first && must_ask_first(role, context, from, request) {
-        return answer_later(context, from, request);
+    if leader_is_asked_first && must_check_leader_first(role, context, from, request) {
+        return defer_pre_vote(context, from, request);
     }
     voting::on_pre_vote(role, context, from, request)
 }
 
 /// Whether the request challenges a leader that this member still trusts or has promised to
 /// support.
-fn must_ask_first(role: &Role, context: &Context<'_>, from: Member, request: PreVote) -> bool {
+fn must_check_leader_first(
+    role: &Role,
+    context: &Context<'_>,
+    from: Member,
+    request: PreVote,
+) -> bool {
     let core = &context.core;
     matches!(role, Role::Follower)
         && request.cause != Cause::Inquiry
         && core.this_term.leader.is_some_and(|leader| leader != from)
-        && (!core.this_term.given_up || core.is_promised(context.now))
+        && (!core.this_term.leader_timed_out || core.is_promised(context.now))
 }
 
 /// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
 /// at once.
-fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
+fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> Disposition {
     let is_late = request.term <= context.core.term;
     if is_late || voting::is_behind(context.core, request.last) {
         context.mark(Mark::PreVoteRefusedEarly);
@@ -75,12 +80,15 @@ fn answer_later(context: &mut Context<'_>, from: Member, request: PreVote) -> Di
     Disposition::Accepted
 }
 
-/// The inquiry under way, or a new one.
+/// The inquiry in progress, or a new one.
 pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
-    let (asked, next_at) =
-        if core.this_term.given_up { (core.inquiries(), core.bound_until()) } else { (0, *now) };
+    let (asked, next_at) = if core.this_term.leader_timed_out {
+        (core.inquiries(), core.bound_until())
+    } else {
+        (0, *now)
+    };
     core.this_term.inquiry.get_or_insert(Inquiry {
         asked,
         next_at,
@@ -90,7 +98,7 @@ pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
 }
 
 /// A refused pre-vote names the leader of this term.
-pub(crate) fn on_named(context: &mut Context<'_>, refusal: PreVoteReply) {
+pub(crate) fn on_leader_hint(context: &mut Context<'_>, refusal: PreVoteReply) {
     let is_of_term = !refusal.granted && refusal.term == context.core.term;
     if let Some(leader) = refusal.leader.filter(|_| is_of_term && context.core.inquiries() > 0) {
         adopt_leader(context, leader);
@@ -129,7 +137,7 @@ fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
     core.inquiries() > 0
         && matches!(role, Role::Follower)
         && core.this_term.leader.is_some()
-        && !core.this_term.given_up
+        && !core.this_term.leader_timed_out
 }
 
 /// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
@@ -140,7 +148,7 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     if has_a_leader_to_ask(role, core) {
         begin(context);
         proceed(role, context);
-    } else if core.this_term.met.is_some()
+    } else if core.this_term.reachable.is_some()
         && core.this_term.leader.is_some()
         && core.inquiries() > 0
     {
@@ -157,7 +165,7 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     }
 }
 
-/// Whether the inquiry under way has something to do.
+/// Whether the inquiry in progress has something to do.
 pub(crate) fn is_due(context: &Context<'_>) -> bool {
     context.core.this_term.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
@@ -186,11 +194,11 @@ pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
         let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
         return context.send(leader, message);
     }
-    if core.this_term.told_timeout > core.tuning.election_timeout_min() {
+    if core.this_term.advised_timeout > core.tuning.election_timeout_min() {
         // The old leader's timeout no longer applies.
-        core.this_term.told_timeout = Micros(0);
+        core.this_term.advised_timeout = Micros(0);
     }
-    if !std::mem::replace(&mut core.this_term.given_up, true) {
+    if !std::mem::replace(&mut core.this_term.leader_timed_out, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }
@@ -221,8 +229,8 @@ pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
 /// refuses the waiting pre-votes.
 pub(crate) fn on_heard(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
-    core.this_term.given_up = false;
-    core.this_term.met = None;
+    core.this_term.leader_timed_out = false;
+    core.this_term.reachable = None;
     // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
     if let Some(began) = place.and_then(|place| core.this_term.inquired_at.get(place).copied())
@@ -255,7 +263,7 @@ pub(crate) fn on_refusal(
             core.marks.add(Mark::LeaderDenied);
             inquiry.asked = most;
             inquiry.next_at = *now;
-            core.meet(from);
+            core.mark_reachable(from);
             Disposition::Accepted
         }
         _ => Disposition::Stale,
@@ -268,14 +276,14 @@ impl Core {
     /// then silent on purpose.
     pub fn inquiries(&self) -> u64 {
         match self.tuning.inquiries {
-            0 => u64::from(self.this_term.told_timeout >= NOT_WATCHING),
-            own => own.max(self.this_term.told_inquiries),
+            0 => u64::from(self.this_term.advised_timeout >= NOT_WATCHING),
+            own => own.max(self.this_term.advised_inquiries),
         }
     }
 
     /// The number of inquiries that this leader sets for its followers. It sets one only under
     /// adaptive control, where only the leader measures loss.
-    pub fn stated_inquiries(&self) -> u64 {
+    pub fn inquiries_to_advise(&self) -> u64 {
         if self.tuning.control == Control::Adaptive { self.tuning.inquiries } else { 0 }
     }
 
@@ -289,12 +297,12 @@ impl Core {
     }
 
     /// How often this leader asks all followers before it steps down.
-    pub fn everyone_questions(&self) -> u64 {
-        self.stated_inquiries().max(1)
+    pub fn quorum_check_attempts(&self) -> u64 {
+        self.inquiries_to_advise().max(1)
     }
 
     /// The pause between two questions to all followers: half the timeout of the slowest link.
-    pub fn everyone_gap(&self) -> Micros {
+    pub fn quorum_check_interval(&self) -> Micros {
         Micros(self.slowest_inquiry_timeout().0 / 2)
     }
 
@@ -304,15 +312,15 @@ impl Core {
 
     /// How long this leader keeps asking all followers before it steps down. If it sets no number
     /// of inquiries, it waits as long as their inquiry would take.
-    pub fn asking_everyone_takes(&self) -> Micros {
-        match self.stated_inquiries() {
+    pub fn quorum_check_duration(&self) -> Micros {
+        match self.inquiries_to_advise() {
             0 => self.longest_inquiry(),
-            asked => Micros(self.everyone_gap().0 * (asked + 1)),
+            asked => Micros(self.quorum_check_interval().0 * (asked + 1)),
         }
     }
 
     /// The duration of an inquiry over this member's link to `leader`.
-    pub fn inquiry_takes(&self, leader: Member) -> Micros {
+    pub fn inquiry_duration(&self, leader: Member) -> Micros {
         inquiries_take(self.inquiry_timeout(leader), self.inquiries())
     }
 
@@ -323,7 +331,7 @@ impl Core {
         let fixed = self.tuning.resend_timeout();
         let trip = &self.round_trips[leader.rank()];
         let doubled = trip.smoothed().map(|smoothed| smoothed + smoothed);
-        let measured = if trip.is_sure() { trip.timeout() } else { doubled };
+        let measured = if trip.has_enough_samples() { trip.timeout() } else { doubled };
         let least = Micros(fixed.0 / 2).max(MIN_INQUIRY_TIMEOUT);
         measured.unwrap_or(self.usual_timeout()).max(least).min(self.tuning.heartbeat_interval())
     }

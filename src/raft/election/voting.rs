@@ -9,7 +9,7 @@ use crate::message::question::Question;
 use crate::message::{Cause, Message, Position, PreVote, PreVoteReply, Vote, VoteReply, Why};
 use crate::node::{Candidacy, Role};
 use crate::replication::leader::Leader;
-use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, all_arrive, silences_by_loss};
+use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, delivery_ppm, silences_by_loss};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::tuning::ResendFrom;
@@ -45,7 +45,7 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
         // With a new disk it may lack entries that it acknowledged, so it waits until it is
         // readmitted (rule R39).
         core.reset_election(*now);
-        if core.is_gone(core.me) {
+        if core.is_removed(core.me) {
             // It was removed, but does not know whether that is committed (rule R41).
             let question = Question::Remove(core.me);
             ask_leader(context, question);
@@ -60,41 +60,48 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
     }
     // The old leader's timeout no longer applies to the next attempt.
     core.marks.add_if(in_turn, Mark::StoodInTurn);
-    if core.this_term.told_timeout > core.tuning.election_timeout_min() {
+    if core.this_term.advised_timeout > core.tuning.election_timeout_min() {
         core.marks.add(Mark::StatedTimeoutDropped);
-        core.this_term.told_timeout = Micros(0);
+        core.this_term.advised_timeout = Micros(0);
     }
     core.reset_election(*now);
-    if core.is_alone() {
+    if core.is_only_voter() {
         // With a slow disk, a new term at each timeout would never be stored in time.
         if !matches!(role, Role::Candidate(_)) {
             become_candidate(role, context, MemberSet::EMPTY);
         }
-        return lead_if_alone(role, context);
+        return lead_if_only_voter(role, context);
     }
     // Too few members replied in the last election, so ask the others first.
-    let met_before = core.this_term.met.filter(|met| met.len() < core.others_needed());
-    let spared = core.this_term.leader.filter(|leader| !core.has_met(*leader));
+    let reachable_before =
+        core.this_term.reachable.filter(|reachable| reachable.len() < core.followers_for_quorum());
+    let silent_leader = core.this_term.leader.filter(|leader| !core.is_reachable(*leader));
     // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
     // candidate may have lost time on a crashed member.
-    let is_blind = !core.tuning.pre_vote && core.term > 0 && core.this_term.leader.is_none();
-    let asked = match met_before {
-        Some(met) => not_met(core, met, spared),
-        None if is_blind => core.others(),
-        None => first_asked(core, spared),
+    let knows_no_peer = !core.tuning.pre_vote && core.term > 0 && core.this_term.leader.is_none();
+    let asked = match reachable_before {
+        Some(reachable) => not_reached(core, reachable, silent_leader),
+        None if knows_no_peer => core.others(),
+        None => first_asked(core, silent_leader),
     };
     if core.tuning.pre_vote {
-        core.this_term.met = Some(met_before.unwrap_or_default());
-        let suspect = core.this_term.leader.filter(|_| core.this_term.given_up);
+        core.this_term.reachable = Some(reachable_before.unwrap_or_default());
+        let suspect = core.this_term.leader.filter(|_| core.this_term.leader_timed_out);
         let new = new_candidacy(core, *now, asked);
         // The voters check on the old leader first (rule R28). Estimate that time from this
         // member's own link.
         let most = Micros(core.usual_timeout().0 * MAX_RESENDS_FOR_AN_INQUIRY);
-        let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_takes(leader).min(most));
+        let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_duration(leader).min(most));
         // Retry before the next election, which would ask the same members first.
         let latest = *now + Micros(core.election_at.since(*now).0 / 2);
         let retry_at = new.retry_at.map(|at| (at + inquiry).min(latest));
-        *role = Role::PreCandidate(Candidacy { met_before, retry_at, spared, suspect, ..new });
+        *role = Role::PreCandidate(Candidacy {
+            reachable_before,
+            retry_at,
+            silent_leader,
+            suspect,
+            ..new
+        });
         let term = core.term + 1;
         context.emit(Event::BecamePreCandidate { term });
         ask(role, context, asked, Cause::Campaign);
@@ -105,29 +112,29 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
 
 /// The members to ask first. If batches go to all followers, all are asked, as in the paper.
 /// Otherwise f are asked, and the rest only on a retry: 2f messages instead of 2(n-1). Members
-/// known to be reachable come first, then the next in rank. `spared`, the silent leader, is left
-/// out.
-fn first_asked(core: &Core, spared: Option<Member>) -> MemberSet {
+/// known to be reachable come first, then the next in rank. `silent_leader`, the silent leader, is
+/// left out.
+fn first_asked(core: &Core, silent_leader: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.others();
     }
     let count = core.count as u8;
     let others = core.others();
     let after = (1..count).map(|distance| Member((core.me.0 + distance) % count));
-    let is_asked = |member: &Member| others.contains(*member) && Some(*member) != spared;
+    let is_asked = |member: &Member| others.contains(*member) && Some(*member) != silent_leader;
     let mut alive: Vec<Member> = after.filter(is_asked).collect();
-    alive.sort_by_key(|member| !core.has_met(*member));
-    let asked: MemberSet = alive.into_iter().take(core.others_needed()).collect();
+    alive.sort_by_key(|member| !core.is_reachable(*member));
+    let asked: MemberSet = alive.into_iter().take(core.followers_for_quorum()).collect();
     // With two members there is only one other to ask, so it is asked in any case.
-    if asked.len() < core.others_needed() { core.others() } else { asked }
+    if asked.len() < core.followers_for_quorum() { core.others() } else { asked }
 }
 
 /// The members to ask first after a failed election: those that did not reply. The silent leader is
 /// left out, because the inquiry has just asked it (rule R28).
-fn not_met(core: &Core, met: MemberSet, spared: Option<Member>) -> MemberSet {
-    let unmet = core.others().without(met);
-    let alive = unmet.without(spared.map_or(MemberSet::EMPTY, MemberSet::only));
-    if alive.is_empty() { unmet } else { alive }
+fn not_reached(core: &Core, reachable: MemberSet, silent_leader: Option<Member>) -> MemberSet {
+    let unreached = core.others().without(reachable);
+    let alive = unreached.without(silent_leader.map_or(MemberSet::EMPTY, MemberSet::only));
+    if alive.is_empty() { unreached } else { alive }
 }
 
 fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
@@ -145,12 +152,12 @@ fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
 /// Enters a new term, votes for itself (§5.2) and asks `asked` for their votes.
 fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
     let term = context.core.term + 1;
-    let (spared, suspect) = match role {
-        Role::PreCandidate(asking) => (asking.spared, asking.suspect),
+    let (silent_leader, suspect) = match role {
+        Role::PreCandidate(asking) => (asking.silent_leader, asking.suspect),
         _ => (None, None),
     };
     let new = new_candidacy(context.core, context.now, asked);
-    *role = Role::Candidate(Candidacy { spared, suspect, ..new });
+    *role = Role::Candidate(Candidacy { silent_leader, suspect, ..new });
     context.core.reset_election(context.now);
     context.start_term(term);
     context.core.this_term.voted_for = Some(context.core.me);
@@ -178,14 +185,14 @@ fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
 fn max_retries(core: &Core, is_silent: bool) -> u8 {
     let most = if is_silent { MAX_RETRIES_IN_SILENCE } else { MAX_RETRIES };
     let by_loss = |loss_ppm| {
-        let questions = silences_by_loss(all_arrive(loss_ppm, 2), CHANCE_OF_SILENCE_BY_LOSS);
+        let questions = silences_by_loss(delivery_ppm(loss_ppm, 2), CHANCE_OF_SILENCE_BY_LOSS);
         (questions - 1).clamp(1, most)
     };
-    core.told_loss_ppm.map_or(most, by_loss)
+    core.reported_loss_ppm.map_or(most, by_loss)
 }
 
 /// Asks all that have not answered, if it is time: one lost datagram must not fail an election.
-pub(crate) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
+pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = &context;
     // A quorum has just answered the pre-vote, so it is reachable.
     let was_answered = matches!(role, Role::Candidate(_)) && core.tuning.pre_vote;
@@ -195,8 +202,8 @@ pub(crate) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
     if candidacy.retry_at.is_none_or(|at| *now < at) {
         return;
     }
-    let is_news = |met| candidacy.heard.without(met).len() > 1;
-    if candidacy.met_before.is_some_and(|met| !is_news(met)) {
+    let is_new = |reachable| candidacy.heard.without(reachable).len() > 1;
+    if candidacy.reachable_before.is_some_and(|reachable| !is_new(reachable)) {
         // No new member has replied since the last failed election.
         candidacy.retry_at = None;
         return context.mark(Mark::RepeatedCandidacyEnded);
@@ -213,10 +220,10 @@ pub(crate) fn maybe_ask_again(role: &mut Role, context: &mut Context<'_>) {
     let mut silent = core.others().without(candidacy.heard);
     // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
     // stepped down, or if a quorum needs it.
-    if let Some(leader) = candidacy.spared.filter(|_| !gave_up) {
-        let spared = silent.without(MemberSet::only(leader));
-        if spared.len() + candidacy.granted.len() > core.others_needed() {
-            silent = spared;
+    if let Some(leader) = candidacy.silent_leader.filter(|_| !gave_up) {
+        let silent_leader = silent.without(MemberSet::only(leader));
+        if silent_leader.len() + candidacy.granted.len() > core.followers_for_quorum() {
+            silent = silent_leader;
         }
     }
     ask(role, context, silent, Cause::Retry);
@@ -243,7 +250,7 @@ pub(crate) fn on_pre_vote(
     }
     let core = &mut context.core;
     if matches!(request.asks(), Some(Question::Vote | Question::Inquiry(_))) {
-        core.meet(from);
+        core.mark_reachable(from);
     }
     let promised = core.is_promised(context.now);
     let ahead = request.term > core.term;
@@ -262,7 +269,7 @@ pub(crate) fn on_pre_vote(
     }
     answer_pre_vote(context, from, request, granted);
     if granted {
-        yield_to_another(role, context, from);
+        yield_to_candidate(role, context, from);
         return Disposition::Accepted;
     }
     if may && !up_to_date {
@@ -284,8 +291,8 @@ pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
     answer_pre_vote(context, from, request, false);
 }
 
-/// The leader has transferred its role. Its successor's pre-vote may have overtaken that news, and
-/// would not be repeated before the next election timeout (rule R38).
+/// The leader has transferred its role. Its successor's pre-vote may have overtaken that append,
+/// and would not be repeated before the next election timeout (rule R38).
 pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
     let refused = context.core.this_term.refused_pre_vote.take();
     if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
@@ -317,9 +324,9 @@ fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Posi
 
 /// Lets `other` try first after granting its pre-vote (rule R25). If this replica must start an
 /// election later, the attempt of `other` counts as a failed election (rule R28).
-fn yield_to_another(role: &mut Role, context: &mut Context<'_>, other: Member) {
+fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member) {
     let core = &mut context.core;
-    core.this_term.met.get_or_insert_default().insert(other);
+    core.this_term.reachable.get_or_insert_default().insert(other);
     if matches!(role, Role::PreCandidate(_)) {
         context.mark(Mark::PreCandidateYielded);
         *role = Role::Follower;
@@ -354,11 +361,11 @@ pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
 /// Remembers a candidate that is not a member, so that it learns of its removal (rule R41). Without
 /// pre-votes its term may be higher. Its reply then deposes this leader, and the next leader
 /// notifies it.
-pub(crate) fn note_outsider(role: &mut Role, core: &mut Core, from: Member) {
+pub(crate) fn note_removed_candidate(role: &mut Role, core: &mut Core, from: Member) {
     if !core.is_outside(from) {
         return;
     }
-    core.outsider = Some(from);
+    core.removed_candidate = Some(from);
     if let Role::Leader(leader) = role {
         leader.schedule_removal_notice(from);
     }
@@ -411,24 +418,24 @@ pub(crate) fn on_pre_vote_reply(
             return Disposition::Stale;
         }
     };
-    let is_news = !candidacy.granted.contains(from);
+    let is_new = !candidacy.granted.contains(from);
     note_answer(context, candidacy, from, reply.granted, reply.cause);
     if !reply.granted {
         // Either a leader is alive, or the voter has a longer log and will start an election.
         context.mark(Mark::PreCandidateWaited);
         candidacy.retry_at = None;
     }
-    if reply.granted && candidacy.met_before.is_some() && candidacy.retries == 0 {
+    if reply.granted && candidacy.reachable_before.is_some() && candidacy.retries == 0 {
         // This member may complete a quorum with those that replied last time, so ask them too.
         candidacy.retry_at = Some(context.now);
-    } else if reply.granted && is_news && candidacy.retry_at.is_none() {
+    } else if reply.granted && is_new && candidacy.retry_at.is_none() {
         // The grant was late because a promise had to expire. The other promises may have expired
         // too.
         context.mark(Mark::AskedAgainAfterLateYes);
         candidacy.retries = MAX_RETRIES - 1;
         candidacy.retry_at = Some(context.now + context.core.usual_timeout());
     }
-    if candidacy.granted.len() > context.core.others_needed() {
+    if candidacy.granted.len() > context.core.followers_for_quorum() {
         // An append of an old round may have come meanwhile. It ends no candidacy (rule R21), but
         // its leader was given a promise (rule R7).
         if postpone(context.core, context.now) {
@@ -464,10 +471,10 @@ pub(crate) fn on_vote_reply(
     let is_one_gone = core.policies.has_streams()
         && candidacy.suspect.is_some_and(|leader| core.others().contains(leader));
     let refused = candidacy.heard.without(candidacy.granted).len() + usize::from(is_one_gone);
-    if candidacy.granted.len() > core.others_needed() {
+    if candidacy.granted.len() > core.followers_for_quorum() {
         let suspect = candidacy.suspect;
-        lead(role, context, suspect);
-    } else if core.others().len() - refused < core.others_needed() && core.tuning.pre_vote {
+        become_leader(role, context, suspect);
+    } else if core.others().len() - refused < core.followers_for_quorum() && core.tuning.pre_vote {
         try_again_soon(role, context);
     } else if !reply.granted && candidacy.retries == 0 {
         // One of those that were asked is missing now, so the others are asked, too.
@@ -493,13 +500,13 @@ fn note_answer(
         core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
         // There are no promises before the first leader, so the reply was not delayed.
         let trip = context.now.since(candidacy.began_at);
-        let is_news = core.told_loss_ppm.is_none() && trip > core.usual_timeout();
-        if is_news && core.tuning.resend_from == ResendFrom::RoundTrip {
-            core.take_round_trip(trip);
+        let is_new = core.reported_loss_ppm.is_none() && trip > core.usual_timeout();
+        if is_new && core.tuning.resend_from == ResendFrom::RoundTrip {
+            core.adopt_round_trip(trip);
         }
     }
     candidacy.heard.insert(from);
-    context.core.meet(from);
+    context.core.mark_reachable(from);
     candidacy.suspect = candidacy.suspect.filter(|leader| *leader != from);
     if granted {
         candidacy.granted.insert(from);
@@ -518,16 +525,16 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
 
 /// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
 /// in this term, for a member that it had promoted (rule R35).
-pub(crate) fn lead_if_alone(role: &mut Role, context: &mut Context<'_>) {
-    let Core { storing, term, this_term, .. } = &*context.core;
-    let is_stored = storing.as_ref().is_none_or(|it| it.has_state(*term, this_term.voted_for));
-    if matches!(role, Role::Candidate(_)) && context.core.is_alone() && is_stored {
-        lead(role, context, None);
+pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
+    let Core { persistence, term, this_term, .. } = &*context.core;
+    let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, this_term.voted_for));
+    if matches!(role, Role::Candidate(_)) && context.core.is_only_voter() && is_stored {
+        become_leader(role, context, None);
     }
 }
 
 /// Becomes the leader. `suspect` is the previous leader, if it fell silent.
-fn lead(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
+fn become_leader(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
     let term = context.core.term;
     let heard_commit = context.core.heard_commit;
     assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");

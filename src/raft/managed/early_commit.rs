@@ -21,7 +21,8 @@ impl Raft {
             let progress = &leader.progress[member.rank()];
             progress.is_healthy() && !progress.stream.is_stalled
         };
-        self.core.others().iter().all(keeps_up) && leader.settled(&self.core).is_some()
+        self.core.others().iter().all(keeps_up)
+            && leader.committed_configuration(&self.core).is_some()
     }
 
     /// Whether this member may call [`Raft::announce`].
@@ -47,9 +48,9 @@ impl Raft {
     pub fn announce(&mut self, now: Micros, member: Member, index: Index, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
             let is_voter = context.core.others().contains(member);
-            if is_voter && leader.is_near(context.core, member) {
+            if is_voter && leader.is_nearly_caught_up(context.core, member) {
                 leader.progress[member.rank()].stream.announced = index;
-                leader.send_notice(context, member, index);
+                leader.send_commit_notice(context, member, index);
             }
         });
     }

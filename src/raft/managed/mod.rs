@@ -32,7 +32,7 @@ impl Raft {
         core.incarnations.silent = MemberSet(core.incarnations.silent.0 & core.others().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.silent_until.max(core.promise_until);
-        let spread = if core.is_alone() { 0 } else { core.election_at.since(earliest).0 / 4 };
+        let spread = if core.is_only_voter() { 0 } else { core.election_at.since(earliest).0 / 4 };
         core.election_at = earliest + Micros(spread);
     }
 
@@ -43,7 +43,7 @@ impl Raft {
         core.roll_call = Some(RollCall {
             is_in_doubt,
             longest: Position::default(),
-            news_at: now,
+            progress_at: now,
             answered_at: now,
         });
         core.choose_announcements();
@@ -150,8 +150,8 @@ impl Raft {
         if replaces {
             let core = &mut context.core;
             core.log = base.clone();
-            if let Some(storing) = &mut core.storing {
-                storing.replace(core.commit, last.index);
+            if let Some(persistence) = &mut core.persistence {
+                persistence.replace(core.commit, last.index);
             }
             let first = core.commit + 1;
             let (_, members) = core.configuration(last.index);
@@ -203,8 +203,8 @@ impl Raft {
     #[doc(hidden)]
     pub fn on_write_overdue(&mut self, now: Micros, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
-            leader.is_own_copy_late = true;
-            leader.maybe_widen(context);
+            leader.is_own_sync_late = true;
+            leader.maybe_add_receivers(context);
         });
     }
 
@@ -238,7 +238,7 @@ impl Raft {
             Role::Leader(leader) => {
                 leader.progress[member.rank()].stream.is_closed = true;
                 leader.suspect(context, member);
-                leader.maybe_widen(context);
+                leader.maybe_add_receivers(context);
             }
             Role::Follower if is_leader => failover::on_closed(context),
             _ => {}
@@ -264,7 +264,7 @@ impl Raft {
 
     /// The leader, unless it has failed to answer an inquiry.
     pub fn trusted_leader(&self) -> Option<Member> {
-        self.core.this_term.leader.filter(|_| !self.core.this_term.given_up)
+        self.core.this_term.leader.filter(|_| !self.core.this_term.leader_timed_out)
     }
 
     /// The healthy voters that were not sent all that this leader has committed.
@@ -273,7 +273,7 @@ impl Raft {
         let core = &self.core;
         let lacks = |member: &Member| {
             // A follower that lags is catching up, and its appends carry the commit index.
-            leader.is_near(core, *member) && self.commit_sent_to(*member) < core.commit
+            leader.is_nearly_caught_up(core, *member) && self.commit_sent_to(*member) < core.commit
         };
         leader.healthy(core).iter().filter(lacks).collect()
     }
@@ -284,8 +284,8 @@ impl Raft {
         self.leadership().map_or(0, |leader| {
             let progress = &leader.progress[member.rank()];
             // A follower commits no further than the entries that it was sent.
-            let told = progress.told_commit.min(progress.next - 1);
-            told.max(progress.stream.announced.min(progress.matched))
+            let sent = progress.sent_commit.min(progress.next - 1);
+            sent.max(progress.stream.announced.min(progress.matched))
         })
     }
 
@@ -293,21 +293,26 @@ impl Raft {
     /// need not sync them yet (rule R47).
     pub fn send_commit(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         let commit = self.core.commit;
-        self.as_leader(now, out, |leader, context| leader.send_notice(context, member, commit));
+        self.as_leader(now, out, |leader, context| {
+            leader.send_commit_notice(context, member, commit)
+        });
     }
 
     /// The last synced index. `None` while the term, vote or promise is not synced (rule R47).
     pub fn synced_through(&self) -> Option<Index> {
-        let storing = self.core.storing.as_ref()?;
-        storing.has_state(self.core.term, self.core.this_term.voted_for).then(|| storing.through())
+        let persistence = self.core.persistence.as_ref()?;
+        persistence
+            .has_state(self.core.term, self.core.this_term.voted_for)
+            .then(|| persistence.through())
     }
 
     /// Whether a read request that `member` sent in `term` confirms this leader by itself, because
     /// the two are a quorum (rule R48).
     pub fn is_confirmed_by(&self, member: Member, term: Term) -> bool {
         let core = &self.core;
-        let is_quorum = core.others_needed() <= 1 && core.others().contains(member);
-        let is_settled = self.leadership().is_some_and(|leader| leader.settled(core).is_some());
+        let is_quorum = core.followers_for_quorum() <= 1 && core.others().contains(member);
+        let is_settled =
+            self.leadership().is_some_and(|leader| leader.committed_configuration(core).is_some());
         is_settled && is_quorum && term == core.term
     }
 
@@ -330,7 +335,7 @@ impl Raft {
     #[doc(hidden)]
     pub fn is_left_out(&self, member: Member) -> bool {
         self.leadership().is_some_and(|leader| {
-            leader.healthy(&self.core).without(leader.prompt(&self.core)).contains(member)
+            leader.healthy(&self.core).without(leader.responsive(&self.core)).contains(member)
         })
     }
 

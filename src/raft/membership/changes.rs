@@ -19,7 +19,7 @@ impl Leader {
     /// Makes `member`, which got a new disk in incarnation `joined_in`, the learner. There is one
     /// learner at a time, so a member repeats its request until it knows that it is a voter.
     pub fn add_learner(&mut self, context: &mut Context<'_>, member: Member, joined_in: u32) {
-        let Some((_, members)) = self.settled(context.core) else {
+        let Some((_, members)) = self.committed_configuration(context.core) else {
             return;
         };
         let next = members.taking_in(member, joined_in);
@@ -61,27 +61,27 @@ impl Leader {
             question: report.encode_answer(),
         };
         self.send_append(context, plan);
-        self.maybe_widen(context);
+        self.maybe_add_receivers(context);
         Disposition::Accepted
     }
 
     /// The latest configuration and its index, if it may be changed now. The term's first entry and
     /// the previous change must be committed (rule R40).
-    pub fn settled(&self, core: &Core) -> Option<(Index, Configuration)> {
+    pub fn committed_configuration(&self, core: &Core) -> Option<(Index, Configuration)> {
         let found = core.configuration(Index::MAX);
-        (core.commit >= self.opened.max(found.0)).then_some(found)
+        (core.commit >= self.noop_index.max(found.0)).then_some(found)
     }
 
     /// Appends a new configuration to the log.
     pub fn configure(&mut self, context: &mut Context<'_>, next: &Configuration) {
-        if context.core.is_alone() {
+        if context.core.is_only_voter() {
             // Check-quorum starts when there is a second voter.
             self.lease = Lease::new(context.now);
         }
         self.propose(context, next.encode());
         context.emit(next.event());
         let core = &context.core;
-        self.watchers = core.others().iter().take(core.others_needed()).collect();
+        self.watchers = core.others().iter().take(core.followers_for_quorum()).collect();
         // The promise of a former voter no longer supports the lease.
         self.limit_lease(core);
     }
@@ -96,23 +96,23 @@ impl Leader {
     ) -> Disposition {
         if context.core.log.members().is_none_or(|members| members.learner != Some(from)) {
             // If it was removed, it knows that now.
-            self.dismissed.take_if(|member| *member == from);
+            self.removed_member.take_if(|member| *member == from);
             self.on_forgotten(context, from);
             return Disposition::Stale;
         }
         self.progress[from.rank()].stream.on_heard(context.now);
-        let is_news = self.accept(context, round, MemberSet::only(from), through);
+        let is_new = self.accept(context, round, MemberSet::only(from), through);
         self.update_non_voter(context);
-        if is_news { Disposition::Accepted } else { Disposition::Duplicate }
+        if is_new { Disposition::Accepted } else { Disposition::Duplicate }
     }
 
     /// The non-voter that needs the log, and when: the learner or a removed member. Its
     /// configuration entry and the term's first entry must be committed first (rule R40).
     fn next_non_voter(&self, core: &Core) -> Option<(Micros, Member)> {
         let (index, found) = core.log.configuration(Index::MAX)?;
-        let dismissed = self.dismissed.filter(|member| !found.has(*member));
-        let is_settled = core.commit >= self.opened.max(*index);
-        let member = found.learner.or(dismissed).filter(|_| is_settled)?;
+        let removed_member = self.removed_member.filter(|member| !found.has(*member));
+        let is_settled = core.commit >= self.noop_index.max(*index);
+        let member = found.learner.or(removed_member).filter(|_| is_settled)?;
         let overdue = self.overdue_at(core, member, false);
         let progress = &self.progress[member.rank()];
         let has_all = progress.next > self.batched_through && progress.knows(core.commit);
@@ -152,7 +152,7 @@ impl Leader {
             }
             if !is_learner {
                 progress.awaiting = None;
-                self.dismissed = None;
+                self.removed_member = None;
                 return;
             }
             self.suspect(context, member);
@@ -186,7 +186,7 @@ impl Leader {
         else {
             return;
         };
-        let Some((index, members)) = self.settled(context.core) else { return };
+        let Some((index, members)) = self.committed_configuration(context.core) else { return };
         self.fill_window(context, member);
         let progress = &self.progress[member.rank()];
         let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
@@ -201,11 +201,11 @@ impl Leader {
     /// This exposes a duplicate of an old request that arrives after the member has rejoined.
     pub fn remove_member(&mut self, context: &mut Context<'_>, member: Member, known: Position) {
         let core = &context.core;
-        let Some((index, members)) = self.settled(core) else {
+        let Some((index, members)) = self.committed_configuration(core) else {
             return;
         };
-        let is_news = known.index >= index && core.log.holds(known);
-        let next = members.without(member).filter(|next| is_news && core.is_viable(next));
+        let is_new = known.index >= index && core.log.holds(known);
+        let next = members.without(member).filter(|next| is_new && core.is_viable(next));
         if let Some(next) = &next {
             context.mark(Mark::MemberLetGo);
             self.configure(context, next);
@@ -217,15 +217,15 @@ impl Leader {
 
     /// Schedules a notice to `member` that it was removed. It may have lost an earlier one.
     pub fn schedule_removal_notice(&mut self, member: Member) {
-        self.dismissed = Some(member);
-        self.progress[member.rank()].told_commit = 0;
+        self.removed_member = Some(member);
+        self.progress[member.rank()].sent_commit = 0;
     }
 
     /// Sends `member` the log up to its removal at `index`. A member that does not reply is
     /// notified when it next asks.
     pub fn send_removal_notice(&mut self, context: &mut Context<'_>, member: Member, index: Index) {
         if self.progress[member.rank()].knows(index) {
-            self.dismissed = None;
+            self.removed_member = None;
         } else {
             self.send_append_to(context, member, Cause::CatchUp, true);
         }
@@ -243,14 +243,14 @@ impl Leader {
         let last = context.core.log.last_index();
         let lacks_from = matched(&successor) + 1;
         for member in context.core.others().without(MemberSet::only(successor)).iter() {
-            self.send_last(context, member, last + 1, Transfer::Release);
+            self.send_transfer(context, member, last + 1, Transfer::Release);
         }
-        self.send_last(context, successor, lacks_from, Transfer::StartElection);
+        self.send_transfer(context, successor, lacks_from, Transfer::StartElection);
         true
     }
 
     /// Sends `member` the last append, with all entries from `first` on (`Append::transfer`).
-    fn send_last(
+    fn send_transfer(
         &mut self,
         context: &mut Context<'_>,
         member: Member,

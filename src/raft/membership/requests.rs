@@ -48,19 +48,20 @@ impl Raft {
 }
 
 /// Join requests in one minimum election timeout.
-const ASKS_A_TIMEOUT: u64 = 4;
+const REQUESTS_PER_TIMEOUT: u64 = 4;
 
 /// Sends a request to join.
 pub(crate) fn ask(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if core.may_lead() {
-        core.asks_at = Micros::NEVER;
+        core.join_request_at = Micros::NEVER;
         return;
     }
-    core.asks_at = *now + Micros(core.tuning.election_timeout_min_us / ASKS_A_TIMEOUT);
+    core.join_request_at =
+        *now + Micros(core.tuning.election_timeout_min_us / REQUESTS_PER_TIMEOUT);
     if core.policies.caller_decides_members() && core.may_vote() {
         // It may stay a learner for good, so it asks again only after an election timeout.
-        core.asks_at = Micros::NEVER;
+        core.join_request_at = Micros::NEVER;
     }
     let question = Question::Join(core.joined_in);
     ask_leader(context, question);
@@ -73,7 +74,7 @@ pub(crate) fn ask_leader(context: &mut Context<'_>, question: Question) {
     let last = core.log.last();
     let cause = Cause::Inquiry;
     let message = Message::PreVote(PreVote { term, last, cause, question: question.encode() });
-    let is_heard = *now < core.heard_at + core.believed_for();
+    let is_heard = *now < core.heard_at + core.leader_trust_period();
     let to = core.this_term.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
     out.push(Output::Send { to, message, why: Why::Own(cause) });
 }

@@ -115,7 +115,7 @@ impl Incarnations {
     }
 
     /// Until when this member waits for objections to its disk.
-    pub fn unsure_until(&self) -> Micros {
+    pub fn unconfirmed_until(&self) -> Micros {
         if self.silent.is_empty() { Micros(0) } else { self.votes_from }
     }
 

@@ -319,26 +319,25 @@ pub struct Repeated {
     pub round: Round,
     /// The last index of the acknowledged append.
     pub through: Index,
-    /// The members that accepted the round: the answerer, and the hops before it.
+    /// The members that accepted the round: the sender, and the hops before it.
     pub members: MemberSet,
 }
 
 /// The answer to an append (rule R13).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AppendReply {
-    /// The answerer's term.
+    /// The sender's term.
     pub term: Term,
     /// Round of the append answered.
     pub round: Round,
     /// Cause of the append answered.
     pub cause: Cause,
-    /// Last index of the append answered: `previous` + entries, never the answerer's own last
-    /// index.
+    /// Last index of the append answered: `previous` + entries, never the sender's own last index.
     pub through: Index,
     /// The members that accepted the append. If this is empty and there is no refusal, the sender
     /// has the entries but is still a learner (rule R39).
     pub members: MemberSet,
-    /// Set if the answerer refused; `members` are then the hops before it.
+    /// Set if the sender refused; `members` are then the hops before it.
     pub refusal: Option<Refusal>,
     /// The acknowledgement of another round, if that shows that the rest of the route holds the
     /// entries already (rule R32).
@@ -379,16 +378,16 @@ impl PreVote {
 /// Answer to a pre-vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PreVoteReply {
-    /// The answerer's own term.
+    /// The sender's own term.
     pub term: Term,
     /// The term of the request. A reply to a member with an outdated disk encodes the objection
     /// here instead (rule R43).
     pub campaign_term: Term,
-    /// Whether the answerer would vote for the sender in that term.
+    /// Whether the sender would vote for the sender in that term.
     pub granted: bool,
     /// Cause of the request.
     pub cause: Cause,
-    /// The answerer's leader. The datagram names it.
+    /// The sender's leader. The datagram names it.
     pub leader: Option<Member>,
 }
 
@@ -406,12 +405,12 @@ pub struct Vote {
 /// Answer to a vote request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct VoteReply {
-    /// The answerer's own term.
+    /// The sender's own term.
     pub term: Term,
     /// Whether the vote was given.
     pub granted: bool,
-    /// Highest commit index that the answerer has heard of. Puts up to it have been answered, so
-    /// the new leader does not answer them again (rule R3).
+    /// Highest commit index that the sender has heard of. Puts up to it have been answered, so the
+    /// new leader does not answer them again (rule R3).
     pub heard_commit: Index,
     /// Cause of the request.
     pub cause: Cause,

@@ -20,17 +20,17 @@ use crate::types::{Index, Member, Micros, Term};
 
 /// How often the others are asked during one minimum election timeout. After that time this member
 /// may vote. A member that has not replied is asked again when it sends something.
-const ASKS_A_TIMEOUT: u8 = 4;
+const REQUESTS_PER_TIMEOUT: u8 = 4;
 
 /// Replaces the mark of an announcement that its receiver has confirmed. No mark is this high.
 const CONFIRMED: u32 = u32::MAX;
 
 impl Core {
     /// When to ask the others again.
-    pub fn asks_others_at(&self) -> Micros {
+    pub fn disk_check_at(&self) -> Micros {
         let Incarnations { silent, asked, asked_at, .. } = &self.incarnations;
-        let between = self.tuning.election_timeout_min_us / u64::from(ASKS_A_TIMEOUT);
-        if silent.is_empty() || *asked >= ASKS_A_TIMEOUT {
+        let between = self.tuning.election_timeout_min_us / u64::from(REQUESTS_PER_TIMEOUT);
+        if silent.is_empty() || *asked >= REQUESTS_PER_TIMEOUT {
             Micros::NEVER
         } else if *asked == 0 {
             *asked_at
@@ -77,7 +77,7 @@ impl Core {
         }
     }
 
-    /// Stores what this member announces to those that it has never told anything.
+    /// Stores what this member announces to the peers that have had no announcement.
     pub fn store_first_announcement(&mut self) {
         self.store_announcement(self.me, self.incarnations.own);
     }
@@ -101,7 +101,7 @@ impl Core {
     fn store_announcement(&mut self, place: Member, announcement: Incarnation) {
         if self.policies.has_snapshots() && self.incarnations.of(place) != announcement {
             self.incarnations.note(place, announcement);
-            self.store_soon();
+            self.mark_dirty();
         }
     }
 }
@@ -159,7 +159,7 @@ pub(crate) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     if answers {
         core.incarnations.silent.remove(from);
         if let Some(call) = &mut core.roll_call {
-            call.news_at = *now;
+            call.progress_at = *now;
             call.answered_at = *now;
         }
         if core.on_confirmed(from) {
@@ -213,5 +213,5 @@ fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     }
     *role = Role::Follower;
     core.begin_recovery(Loss { through: Loss::end_of_term(term), fragments: Vec::new() });
-    core.store_soon();
+    core.mark_dirty();
 }

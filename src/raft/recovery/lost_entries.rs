@@ -16,7 +16,7 @@ use crate::state::{Context, Core};
 use crate::types::{Index, Micros};
 
 /// How often a loss is reported during one minimum election timeout, until the leader answers.
-const REPORTS_A_TIMEOUT: u64 = 4;
+const REPORTS_PER_TIMEOUT: u64 = 4;
 
 impl Core {
     /// What the log has lost, until it has recovered.
@@ -48,9 +48,9 @@ impl Core {
         is_answered || self.may_vote()
     }
 
-    /// Asks for a write, because the loss or an incarnation has changed.
-    pub fn store_soon(&mut self) {
-        self.storing.iter_mut().for_each(|storing| storing.has_news = true);
+    /// Marks the persistent state for a write, because the loss or an incarnation has changed.
+    pub fn mark_dirty(&mut self) {
+        self.persistence.iter_mut().for_each(|persistence| persistence.is_dirty = true);
     }
 }
 
@@ -59,12 +59,12 @@ impl Core {
 pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
     let report = LossReport::new(core.joined_in, core.incarnations.process);
-    let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_A_TIMEOUT);
+    let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_PER_TIMEOUT);
     let Integrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else { return };
     if append.question == report.encode_answer() {
         *answered_in = append.term;
         loss.through = loss.through.min(append.previous);
-        core.store_soon();
+        core.mark_dirty();
     } else if *answered_in != append.term && *now >= *reports_from {
         *reports_from = *now + pause;
         let term = core.term + 1;
@@ -96,7 +96,7 @@ pub(crate) fn on_log_grown(context: &mut Context<'_>) {
     let core = &mut context.core;
     if core.log.last() >= through {
         core.integrity = Integrity::Whole;
-        core.store_soon();
+        core.mark_dirty();
     } else if let Integrity::Lost { loss, .. } = &mut core.integrity {
         loss.fragments = fragments;
     }

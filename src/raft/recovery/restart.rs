@@ -10,7 +10,7 @@ use crate::message::{Cause, Message, PreVote, PreVoteReply};
 use crate::node::{Raft, Role};
 use crate::state::Context;
 use crate::state::mark::Mark;
-use crate::state::storage::{Stored, Storing, Unstored};
+use crate::state::storage::{Persistence, Stored, Unstored};
 use crate::tuning::Tuning;
 use crate::types::{Entry, Index, Member, Micros};
 
@@ -31,7 +31,7 @@ impl Raft {
     ) -> Raft {
         let mut raft = Raft::new(me, count, tuning, seed, now);
         let core = &mut raft.core;
-        let storing = Storing::of(&stored, stored.log.last_index());
+        let persistence = Persistence::of(&stored, stored.log.last_index());
         let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
             stored;
         core.term = term;
@@ -47,10 +47,10 @@ impl Raft {
             core.silent_until = now;
         }
         core.election_at = core.silent_until.max(core.promise_until) + spread;
-        core.storing = Some(storing);
+        core.persistence = Some(persistence);
         core.joined_in = joined_in;
-        core.begun_with = if begun_with == 0 { count } else { begun_with };
-        core.asks_at = if core.may_lead() { Micros::NEVER } else { core.silent_until };
+        core.initial_members = if begun_with == 0 { count } else { begun_with };
+        core.join_request_at = if core.may_lead() { Micros::NEVER } else { core.silent_until };
         raft
     }
 
@@ -66,8 +66,9 @@ impl Raft {
         let term = self.core.term;
         let voted_for = self.core.this_term.voted_for;
         let last = self.needed_through();
-        let waits = |one: &Storing| one.is_under_way() || one.lacks(term, voted_for, last);
-        !self.core.storing.as_ref().is_some_and(waits)
+        let waits =
+            |one: &Persistence| one.is_write_in_flight() || one.lacks(term, voted_for, last);
+        !self.core.persistence.as_ref().is_some_and(waits)
     }
 
     /// The last index that must be synced. A leader syncs entries when it sends their batch, so
@@ -87,11 +88,12 @@ impl Raft {
         let term = core.term;
         let voted_for = core.this_term.voted_for;
         let commit = core.commit;
-        let storing = core.storing.as_mut().filter(|storing| !storing.is_under_way())?;
-        if !storing.lacks(term, voted_for, last) {
+        let persistence =
+            core.persistence.as_mut().filter(|persistence| !persistence.is_write_in_flight())?;
+        if !persistence.lacks(term, voted_for, last) {
             return None;
         }
-        let (first, longest_promise) = storing.take(term, voted_for, last);
+        let (first, longest_promise) = persistence.take(term, voted_for, last);
         let entries = core.log.range(first, last);
         Some(Unstored { term, voted_for, longest_promise, commit, after: first - 1, entries })
     }
@@ -100,7 +102,7 @@ impl Raft {
     /// R37). Only what is committed and stored can be cleaned. Returns up to where that was done.
     pub fn clean(&mut self, through: Index, needed: impl Fn(&Entry) -> bool) -> Index {
         let core = &mut self.core;
-        let through = through.min(core.commit).min(core.own_copy_through());
+        let through = through.min(core.commit).min(core.own_match_index());
         core.log.clean(through, needed);
         core.log.cleaned_through()
     }
@@ -109,13 +111,13 @@ impl Raft {
     /// (rule R35).
     pub fn on_stored(&mut self, now: Micros, out: &mut Vec<Output>) {
         let Raft { core, role } = self;
-        let is_news = core.storing.as_mut().is_some_and(Storing::finish);
+        let is_new = core.persistence.as_mut().is_some_and(Persistence::finish);
         if let Role::Leader(leader) = role
-            && is_news
+            && is_new
         {
-            leader.on_own_copy(&mut Context { core, now, out });
+            leader.on_own_sync(&mut Context { core, now, out });
         }
-        voting::lead_if_alone(role, &mut Context { core, now, out });
+        voting::lead_if_only_voter(role, &mut Context { core, now, out });
     }
 
     /// Makes a restored member ask the others whether its disk is outdated, before it votes (rule
@@ -179,7 +181,7 @@ impl Raft {
             // A new cluster has nothing to lose yet. First incarnations are synced with the first
             // entries.
             let is_first = incarnation.number == 1;
-            core.storing.iter_mut().for_each(|storing| storing.has_news |= !is_first);
+            core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty |= !is_first);
             None
         };
         if objection.is_some() && core.policies.has_snapshots() {

@@ -9,14 +9,14 @@ use super::disk_check;
 use crate::message::question::Question;
 use crate::message::{Cause, Message, Position};
 use crate::node::Role;
-use crate::state::loss::{Awaited, RollCall};
+use crate::state::loss::{LostAnnouncement, RollCall};
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
 /// How many election timeouts the member with the longest log gets to win. It may have gone.
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
 /// How long a member in doubt waits for the next of the others to appear.
-const PATIENCE_IN_DOUBT: Micros = Micros::from_seconds(10);
+const MAX_WAIT_IN_DOUBT: Micros = Micros::from_seconds(10);
 
 impl Core {
     /// Ends the roll call if this member has all that a leader has committed.
@@ -28,7 +28,7 @@ impl Core {
             self.roll_call = None;
             if is_in_doubt {
                 // The next write ends the doubt on disk too.
-                self.store_soon();
+                self.mark_dirty();
             }
         }
     }
@@ -39,13 +39,13 @@ impl Core {
     /// must end, or two healthy members would be without a leader for ever.
     pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
         if through.term >= self.term {
-            self.awaited = Some(Awaited { through, since: now });
+            self.awaited = Some(LostAnnouncement { through, since: now });
         }
     }
 
     /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
     fn awaits_announced(&self, now: Micros, last: Position) -> bool {
-        let Some(Awaited { through, since }) = self.awaited else { return false };
+        let Some(LostAnnouncement { through, since }) = self.awaited else { return false };
         let leader_heard_at = since.max(self.heard_at);
         last < through && now < leader_heard_at + self.tuning.election_timeout_min()
     }
@@ -62,21 +62,22 @@ impl Core {
             return false;
         }
 
-        let Some(RollCall { is_in_doubt, longest, news_at, answered_at }) = self.roll_call else {
+        let Some(RollCall { is_in_doubt, longest, progress_at, answered_at }) = self.roll_call
+        else {
             return true;
         };
         let silent = self.incarnations.silent;
         if !self.is_accepted_by(other) || last.index < self.heard_commit {
             return false;
         }
-        let mut patience = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
+        let mut max_wait = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
         if is_in_doubt {
-            patience = patience.max(PATIENCE_IN_DOUBT);
+            max_wait = max_wait.max(MAX_WAIT_IN_DOUBT);
         }
-        let waits_for_longer_log = last < longest && now < news_at + patience;
+        let waits_for_longer_log = last < longest && now < progress_at + max_wait;
         // A log that grows after the wait for the absent voters must not begin that wait again.
         let lacks_answer = self.others().iter().any(|voter| silent.contains(voter));
-        let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + patience;
+        let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + max_wait;
         !waits_for_longer_log && !waits_for_voter
     }
 }
@@ -123,6 +124,6 @@ fn note_log(context: &mut Context<'_>, from: Member, last: Position) {
         && last > call.longest
     {
         call.longest = last;
-        call.news_at = context.now;
+        call.progress_at = context.now;
     }
 }

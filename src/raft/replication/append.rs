@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::leader::{AppendPlan, Leader, append};
-use super::progress::Leg;
+use super::progress::RoundPosition;
 use crate::event::{Event, Output, To};
 use crate::message::{Append, Cause, Message, Route, Why};
-use crate::state::estimate::MAX_LOSS_TOLD;
+use crate::state::estimate::MAX_REPORTED_LOSS;
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::tuning::{FanOut, ResendFrom, SHORTEST_RESEND};
@@ -29,7 +29,7 @@ impl Leader {
         }
 
         self.waits_since.get_or_insert(context.now);
-        self.worked_at = context.now;
+        self.proposed_at = context.now;
         index
     }
 
@@ -74,24 +74,24 @@ impl Leader {
         let end = core.log.cut(self.batched_through + 1, end, core.tuning.batch_most_bytes);
 
         let round = self.rounds.newest + 1;
-        let prompt = self.prompt(core);
+        let responsive = self.responsive(core);
         let wanted = self.batch_receivers(core).max(self.third_copy_receivers(core));
-        let mut quorum = self.choose_receivers(core, prompt, end, wanted);
+        let mut quorum = self.choose_receivers(core, responsive, end, wanted);
         if core.policies.has_streams() && quorum.len() < wanted {
             // On a stream the batch can follow the backlog at once.
             self.make_room(context, &quorum);
-            quorum = self.choose_receivers(context.core, prompt, end, wanted);
+            quorum = self.choose_receivers(context.core, responsive, end, wanted);
         }
 
-        if quorum.len() < context.core.others_needed() {
+        if quorum.len() < context.core.followers_for_quorum() {
             context.mark(Mark::BatchWithoutQuorum);
             self.make_room(context, &quorum);
             return false;
         }
 
-        self.mark_slow(context, prompt, &quorum);
+        self.mark_slow(context, responsive, &quorum);
         self.send_batch(context, end, &quorum);
-        self.expect_answers(context, prompt, round, quorum.into_iter().collect());
+        self.expect_answers(context, responsive, round, quorum.into_iter().collect());
         true
     }
 
@@ -101,18 +101,18 @@ impl Leader {
     }
 
     /// Chooses the followers that a quorum for the entries up to `end` needs.
-    pub fn choose_quorum(&self, core: &Core, prompt: MemberSet, end: Index) -> Vec<Member> {
-        self.choose_receivers(core, prompt, end, self.batch_receivers(core))
+    pub fn choose_quorum(&self, core: &Core, responsive: MemberSet, end: Index) -> Vec<Member> {
+        self.choose_receivers(core, responsive, end, self.batch_receivers(core))
     }
 
     /// Chooses the receivers of the batch up to `end`. These are the next `wanted` followers in the
-    /// rotation, `prompt` ones first (rules R17, R26). With `star` and `broadcast` they are all
+    /// rotation, `responsive` ones first (rules R17, R26). With `star` and `broadcast` they are all
     /// healthy followers. A follower that lacks more than one append is left out until it has
     /// caught up.
     fn choose_receivers(
         &self,
         core: &Core,
-        prompt: MemberSet,
+        responsive: MemberSet,
         end: Index,
         wanted: usize,
     ) -> Vec<Member> {
@@ -121,12 +121,12 @@ impl Leader {
             let next = self.progress[member.rank()].next;
             let is_one_append = next > self.batched_through
                 || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes;
-            if is_one_append && self.has_room(core, member) {
+            if is_one_append && self.has_window_space(core, member) {
                 quorum.push(member);
             }
         }
 
-        quorum.sort_by_key(|member| self.turn(prompt, *member));
+        quorum.sort_by_key(|member| self.rotation_key(responsive, *member));
         if core.tuning.fan_out.is_to_a_quorum() {
             let is_direct = self.chain_length(core) == 1;
             let spares = if is_direct { core.tuning.quorum_spares as usize } else { 0 };
@@ -180,10 +180,10 @@ impl Leader {
         }
 
         let length = match core.tuning.chain_length as usize {
-            0 => core.others_needed(),
-            length => length.min(core.others_needed()),
+            0 => core.followers_for_quorum(),
+            length => length.min(core.followers_for_quorum()),
         };
-        if self.loss.all_arrive(length + 1) < MIN_CHANCE_OF_A_CHAIN { 1 } else { length }
+        if self.loss.delivery_ppm(length + 1) < MIN_CHANCE_OF_A_CHAIN { 1 } else { length }
     }
 
     /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
@@ -224,12 +224,12 @@ impl Leader {
             if is_load { core.tuning.promise_under_load() } else { core.tuning.promise() };
         let round = self.rounds.begin(*now, core.tuning.lease(promise), members, hops);
 
-        let timeouts = members.iter().map(|member| self.stated_timeout(core, member, cause));
+        let timeouts = members.iter().map(|member| self.timeout_to_advise(core, member, cause));
         let election_timeout = timeouts.min().unwrap_or_default();
-        // Without a stated timeout a follower uses its own, which is as long as the leader's.
+        // Without an advised timeout a follower uses its own, which is as long as the leader's.
         let timeout_by = match election_timeout {
             Micros(0) => core.tuning.election_timeout_min(),
-            told => told,
+            advised => advised,
         };
 
         for member in members.iter() {
@@ -238,15 +238,15 @@ impl Leader {
             let is_along = route.is_empty() && first <= last && progress.suspect;
             let awaited = wants_answer && !is_along;
             let place = route.iter().position(|hop| hop == member).unwrap_or(0);
-            progress.sent(Leg { round, hops, place }, first, awaited, *now);
-            progress.told_commit = core.commit;
-            progress.tell_timeout(round, timeout_by);
+            progress.sent(RoundPosition { round, hops, place }, first, awaited, *now);
+            progress.sent_commit = core.commit;
+            progress.advise_timeout(round, timeout_by);
 
             if core.policies.has_streams() {
                 let bytes = if first <= last { core.log.encoded_bytes(first, last) } else { 0 };
                 progress.stream.on_sent(last, bytes, awaited);
             }
-            progress.stream.told.get_or_insert((round, core.commit));
+            progress.stream.unconfirmed_commit.get_or_insert((round, core.commit));
             if first <= progress.next.max(core.snapshot_through() + 1) {
                 progress.next = progress.next.max(last + 1);
             }
@@ -256,10 +256,10 @@ impl Leader {
         core.promise(*now, promise);
 
         // Only the leader can measure the network, so it advises its followers (rule R29).
-        let loss_ppm = self.stated_loss(core);
-        core.told_loss_ppm = Some(loss_ppm);
-        let round_trip = self.stated_round_trip(core);
-        core.take_round_trip(round_trip);
+        let loss_ppm = self.loss_to_report(core);
+        core.reported_loss_ppm = Some(loss_ppm);
+        let round_trip = self.round_trip_to_report(core);
+        core.adopt_round_trip(round_trip);
 
         let append = Append {
             term: core.term,
@@ -271,7 +271,7 @@ impl Leader {
             entries: core.log.range(first, last),
             promise,
             election_timeout,
-            inquiries: core.stated_inquiries(),
+            inquiries: core.inquiries_to_advise(),
             loss_ppm,
             round_trip,
             question,
@@ -285,14 +285,14 @@ impl Leader {
 
     /// The loss that appends report, in parts per million. It is zero unless the network is lossy
     /// (rule R29).
-    pub fn stated_loss(&self, core: &Core) -> u64 {
-        if self.is_lossy(core) { self.loss.lasting_ppm().min(MAX_LOSS_TOLD) } else { 0 }
+    pub fn loss_to_report(&self, core: &Core) -> u64 {
+        if self.is_lossy(core) { self.loss.long_term_ppm().min(MAX_REPORTED_LOSS) } else { 0 }
     }
 
     /// The round trip that appends report: the longest to a healthy follower, or zero if every
     /// resend timeout covers it (rule R29). Followers need it for an election, because they have
     /// not measured the links between them.
-    pub fn stated_round_trip(&self, core: &Core) -> Micros {
+    pub fn round_trip_to_report(&self, core: &Core) -> Micros {
         let mut longest = Micros(0);
         for member in core.others().iter() {
             if let Some(round_trip) = core.round_trips[member.rank()].smoothed()
@@ -307,15 +307,15 @@ impl Leader {
     }
 
     /// Notes that `asked` must reply to the rounds from `first` on. A quorum owes a reply only if f
-    /// of them are `prompt`, because the silence of slow followers proves nothing (rule R23).
+    /// of them are `responsive`, because the silence of slow followers proves nothing (rule R23).
     pub fn expect_answers(
         &mut self,
         context: &Context<'_>,
-        prompt: MemberSet,
+        responsive: MemberSet,
         first: Round,
         asked: MemberSet,
     ) {
-        if MemberSet(asked.0 & prompt.0).len() >= context.core.others_needed() {
+        if MemberSet(asked.0 & responsive.0).len() >= context.core.followers_for_quorum() {
             self.lease.ask(first, context.now);
         }
     }
@@ -357,7 +357,7 @@ impl Leader {
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {
             let progress = &self.progress[member.rank()];
             let may_send = if context.core.policies.has_streams() {
-                self.has_room(context.core, member)
+                self.has_window_space(context.core, member)
             } else {
                 progress.awaiting.is_none()
             };
@@ -401,13 +401,13 @@ impl Leader {
     }
 
     /// Sends `member` the commit index and the entries up to `last` that it lacks.
-    pub fn send_notice(&mut self, context: &mut Context<'_>, member: Member, last: Index) {
+    pub fn send_commit_notice(&mut self, context: &mut Context<'_>, member: Member, last: Index) {
         let progress = &self.progress[member.rank()];
         let first = progress.next;
         let route = Route::direct(member);
         let cause = Cause::Commit;
         let wants_answer =
-            progress.awaiting.is_none() && progress.stream.is_filling(&context.core.tuning);
+            progress.awaiting.is_none() && progress.stream.is_window_filling(&context.core.tuning);
         self.send_append(
             context,
             AppendPlan { route, first, last, cause, wants_answer, question: 0 },
@@ -421,16 +421,16 @@ impl Leader {
         }
 
         for member in self.healthy(context.core).iter() {
-            if self.progress[member.rank()].told_commit < context.core.commit {
+            if self.progress[member.rank()].sent_commit < context.core.commit {
                 self.send_append_to(context, member, Cause::Commit, true);
             }
         }
     }
 
     /// Notes it if a slow follower was left out of a quorum. Once is enough.
-    fn mark_slow(&self, context: &mut Context<'_>, prompt: MemberSet, quorum: &[Member]) {
+    fn mark_slow(&self, context: &mut Context<'_>, responsive: MemberSet, quorum: &[Member]) {
         if !context.core.marks.contains(Mark::SlowLeftOut) {
-            let slow = self.healthy(context.core).without(prompt);
+            let slow = self.healthy(context.core).without(responsive);
             let left_out = slow.iter().any(|member| !quorum.contains(&member));
             context.mark_if(left_out, Mark::SlowLeftOut);
         }

@@ -1,7 +1,7 @@
 //! The second half of a put, in order: accept replies, find the quorum, and commit (§5.3, §5.4.2).
 //! Reads wait for the same replies (rules R9, R10).
 
-use super::leader::{AskingEveryone, Leader};
+use super::leader::{Leader, QuorumCheck};
 use super::progress::SentRound;
 use crate::event::{Disposition, Event, Output, Ticket};
 use crate::message::{AppendReply, Cause, Refusal, Repeated};
@@ -12,7 +12,7 @@ use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// A follower that still refuses acknowledged entries after this many timeouts has lost them. A
 /// single refusal may just be a reordered message.
-const FORGETFUL_AFTER: u8 = 3;
+const TIMEOUTS_UNTIL_LOG_LOST: u8 = 3;
 
 impl Leader {
     /// Handles a reply of the current term. Its round must be known, its members must have received
@@ -72,7 +72,7 @@ impl Leader {
         if was_suspect && !self.progress[from.rank()].suspect {
             self.ask_other_suspects(context);
         }
-        self.maybe_widen(context);
+        self.maybe_add_receivers(context);
         self.maybe_catch_up(context);
         self.update_non_voter(context);
         self.maybe_flush(context);
@@ -149,8 +149,8 @@ impl Leader {
     }
 
     /// More entries are synced, so the leader's own copy of them counts now (rule R35).
-    pub fn on_own_copy(&mut self, context: &mut Context<'_>) {
-        self.is_own_copy_late = false;
+    pub fn on_own_sync(&mut self, context: &mut Context<'_>) {
+        self.is_own_sync_late = false;
         self.advance_quorum(context);
         self.maybe_flush(context);
     }
@@ -165,8 +165,8 @@ impl Leader {
 
         if self.lease.renew(round, Micros(began_at), context.now) {
             self.waits_since = None;
-            self.touch_wanted = false;
-            self.everyone = AskingEveryone::default();
+            self.contact_wanted = false;
+            self.quorum_check = QuorumCheck::default();
         }
         self.lease.extend(Micros(lease));
 
@@ -178,12 +178,12 @@ impl Leader {
     /// The last index that a quorum holds. Until the leader's own copy is synced, one more follower
     /// is needed (rule R35).
     fn held_by_quorum(&self, core: &Core) -> Index {
-        let needed = core.others_needed();
+        let needed = core.followers_for_quorum();
         let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
         let matched = held_by(needed);
-        let own = core.own_copy_through();
+        let own = core.own_match_index();
 
-        if core.is_alone() {
+        if core.is_only_voter() {
             own
         } else if own >= matched {
             matched
@@ -235,7 +235,8 @@ impl Leader {
         let progress = &mut self.progress[from.rank()];
         if round.number < progress.settled_round || refusal.refused <= progress.matched {
             context.mark(Mark::OldRefusalIgnored);
-            let is_repeated = progress.awaiting.is_some_and(|one| one.attempts >= FORGETFUL_AFTER);
+            let is_repeated =
+                progress.awaiting.is_some_and(|one| one.attempts >= TIMEOUTS_UNTIL_LOG_LOST);
             if is_repeated && round.number > progress.answered_round {
                 // The follower acknowledged these entries before, so it has lost its disk (rule
                 // R39).
@@ -275,7 +276,7 @@ impl Leader {
     /// (rule R9).
     pub fn read(&mut self, context: &mut Context<'_>, ticket: Ticket) {
         let core = &context.core;
-        if core.commit >= self.opened && self.has_lease(core, context.now) {
+        if core.commit >= self.noop_index && self.has_lease(core, context.now) {
             return context.out.push(Output::ReadReady(ticket));
         }
 
@@ -289,8 +290,8 @@ impl Leader {
     /// suspects are being asked anyway.
     pub fn is_confirm_due(&self, core: &Core) -> bool {
         self.confirm_wanted
-            && core.commit >= self.opened
-            && (self.everyone.wanted || self.healthy(core).len() >= core.others_needed())
+            && core.commit >= self.noop_index
+            && (self.quorum_check.wanted || self.healthy(core).len() >= core.followers_for_quorum())
     }
 
     /// Starts a round for the reads that wait for one, unless a round after `newest` was just sent.
@@ -305,21 +306,22 @@ impl Leader {
         }
 
         let round = self.rounds.newest + 1;
-        let prompt = self.prompt(context.core);
-        let asked = self.choose_quorum(context.core, prompt, self.batched_through);
+        let responsive = self.responsive(context.core);
+        let asked = self.choose_quorum(context.core, responsive, self.batched_through);
 
-        // A leader that is out of touch asks all followers, including suspects. For a read alone,
-        // followers that already owe a reply are skipped, because a later round also serves.
-        if self.touch_wanted || asked.len() < context.core.others_needed() {
+        // A leader without contact to a quorum asks all followers, including suspects. For a read
+        // alone, followers that already owe a reply are skipped, because a later round also serves.
+        if self.contact_wanted || asked.len() < context.core.followers_for_quorum() {
             context.mark(Mark::RoundWithoutQuorum);
-            if self.touch_wanted && self.everyone.times < context.core.everyone_questions() {
-                self.everyone.times += 1;
-                self.everyone.asked_at = context.now;
+            if self.contact_wanted && self.quorum_check.times < context.core.quorum_check_attempts()
+            {
+                self.quorum_check.times += 1;
+                self.quorum_check.asked_at = context.now;
             }
-            self.everyone.wanted = false;
+            self.quorum_check.wanted = false;
 
             for member in context.core.others().iter() {
-                if self.touch_wanted || self.progress[member.rank()].awaiting.is_none() {
+                if self.contact_wanted || self.progress[member.rank()].awaiting.is_none() {
                     self.probe(context, member, Cause::Confirm);
                 }
             }
@@ -329,13 +331,13 @@ impl Leader {
         for member in &asked {
             self.confirm_with(context, *member);
         }
-        self.expect_answers(context, prompt, round, asked.into_iter().collect());
+        self.expect_answers(context, responsive, round, asked.into_iter().collect());
     }
 
     /// Releases the reads for which a lease or a round proves leadership now (rule R10).
     pub fn release_reads(&mut self, context: &mut Context<'_>) {
         // A leader serves no read before an entry of its own term has committed (§8).
-        if context.core.commit < self.opened {
+        if context.core.commit < self.noop_index {
             return;
         }
 
@@ -361,7 +363,7 @@ impl Leader {
     }
 
     pub fn has_lease(&self, core: &Core, now: Micros) -> bool {
-        core.is_alone() || self.lease_until(core).is_some_and(|until| now < until)
+        core.is_only_voter() || self.lease_until(core).is_some_and(|until| now < until)
     }
 
     /// Shortens the lease to the promises of the current voters.

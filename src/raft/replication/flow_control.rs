@@ -1,15 +1,16 @@
-//! What a leader knows about its stream to one follower (rule R52).
+//! Flow control: what a leader knows about its stream to one follower (rule R52).
 //!
 //! The members of the store talk over TCP, which delivers in order and repairs losses. So an entry
-//! is sent once, and a window limits how much may be unacknowledged.
+//! is sent once, and a window limits how much may be unacknowledged. A slow follower thus applies
+//! backpressure.
 
 use std::collections::VecDeque;
 
 use crate::tuning::Tuning;
 use crate::types::{Index, Micros, Round};
 
-/// The window, in full appends. With the server's settings it is 7.7 MB, which carries 77 MB/s if a
-/// round trip and the follower's sync take 100 ms.
+/// The window, in full appends. With the server's settings it is 7.7 MB, which allows a throughput
+/// of 77 MB/s if a round trip and the follower's sync take 100 ms.
 const WINDOW_APPENDS: u64 = 128;
 
 /// How far the candidates for a leadership transfer are.
@@ -40,7 +41,7 @@ pub struct Stream {
     /// The commit index that the follower has confirmed.
     pub known_commit: Index,
     /// An unanswered round, and the commit index that it carried.
-    pub told: Option<(Round, Index)>,
+    pub unconfirmed_commit: Option<(Round, Index)>,
     /// The follower may commit up to here as soon as it has synced that far (rule R93).
     pub announced: Index,
 }
@@ -48,18 +49,19 @@ pub struct Stream {
 impl Stream {
     /// The follower has accepted `round`, and has thereby checked its log up to `through`.
     pub fn on_accepted(&mut self, round: Round, through: Index) {
-        if let Some((_, commit)) = self.told.take_if(|(told, _)| *told <= round) {
+        if let Some((_, commit)) = self.unconfirmed_commit.take_if(|(sent_in, _)| *sent_in <= round)
+        {
             self.known_commit = self.known_commit.max(commit.min(through));
         }
     }
 
     /// Whether more entries may be sent. One append may exceed the rest of the window.
-    pub fn has_room(&self, tuning: &Tuning) -> bool {
+    pub fn has_window_space(&self, tuning: &Tuning) -> bool {
         self.bytes < WINDOW_APPENDS * tuning.batch_most_bytes
     }
 
     /// Whether to ask for an acknowledgement now, so that it arrives before the window is full.
-    pub const fn is_filling(&self, tuning: &Tuning) -> bool {
+    pub const fn is_window_filling(&self, tuning: &Tuning) -> bool {
         self.bytes >= WINDOW_APPENDS / 8 * tuning.batch_most_bytes
     }
 

@@ -1,7 +1,7 @@
-//! How a leader keeps in touch: heartbeats, watchers (rule R30), replies to inquiries (rule R28),
-//! and check-quorum.
+//! How a leader keeps contact with its followers: heartbeats, watchers (rule R30), replies to
+//! inquiries (rule R28), and check-quorum.
 
-use super::leader::{AppendPlan, AskingEveryone, Leader, MAX_DOUBLINGS};
+use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS, QuorumCheck};
 use crate::message::{Cause, Hint, PreVote, Route};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
@@ -10,13 +10,13 @@ use crate::types::{Index, Member, MemberSet, Micros};
 
 /// A suspect that is needed for a quorum is asked again after the resend timeout, doubled this many
 /// times.
-const NEEDED_DOUBLINGS: u8 = 5;
+const SUSPECT_BACKOFF_DOUBLINGS: u8 = 5;
 
 /// For how many probe intervals after its last put a quiet leader keeps probing a silent follower.
 const QUIET_PROBES: u64 = 5;
 
 /// The watchers rotate after this many heartbeats. Each rotation costs a message.
-const HEARTBEATS_A_WATCH: u32 = 40;
+const HEARTBEATS_PER_ROTATION: u32 = 40;
 
 impl Leader {
     /// When `member` must hear from this leader again.
@@ -27,15 +27,19 @@ impl Leader {
 
         // A healthy follower that watches this leader must hear from it within its timeout.
         let progress = &self.progress[member.rank()];
-        let told = progress.told_timeout;
-        if told < NOT_WATCHING && progress.is_healthy() {
-            let told = if told == Micros(0) { core.tuning.election_timeout_min() } else { told };
-            let usual_at = progress.addressed_at + core.tuning.heartbeat_within(told);
+        let advised = progress.advised_timeout;
+        if advised < NOT_WATCHING && progress.is_healthy() {
+            let advised =
+                if advised == Micros(0) { core.tuning.election_timeout_min() } else { advised };
+            let usual_at = progress.addressed_at + core.tuning.heartbeat_within(advised);
             return self.renewal_between(core, progress.addressed_at, usual_at).unwrap_or(usual_at);
         }
 
-        let is_needed =
-            if progress.is_healthy() { self.watches(core, member) } else { self.is_starved(core) };
+        let is_needed = if progress.is_healthy() {
+            self.watches(core, member)
+        } else {
+            self.needs_any_reply(core)
+        };
         if is_needed && progress.awaiting.is_some() {
             // The follower is asked already, and `overdue_at` says when to ask again.
             return Micros::NEVER;
@@ -43,7 +47,7 @@ impl Leader {
         if is_needed {
             // A heartbeat interval can be too long here: the follower does not know yet that it is
             // a watcher, or a request needs its reply.
-            let soon = core.resend_timeout(member, 1).0 << NEEDED_DOUBLINGS;
+            let soon = core.resend_timeout(member, 1).0 << SUSPECT_BACKOFF_DOUBLINGS;
             let soon = soon.min(core.tuning.heartbeat_interval_us);
             return progress.addressed_at + Micros(soon);
         }
@@ -57,7 +61,7 @@ impl Leader {
         let again_at = progress.addressed_at + self.probe_interval(core, member);
         let while_after = Micros(core.tuning.probe_interval().0 * QUIET_PROBES);
         let is_probed =
-            !core.tuning.quiet || self.has_work(core) || again_at < self.worked_at + while_after;
+            !core.tuning.quiet || self.has_work(core) || again_at < self.proposed_at + while_after;
         if is_probed { again_at } else { Micros::NEVER }
     }
 
@@ -76,7 +80,7 @@ impl Leader {
         }
 
         self.tick_at = now + context.core.tuning.heartbeat_interval();
-        let watchers = self.maybe_beat_watchers(context, due);
+        let watchers = self.maybe_heartbeat_watchers(context, due);
         let due = due.without(watchers);
 
         let round = self.rounds.newest + 1;
@@ -93,16 +97,16 @@ impl Leader {
             }
         }
 
-        let prompt = self.prompt(context.core);
-        self.expect_answers(context, prompt, round, answering);
+        let responsive = self.responsive(context.core);
+        self.expect_answers(context, responsive, round, answering);
     }
 
     /// Chooses which heartbeats ask for a reply. Enough followers to renew the lease are asked in
-    /// rotation, prompt ones first. New and slow followers are asked too, to measure them.
+    /// rotation, responsive ones first. New and slow followers are asked too, to measure them.
     fn choose_answering(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
         let half = Micros(core.tuning.heartbeat_interval_us / 2);
         let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
-        let prompt = self.prompt(core);
+        let responsive = self.responsive(core);
 
         let mut in_turn: Vec<Member> = Vec::new();
         if everyone || !self.lease.is_fresh(now, half) {
@@ -116,16 +120,16 @@ impl Leader {
             }
         }
         in_turn.sort_by_key(|member| {
-            (!prompt.contains(*member), self.progress[member.rank()].answered_round, *member)
+            (!responsive.contains(*member), self.progress[member.rank()].answered_round, *member)
         });
         if !everyone {
-            in_turn.truncate(core.others_needed());
+            in_turn.truncate(core.followers_for_quorum());
         }
 
         let mut answering: MemberSet = in_turn.into_iter().collect();
         for member in due.iter() {
             let progress = &self.progress[member.rank()];
-            let is_slow = progress.is_healthy() && !prompt.contains(member);
+            let is_slow = progress.is_healthy() && !responsive.contains(member);
             if !progress.answered || is_slow {
                 answering.insert(member);
             }
@@ -135,10 +139,10 @@ impl Leader {
 
     /// The election timeout that an append sets for `member`. It is long for a follower that is not
     /// a watcher. Zero: none is set (rules R29, R30).
-    pub fn stated_timeout(&self, core: &Core, member: Member, cause: Cause) -> Micros {
+    pub fn timeout_to_advise(&self, core: &Core, member: Member, cause: Cause) -> Micros {
         if core.tuning.inquiries == 0 {
             Micros(0)
-        } else if self.dismissed == Some(member) {
+        } else if self.removed_member == Some(member) {
             // A removed member must ask again if it misses the notice.
             core.tuning.election_timeout_min()
         } else if core.tuning.quiet || (!self.watches(core, member) && self.is_watched()) {
@@ -152,13 +156,17 @@ impl Leader {
 
     /// If a watcher is `due`, sends one heartbeat along all watchers: f + 1 messages. Returns its
     /// receivers. Sends nothing if the network is lossy or a watcher lacks entries.
-    pub fn maybe_beat_watchers(&mut self, context: &mut Context<'_>, due: MemberSet) -> MemberSet {
+    pub fn maybe_heartbeat_watchers(
+        &mut self,
+        context: &mut Context<'_>,
+        due: MemberSet,
+    ) -> MemberSet {
         let core = &mut *context.core;
         if core.tuning.heartbeat_to != HeartbeatTo::Watchers || !self.watch_set().meets(due) {
             return MemberSet::EMPTY;
         }
 
-        self.maybe_relieve_a_watcher(core);
+        self.maybe_rotate_watchers(core);
         let are_ready = self.watchers.iter().all(|member| {
             let progress = &self.progress[member.rank()];
             progress.is_healthy() && progress.next > self.batched_through
@@ -181,8 +189,8 @@ impl Leader {
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
         );
 
-        let prompt = self.prompt(context.core);
-        self.expect_answers(context, prompt, round, watchers);
+        let responsive = self.responsive(context.core);
+        self.expect_answers(context, responsive, round, watchers);
         watchers
     }
 
@@ -223,9 +231,9 @@ impl Leader {
 
     /// The healthy followers that are not watchers, in rotation order.
     fn spare_watchers(&self, core: &Core) -> Vec<Member> {
-        let prompt = self.prompt(core);
+        let responsive = self.responsive(core);
         let mut spare: Vec<Member> = self.healthy(core).without(self.watch_set()).iter().collect();
-        spare.sort_by_key(|member| self.turn(prompt, *member));
+        spare.sort_by_key(|member| self.rotation_key(responsive, *member));
         spare
     }
 
@@ -236,13 +244,13 @@ impl Leader {
 
     /// Replaces the longest-serving watcher from time to time, so that every follower is checked
     /// eventually.
-    fn maybe_relieve_a_watcher(&mut self, core: &mut Core) {
-        self.watched += 1;
-        if self.watched >= HEARTBEATS_A_WATCH
+    fn maybe_rotate_watchers(&mut self, core: &mut Core) {
+        self.heartbeats_since_rotation += 1;
+        if self.heartbeats_since_rotation >= HEARTBEATS_PER_ROTATION
             && let Some(other) = self.spare_watchers(core).into_iter().next()
         {
             core.marks.add(Mark::WatcherRelieved);
-            self.watched = 0;
+            self.heartbeats_since_rotation = 0;
             self.watchers.pop_front();
             self.watchers.push_back(other);
         }
@@ -261,8 +269,8 @@ impl Leader {
         let row = Hint { term: last.term, first: 1, last: last.index };
         // On a stream, the rest may still be on its way.
         let may_repeat = !is_healthy && !context.core.policies.has_streams();
-        let is_news = |index: &Index| may_repeat && progress.matched <= *index;
-        let agreement = context.core.log.agreement(row).filter(is_news);
+        let is_new = |index: &Index| may_repeat && progress.matched <= *index;
+        let agreement = context.core.log.agreement(row).filter(is_new);
         if let Some(index) = agreement {
             context.core.marks.add(Mark::BacklogSentWithLife);
             progress.next = index + 1;
@@ -277,27 +285,27 @@ impl Leader {
         self.send_append(context, AppendPlan { route, first, last, cause, wants_answer, question });
     }
 
-    /// Whether a quorum replied within two resend timeouts, or owes no reply (rule R6). Every put
-    /// calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
-    pub fn is_in_touch(&self, core: &Core, now: Micros) -> bool {
+    /// Whether a quorum replied within two resend timeouts, or no reply is pending (rule R6). Every
+    /// put calls this, so the fixed timeout is checked first. Measured timeouts are never shorter.
+    pub fn has_quorum_contact(&self, core: &Core, now: Micros) -> bool {
         let fixed = core.tuning.resend_timeout_us;
-        if self.lease.is_in_touch(now, Micros(fixed * 2)) || core.is_alone() {
+        if self.lease.has_quorum_contact(now, Micros(fixed * 2)) || core.is_only_voter() {
             return true;
         }
 
-        let timeouts = self.prompt(core).iter().map(|member| core.resend_timeout(member, 1).0);
+        let timeouts = self.responsive(core).iter().map(|member| core.resend_timeout(member, 1).0);
         let longest = timeouts.max().unwrap_or(fixed);
-        self.lease.is_in_touch(now, Micros(longest * 2))
+        self.lease.has_quorum_contact(now, Micros(longest * 2))
     }
 
-    /// A client is waiting here. If the quorum is out of touch and the next heartbeat is far away,
+    /// A client is waiting here. If the quorum has not replied and the next heartbeat is far away,
     /// asks a quorum at once (rule R6).
     pub fn on_leader_wanted(&mut self, core: &mut Core, now: Micros) {
-        let soon = core.tuning.resend_timeout_us << MAX_DOUBLINGS;
+        let soon = core.tuning.resend_timeout_us << MAX_BACKOFF_DOUBLINGS;
         let is_far = core.tuning.heartbeat_interval_us > soon;
-        if is_far && !self.touch_wanted && !self.is_in_touch(core, now) {
+        if is_far && !self.contact_wanted && !self.has_quorum_contact(core, now) {
             core.marks.add(Mark::QuorumAskedForClient);
-            self.touch_wanted = true;
+            self.contact_wanted = true;
             self.confirm_wanted = true;
         }
     }
@@ -306,7 +314,7 @@ impl Leader {
     /// waits an election timeout plus the time of an inquiry (rule R28). With sparse heartbeats,
     /// the time counts only while a reply is expected (rule R30).
     pub fn quorum_lost_at(&self, core: &Core) -> Micros {
-        if !core.tuning.check_quorum || core.is_alone() {
+        if !core.tuning.check_quorum || core.is_only_voter() {
             return Micros::NEVER;
         }
 
@@ -316,7 +324,7 @@ impl Leader {
             Some(self.quorum_heard_at(core))
         };
         let Some(since) = since else { return Micros::NEVER };
-        since + core.tuning.election_timeout_min() + core.asking_everyone_takes()
+        since + core.tuning.election_timeout_min() + core.quorum_check_duration()
     }
 
     /// When to ask all followers again, so that lost replies alone do not depose this leader at
@@ -325,15 +333,19 @@ impl Leader {
     /// With sparse heartbeats it starts half an election timeout before `lost_at`, or earlier if
     /// its questions take longer. Otherwise it starts when the heartbeats have failed to reach a
     /// quorum.
-    pub fn asks_again_at(&self, core: &Core, lost_at: Micros) -> Micros {
-        let AskingEveryone { wanted, times, asked_at } = self.everyone;
-        let is_enough = wanted || times >= core.everyone_questions();
-        if !core.tuning.check_quorum || core.tuning.inquiries == 0 || is_enough || core.is_alone() {
+    pub fn quorum_check_at(&self, core: &Core, lost_at: Micros) -> Micros {
+        let QuorumCheck { wanted, times, asked_at } = self.quorum_check;
+        let is_enough = wanted || times >= core.quorum_check_attempts();
+        if !core.tuning.check_quorum
+            || core.tuning.inquiries == 0
+            || is_enough
+            || core.is_only_voter()
+        {
             return Micros::NEVER;
         }
 
         if times > 0 {
-            return asked_at + core.everyone_gap();
+            return asked_at + core.quorum_check_interval();
         }
 
         let timeout = core.tuning.election_timeout_min();
@@ -348,11 +360,11 @@ impl Leader {
 
     /// Starts to ask a quorum until it answers, if it is time for that. `lost_at` is when this
     /// leader would step down.
-    pub fn maybe_ask_again(&mut self, core: &Core, now: Micros, lost_at: Micros) {
-        if now >= self.asks_again_at(core, lost_at) {
-            self.touch_wanted = true;
+    pub fn maybe_check_quorum(&mut self, core: &Core, now: Micros, lost_at: Micros) {
+        if now >= self.quorum_check_at(core, lost_at) {
+            self.contact_wanted = true;
             self.confirm_wanted = true;
-            self.everyone.wanted = true;
+            self.quorum_check.wanted = true;
         }
     }
 }

@@ -9,19 +9,19 @@ use super::progress::{Progress, Rounds};
 use crate::event::{Event, Ticket};
 use crate::message::{Cause, Route};
 use crate::state::estimate::Loss;
-use crate::state::unhashed::Incidental;
+use crate::state::unhashed::Unhashed;
 use crate::state::{Context, Core};
 use crate::tuning::FanOut;
 use crate::types::{Entry, Index, MAX_RANKS, Member, MemberSet, Micros, Round};
 
 /// How often the resend timeout for a needed follower may double. The heartbeat interval also caps
 /// it, but can be far too long for one lost message.
-pub(super) const MAX_DOUBLINGS: u8 = 6;
+pub(super) const MAX_BACKOFF_DOUBLINGS: u8 = 6;
 
 /// A leader without a quorum asks all followers before it steps down, so that lost replies alone do
 /// not depose it (rule R28). A quorum's reply resets this state.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct AskingEveryone {
+pub(crate) struct QuorumCheck {
     /// Whether everyone is to be asked once more.
     pub wanted: bool,
     /// How often everyone has been asked.
@@ -37,10 +37,10 @@ pub(crate) struct Leader {
     pub progress: Vec<Progress>,
     /// When each round began. An answer confirms leadership only from then on (rule R9).
     pub rounds: Rounds,
-    /// The quorum's latest answer, and when it owes one.
+    /// The quorum's latest reply, and since when the next one is pending.
     pub lease: Lease,
-    /// Index of the empty entry that opens the term (§8). Nothing is read before it is committed.
-    pub opened: Index,
+    /// Index of the no-op entry that starts the term (§8). Nothing is read before it is committed.
+    pub noop_index: Index,
     /// Entries up to here have gone out in a batch.
     pub batched_through: Index,
     /// Last index of each batch that is not committed.
@@ -56,34 +56,34 @@ pub(crate) struct Leader {
     pub confirm_wanted: bool,
     /// Message loss between this leader and its live followers (rule R16). The model checker can
     /// ignore it: there `silence_is_loss_above_per_mille` is 1,000 and few messages are lost.
-    pub loss: Incidental<Loss>,
+    pub loss: Unhashed<Loss>,
     /// When a follower was last suspected; zero: never. It matters only on a lossy network (rule
     /// R16).
-    pub suspected_at: Incidental<Micros>,
+    pub suspected_at: Unhashed<Micros>,
     /// Time of the next tick of `heartbeat_always`.
     pub tick_at: Micros,
-    /// Whether a client waits because this leader is out of touch with its quorum (rule R6). Then
+    /// Whether a client waits because this leader is without contact to its quorum (rule R6). Then
     /// it asks until a quorum has answered.
-    pub touch_wanted: bool,
+    pub contact_wanted: bool,
     /// How everyone is asked before this leader steps down (rule R28).
-    pub everyone: AskingEveryone,
+    pub quorum_check: QuorumCheck,
     /// When the last entry was proposed.
-    pub worked_at: Micros,
+    pub proposed_at: Micros,
     /// Since when something waits for a quorum's answer, or since its latest answer if that is
     /// later; `None`: nothing waits (rule R30).
     pub waits_since: Option<Micros>,
     /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
     pub watchers: VecDeque<Member>,
     /// Heartbeats sent since the watchers last rotated.
-    pub watched: u32,
+    pub heartbeats_since_rotation: u32,
     /// A removed member that may not know of its removal yet (rule R41).
-    pub dismissed: Option<Member>,
+    pub removed_member: Option<Member>,
     /// Whether no message has carried the newest commit index yet (only with `eager_commit`).
     pub commit_unannounced: bool,
     /// Whether this leader's own write is overdue, so that commits must do without it (rule R54).
-    pub is_own_copy_late: bool,
+    pub is_own_sync_late: bool,
     /// Whether both followers of three voters get each batch (rule R93).
-    pub sends_third_copy: Incidental<bool>,
+    pub sends_third_copy: Unhashed<bool>,
 }
 
 /// What one append carries, and where it goes.
@@ -105,24 +105,24 @@ pub(crate) struct AppendPlan {
 impl Leader {
     /// The state of a new leader. Its empty first entry is in the log, but not sent yet.
     pub fn new(core: &Core, now: Micros) -> Leader {
-        let opened = core.log.last_index();
+        let noop_index = core.log.last_index();
         // Start a few entries back, so that followers which are nearly up to date can accept the
         // first append. All these appends leave together, so they share the size limit of one.
         let max_bytes = core.tuning.batch_most_bytes / core.count as u64;
-        let next = core.log.back_from(opened, core.tuning.lag_most_entries, max_bytes);
-        let told_loss = core.told_loss_ppm.filter(|ppm| *ppm > 0);
+        let next = core.log.back_from(noop_index, core.tuning.lag_most_entries, max_bytes);
+        let reported_loss = core.reported_loss_ppm.filter(|ppm| *ppm > 0);
         Leader {
             progress: vec![Progress::new(next, now); core.count],
             lease: Lease::new(now),
-            opened,
-            batched_through: opened,
-            batches: VecDeque::from([opened]),
-            loss: Incidental { value: told_loss.map(Loss::told).unwrap_or_default() },
+            noop_index,
+            batched_through: noop_index,
+            batches: VecDeque::from([noop_index]),
+            loss: Unhashed { value: reported_loss.map(Loss::reported).unwrap_or_default() },
             tick_at: now + core.tuning.heartbeat_interval(),
-            worked_at: now,
+            proposed_at: now,
             waits_since: Some(now),
-            watchers: core.others().iter().take(core.others_needed()).collect(),
-            dismissed: core.outsider.or(core.last_removed()),
+            watchers: core.others().iter().take(core.followers_for_quorum()).collect(),
+            removed_member: core.removed_candidate.or(core.last_removed()),
             ..Leader::default()
         }
     }
@@ -134,7 +134,7 @@ impl Leader {
         let mut leader = Leader::new(context.core, context.now);
         if let Some(member) = suspect {
             leader.suspect(context, member);
-            leader.suspected_at = Incidental::default();
+            leader.suspected_at = Unhashed::default();
             if context.core.policies.has_streams() {
                 // It may only have handed over, and its clients wait until it knows its successor.
                 leader.probe(context, member, Cause::Probe);
@@ -142,8 +142,8 @@ impl Leader {
         }
         let next = leader.rounds.newest + 1;
         if context.core.tuning.fan_out == FanOut::Broadcast {
-            let first = leader.opened;
-            let last = leader.opened;
+            let first = leader.noop_index;
+            let last = leader.noop_index;
             let route = Route::EVERYONE;
             let cause = Cause::Heartbeat;
             leader.send_append(
@@ -163,7 +163,7 @@ impl Leader {
     /// Does all work that is due. `lost_at` is when this leader would step down for lack of a
     /// quorum.
     pub fn on_wake(&mut self, context: &mut Context<'_>, lost_at: Micros) {
-        self.maybe_ask_again(context.core, context.now, lost_at);
+        self.maybe_check_quorum(context.core, context.now, lost_at);
         self.resend_overdue(context);
         self.maybe_replace_watchers(context.core);
         let newest = self.rounds.newest;
@@ -182,12 +182,13 @@ impl Leader {
             return Micros(0);
         }
         let awaits = self.progress.iter().any(|progress| progress.awaiting.is_some());
-        let is_starved = awaits && self.is_starved(core);
+        let needs_any_reply = awaits && self.needs_any_reply(core);
         let lost_at = self.quorum_lost_at(core);
         let mut deadline = self.flush_at.unwrap_or(Micros::NEVER).min(lost_at);
-        deadline = deadline.min(self.asks_again_at(core, lost_at)).min(self.non_voter_due_at(core));
+        deadline =
+            deadline.min(self.quorum_check_at(core, lost_at)).min(self.non_voter_due_at(core));
         for member in core.others().iter() {
-            let overdue = self.overdue_at(core, member, is_starved);
+            let overdue = self.overdue_at(core, member, needs_any_reply);
             deadline = deadline.min(self.heartbeat_at(core, member));
             deadline = deadline.min(overdue.unwrap_or(Micros::NEVER));
         }
@@ -196,7 +197,7 @@ impl Leader {
 
     /// Notes whether something waits for a quorum's answer, from `now` on if nothing did before.
     pub fn note_waiting(&mut self, core: &Core, now: Micros) {
-        let waits = self.has_work(core) || self.touch_wanted || self.lease.is_owed();
+        let waits = self.has_work(core) || self.contact_wanted || self.lease.is_reply_pending();
         self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
     }
 
@@ -211,8 +212,8 @@ impl Leader {
     }
 
     /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
-    /// the f-th fastest. So if f followers are healthy, at least f are prompt.
-    pub fn prompt(&self, core: &Core) -> MemberSet {
+    /// the f-th fastest. So if f followers are healthy, at least f are responsive.
+    pub fn responsive(&self, core: &Core) -> MemberSet {
         let healthy = self.healthy(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
         let mut trips = [Micros::NEVER; MAX_RANKS];
@@ -225,30 +226,30 @@ impl Leader {
             trips[known] = trip;
             known += 1;
         }
-        let needed = core.others_needed();
+        let needed = core.followers_for_quorum();
         // Fast path: usually all round trips are similar.
-        if known < needed.max(2) || slowest <= longest_prompt_trip(core, fastest) {
+        if known < needed.max(2) || slowest <= max_responsive_round_trip(core, fastest) {
             return healthy;
         }
         let (_, typical, _) = trips[..known].select_nth_unstable(needed - 1);
-        let most = longest_prompt_trip(core, *typical);
+        let most = max_responsive_round_trip(core, *typical);
         healthy.iter().filter(|member| trip(*member).is_none_or(|trip| trip <= most)).collect()
     }
 
-    /// The sort key of the rotation: prompt followers first and stalled ones last, then the one
+    /// The sort key of the rotation: responsive followers first and stalled ones last, then the one
     /// addressed longest ago. On streams, all get commit notices. There the follower with the
     /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
-    pub fn turn(&self, prompt: MemberSet, member: Member) -> impl Ord + use<> {
+    pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
-        let fitness = (stream.is_stalled, !prompt.contains(member));
+        let fitness = (stream.is_stalled, !responsive.contains(member));
         (fitness, stream.asked_through, *addressed_at, member)
     }
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then
     /// helps.
-    pub fn is_starved(&self, core: &Core) -> bool {
-        let waits = self.has_work(core) || self.touch_wanted;
-        waits && self.healthy(core).len() < core.others_needed()
+    pub fn needs_any_reply(&self, core: &Core) -> bool {
+        let waits = self.has_work(core) || self.contact_wanted;
+        waits && self.healthy(core).len() < core.followers_for_quorum()
     }
 
     /// Whether loss is so high that a missing reply more likely means a lost message than a crash.
@@ -257,9 +258,9 @@ impl Leader {
     }
 }
 
-/// The longest round trip of a prompt follower, beside a `typical` one. A round trip in a chain
+/// The longest round trip of a responsive follower, beside a `typical` one. A round trip in a chain
 /// depends on the other hops, so only the direct connections of streams can be compared closely.
-fn longest_prompt_trip(core: &Core, typical: Micros) -> Micros {
+fn max_responsive_round_trip(core: &Core, typical: Micros) -> Micros {
     let excess_us = if core.policies.has_streams() { typical.0 / 4 } else { typical.0 };
     let slack_us = core.tuning.resend_timeout_us / 20;
     Micros(typical.0 + excess_us + slack_us)

@@ -3,7 +3,7 @@
 
 use crate::types::{Micros, Round};
 
-/// The quorum's latest answer, and since when it owes one.
+/// The quorum's latest reply, and since when the next one is pending.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct Lease {
     /// Newest round that a quorum accepted; 0 before the first.
@@ -15,8 +15,8 @@ pub(crate) struct Lease {
     until: Micros,
     /// First of the rounds that the latest request for a quorum's answers covers.
     asked_round: Round,
-    /// Since when a quorum owes an answer; `None`: it owes none.
-    owed_since: Option<Micros>,
+    /// Since when a quorum's reply is pending; `None`: none is pending.
+    pending_since: Option<Micros>,
 }
 
 impl Lease {
@@ -29,19 +29,19 @@ impl Lease {
     /// R23).
     pub fn ask(&mut self, first: Round, now: Micros) {
         self.asked_round = first;
-        self.owed_since.get_or_insert(now);
+        self.pending_since.get_or_insert(now);
     }
 
     /// Notes that a quorum accepted `round`, which began at `began_at` by the leader's clock (rule
-    /// R9). Returns whether that was news.
+    /// R9). Returns whether that reply was new.
     pub fn renew(&mut self, round: Round, began_at: Micros, now: Micros) -> bool {
-        let is_news = round > self.round;
-        if is_news {
+        let is_new = round > self.round;
+        if is_new {
             self.round = round;
             self.began_at = began_at;
-            self.owed_since = (round < self.asked_round).then_some(now);
+            self.pending_since = (round < self.asked_round).then_some(now);
         }
-        is_news
+        is_new
     }
 
     /// Notes that a quorum has promised not to elect another before `until` (rules R7 to R9, R31).
@@ -59,9 +59,9 @@ impl Lease {
         (self.round > 0).then_some(self.until)
     }
 
-    /// Whether a quorum owes an answer.
-    pub const fn is_owed(&self) -> bool {
-        self.owed_since.is_some()
+    /// Whether a quorum's reply is pending.
+    pub const fn is_reply_pending(&self) -> bool {
+        self.pending_since.is_some()
     }
 
     /// Whether a quorum has accepted `round`.
@@ -74,9 +74,9 @@ impl Lease {
         self.asked_round > newest
     }
 
-    /// Whether a quorum answered within `patience`, or owes no answer (rule R6).
-    pub fn is_in_touch(&self, now: Micros, patience: Micros) -> bool {
-        self.owed_since.is_none_or(|since| now < since + patience)
+    /// Whether a quorum answered within `max_wait`, or no reply is pending (rule R6).
+    pub fn has_quorum_contact(&self, now: Micros, max_wait: Micros) -> bool {
+        self.pending_since.is_none_or(|since| now < since + max_wait)
     }
 
     /// When the newest round that a quorum has answered began; before the first, when the election
@@ -98,16 +98,16 @@ mod tests {
     #[test]
     fn a_quorum_is_in_touch_until_it_owes_an_answer_for_too_long() {
         let mut lease = Lease::new(Micros(10));
-        assert!(lease.is_in_touch(Micros(1_000), Micros(50)), "nothing was asked");
+        assert!(lease.has_quorum_contact(Micros(1_000), Micros(50)), "nothing was asked");
         lease.ask(5, Micros(100));
         assert!([4, 5].map(|newest| lease.has_asked_since(newest)) == [true, false]);
-        let in_touch = |lease: &Lease, now| lease.is_in_touch(Micros(now), Micros(50));
+        let in_touch = |lease: &Lease, now| lease.has_quorum_contact(Micros(now), Micros(50));
         assert_eq!([in_touch(&lease, 149), in_touch(&lease, 150)], [true, false]);
         lease.ask(6, Micros(140));
         assert!(!in_touch(&lease, 150), "it owes an answer since the first question");
-        assert!(lease.renew(5, Micros(100), Micros(150)) && lease.is_owed());
+        assert!(lease.renew(5, Micros(100), Micros(150)) && lease.is_reply_pending());
         assert!(!lease.renew(5, Micros(100), Micros(160)));
-        assert!(lease.renew(6, Micros(140), Micros(170)) && !lease.is_owed());
+        assert!(lease.renew(6, Micros(140), Micros(170)) && !lease.is_reply_pending());
     }
 
     #[test]

@@ -31,7 +31,7 @@ impl Tuning {
         }
     }
 
-    /// Sets the linger knobs from `rule`.
+    /// Sets the linger settings from `rule`.
     pub const fn set_linger_rule(&mut self, rule: LingerRule) {
         let LingerRule { linger_us, enough, waited_us, pause_us, burst_entries } = rule;
         self.linger_us = linger_us;

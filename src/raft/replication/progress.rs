@@ -2,13 +2,13 @@
 
 use super::flow_control::Stream;
 use crate::state::estimate::Loss;
-use crate::state::unhashed::Incidental;
+use crate::state::unhashed::Unhashed;
 use crate::tuning::NOT_WATCHING;
 use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// An answer that the leader waits for.
 #[derive(Clone, Copy, Debug, Default, Hash)]
-pub struct Awaiting {
+pub struct PendingReply {
     /// Newest round that wants an answer. Its answer settles all earlier rounds too.
     pub round: Round,
     /// How many members that round visits one after the other. The last of them answers.
@@ -18,8 +18,8 @@ pub struct Awaiting {
     /// When the wait began, or was started again.
     pub since: Micros,
     /// Consecutive timeouts. Only a reply to the latest resend or a later round resets the count.
-    /// An older reply shows that the member is alive, but not that it is prompt (rule R26, Karn's
-    /// rule).
+    /// An older reply shows that the member is alive, but not that it is responsive (rule R26,
+    /// Karn's rule).
     pub attempts: u8,
     /// How many of these timeouts were in a chain.
     pub chains: u8,
@@ -31,7 +31,7 @@ pub struct Awaiting {
 
 /// A member's part in a round.
 #[derive(Clone, Copy, Debug)]
-pub struct Leg {
+pub struct RoundPosition {
     /// The round.
     pub round: Round,
     /// How many members it visits one after the other; 1 if it goes to each directly.
@@ -77,32 +77,32 @@ pub struct Progress {
     pub settled_round: Round,
     /// The election timeout that the follower uses since the last append (rule R29). Retuning the
     /// leader does not change it. Zero: no append was sent.
-    pub told_timeout: Micros,
+    pub advised_timeout: Micros,
     /// The round that made this follower a watcher again; 0: none.
     pub watch_round: Round,
     /// Commit index of the newest append that the follower should have got.
-    pub told_commit: Index,
+    pub sent_commit: Index,
     /// The answer that the leader waits for, if any.
-    pub awaiting: Option<Awaiting>,
+    pub awaiting: Option<PendingReply>,
     /// Estimated loss on the way there and back, for status and metrics.
-    pub loss: Incidental<Loss>,
+    pub loss: Unhashed<Loss>,
     /// What is on its way to the follower. Only a managed leader has a window, and the model
     /// checker's logs never fill it.
-    pub stream: Incidental<Stream>,
+    pub stream: Unhashed<Stream>,
 }
 
 impl Progress {
-    /// Notes that `round` states this election timeout.
-    pub fn tell_timeout(&mut self, round: Round, timeout: Micros) {
-        if self.told_timeout >= NOT_WATCHING && timeout < NOT_WATCHING {
+    /// Notes that `round` advises this election timeout.
+    pub fn advise_timeout(&mut self, round: Round, timeout: Micros) {
+        if self.advised_timeout >= NOT_WATCHING && timeout < NOT_WATCHING {
             self.watch_round = round;
         }
-        self.told_timeout = timeout;
+        self.advised_timeout = timeout;
     }
 
     /// Whether the follower has confirmed that it is a watcher.
     pub fn knows_to_watch(&self) -> bool {
-        self.told_timeout < NOT_WATCHING && self.answered_round >= self.watch_round
+        self.advised_timeout < NOT_WATCHING && self.answered_round >= self.watch_round
     }
 
     /// For a follower that a new leader knows nothing about; `next` is a guess.
@@ -131,7 +131,7 @@ impl Progress {
 
     /// Whether the follower holds the entry at `index` and was sent its commit.
     pub fn knows(&self, index: Index) -> bool {
-        self.is_healthy() && self.matched.min(self.told_commit) >= index
+        self.is_healthy() && self.matched.min(self.sent_commit) >= index
     }
 
     /// Notes that the follower accepted `round` and holds all entries up to `through`. Returns
@@ -195,9 +195,9 @@ impl Progress {
         self.awaiting = self.awaiting.filter(|awaiting| awaiting.round > round || !is_held);
     }
 
-    /// Notes that an append was sent on `leg` of a round. `first` is its first entry.
-    pub fn sent(&mut self, leg: Leg, first: Index, wants_answer: bool, now: Micros) {
-        let Leg { round, hops, place } = leg;
+    /// Notes that an append was sent on `position` of a round. `first` is its first entry.
+    pub fn sent(&mut self, position: RoundPosition, first: Index, wants_answer: bool, now: Micros) {
+        let RoundPosition { round, hops, place } = position;
         self.addressed_at = now;
         if !wants_answer {
             return;
@@ -210,8 +210,9 @@ impl Progress {
                 awaiting.first = awaiting.first.min(first);
             }
             None => {
-                let awaiting = Awaiting { round, hops, place, since: now, ..Awaiting::default() };
-                self.awaiting = Some(Awaiting { first, ..awaiting });
+                let awaiting =
+                    PendingReply { round, hops, place, since: now, ..PendingReply::default() };
+                self.awaiting = Some(PendingReply { first, ..awaiting });
             }
         }
     }
@@ -285,7 +286,7 @@ mod tests {
         let short = Micros(1_000_000);
         let mut progress = Progress::new(1, Micros(0));
         let knows = |progress: &mut Progress, round, timeout, answered| {
-            progress.tell_timeout(round, timeout);
+            progress.advise_timeout(round, timeout);
             progress.answered_round = answered;
             progress.knows_to_watch()
         };
@@ -299,7 +300,7 @@ mod tests {
     /// A follower that holds all up to `matched`, and owes an answer to round 7 from entry 1 on.
     fn awaited(matched: Index) -> Progress {
         let mut progress = Progress::new(1, Micros(0));
-        progress.sent(Leg { round: 7, hops: 1, place: 0 }, 1, true, Micros(10));
+        progress.sent(RoundPosition { round: 7, hops: 1, place: 0 }, 1, true, Micros(10));
         progress.matched = matched;
         progress
     }

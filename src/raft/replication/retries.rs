@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use super::leader::{AppendPlan, Leader, MAX_DOUBLINGS};
+use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS};
 use crate::event::Event;
 use crate::message::{Cause, Route};
 use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, silences_by_loss};
@@ -13,7 +13,7 @@ use crate::types::{Member, Micros};
 
 /// A follower is suspected when loss explains its silence with at most this probability, in parts
 /// per million.
-const CHANCE_OF_A_WRONG_SUSPICION: u64 = 50_000;
+const FALSE_SUSPICION_CHANCE: u64 = 50_000;
 
 /// A chain is resent as a chain while loss explains its failures with more than this probability,
 /// in parts per million.
@@ -21,7 +21,7 @@ const CHANCE_OF_CHAINS_BROKEN_BY_LOSS: u64 = 25_000;
 
 /// For this many resend timeouts after a suspicion, the next follower is suspected sooner. A
 /// partition usually silences several.
-const SUSPICIONS_COME_TOGETHER_WITHIN: u64 = 64;
+const CORRELATED_SUSPICION_WINDOW: u64 = 64;
 
 /// What is left to do after a member's timeout.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,13 +37,13 @@ impl Leader {
     /// When the reply of `member` is overdue. The timeout doubles with each attempt, up to the
     /// probe interval. A starved leader, or one on a lossy network, does not back off at first: a
     /// few timeouts suggest loss, and only many suggest a partition.
-    pub fn overdue_at(&self, core: &Core, member: Member, is_starved: bool) -> Option<Micros> {
+    pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
         let awaiting = self.progress[member.rank()].awaiting?;
         let timeout = core.resend_timeout(member, awaiting.hops).0;
         let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
-        let steady = if is_starved || is_patient { self.silences_by_loss(2) } else { 0 };
+        let steady = if needs_any_reply || is_patient { self.silences_by_loss(2) } else { 0 };
         let doublings = awaiting.attempts.saturating_sub(steady);
-        let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_DOUBLINGS };
+        let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
         let most = self.probe_interval(core, member);
         let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
         Some(awaiting.since + Micros(backoff))
@@ -53,7 +53,7 @@ impl Leader {
     /// partition or a crash. This uses the long-term loss, because the failures themselves raise
     /// the short-term estimate.
     pub fn silences_by_loss(&self, messages: usize) -> u8 {
-        silences_by_loss(self.loss.lasting_all_arrive(messages), CHANCE_OF_SILENCE_BY_LOSS)
+        silences_by_loss(self.loss.long_term_delivery_ppm(messages), CHANCE_OF_SILENCE_BY_LOSS)
     }
 
     /// The longest time between two messages to `member`. It exceeds the heartbeat interval only
@@ -69,7 +69,7 @@ impl Leader {
     /// Whether `member` is a suspect, and others are enough for a quorum.
     fn is_spare(&self, core: &Core, member: Member) -> bool {
         let is_suspect = self.progress[member.rank()].suspect;
-        is_suspect && self.healthy(core).len() >= core.others_needed()
+        is_suspect && self.healthy(core).len() >= core.followers_for_quorum()
     }
 
     /// Resends to followers whose replies are overdue. The resend is direct, because any hop of a
@@ -91,20 +91,20 @@ impl Leader {
         if substitute_wanted {
             self.maybe_substitute(context);
         }
-        self.maybe_widen(context);
+        self.maybe_add_receivers(context);
     }
 
     /// The followers to ask again now. A starved leader asks only as many suspects as its quorum
     /// lacks, in rotation. The others count an attempt and wait for their turn.
     fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
         let core = &*context.core;
-        let is_starved = self.is_starved(core);
+        let needs_any_reply = self.needs_any_reply(core);
         let is_overdue = |member: &Member| {
-            self.overdue_at(core, *member, is_starved).is_some_and(|at| context.now >= at)
+            self.overdue_at(core, *member, needs_any_reply).is_some_and(|at| context.now >= at)
         };
         let mut overdue: Vec<Member> = core.others().iter().filter(is_overdue).collect();
-        if is_starved {
-            let lacking = core.others_needed() - self.healthy(core).len();
+        if needs_any_reply {
+            let lacking = core.followers_for_quorum() - self.healthy(core).len();
             let is_suspect = |member: &Member| self.progress[member.rank()].suspect;
             if overdue.iter().any(is_suspect) {
                 overdue.retain(|member| !is_suspect(member));
@@ -172,7 +172,7 @@ impl Leader {
             // Nothing waits for this answer. The next heartbeat asks again.
             context.mark(Mark::SilenceAccepted);
             progress.awaiting = None;
-        } else if !progress.probing && self.is_starved(context.core) {
+        } else if !progress.probing && self.needs_any_reply(context.core) {
             context.mark(Mark::OldestResent);
             self.resend_oldest(context, member);
         } else if is_suspect {
@@ -184,22 +184,22 @@ impl Leader {
     /// Whether progress depends on a reply. Silent followers are then asked again.
     pub fn needs_answers(&self, core: &Core, now: Micros) -> bool {
         let stale = self.lease.renewed_at() + core.tuning.heartbeat_interval();
-        self.has_work(core) || self.touch_wanted || now > stale
+        self.has_work(core) || self.contact_wanted || now > stale
     }
 
     /// Sends along the hops of broken chains again, in the opposite order. The last hop is visited
     /// first, since it may know that all others hold the entries, and then answers for them (rule
     /// R32).
     fn resend_chains(&mut self, context: &mut Context<'_>, mut broken: Vec<Member>) {
-        let leg = |leader: &Leader, member: &Member| {
+        let position = |leader: &Leader, member: &Member| {
             let awaiting = leader.progress[member.rank()].awaiting;
             awaiting.map_or((0, 0), |awaiting| (awaiting.round, awaiting.place))
         };
-        broken.sort_by_key(|member| Reverse(leg(self, member)));
+        broken.sort_by_key(|member| Reverse(position(self, member)));
         let mut rest = broken.as_slice();
         while let Some(first) = rest.first() {
-            let round = leg(self, first).0;
-            let length = rest.iter().take_while(|member| leg(self, member).0 == round).count();
+            let round = position(self, first).0;
+            let length = rest.iter().take_while(|member| position(self, member).0 == round).count();
             let (hops, others) = rest.split_at(length);
             self.resend_to(context, hops);
             rest = others;
@@ -244,8 +244,8 @@ impl Leader {
     /// How often a batch is sent as a chain on a lossy network: as often as loss can explain the
     /// failures.
     fn chain_attempts(&self, core: &Core) -> u8 {
-        let all_arrive = self.loss.lasting_all_arrive(self.chain_length(core) + 1);
-        silences_by_loss(all_arrive, CHANCE_OF_CHAINS_BROKEN_BY_LOSS)
+        let delivery_ppm = self.loss.long_term_delivery_ppm(self.chain_length(core) + 1);
+        silences_by_loss(delivery_ppm, CHANCE_OF_CHAINS_BROKEN_BY_LOSS)
     }
 
     /// Whether `timeouts` consecutive timeouts show a crash. At least one direct message must have
@@ -259,7 +259,7 @@ impl Leader {
         let is_lossy = self.is_lossy(core);
         let length = self.chain_length(core);
         let mut chains = if is_lossy && length > 1 { self.chain_attempts(core) } else { 1 };
-        let together = core.tuning.resend_timeout_us * SUSPICIONS_COME_TOGETHER_WITHIN;
+        let together = core.tuning.resend_timeout_us * CORRELATED_SUSPICION_WINDOW;
         let is_soon =
             self.suspected_at.0 > 0 && context.now < *self.suspected_at + Micros(together);
         if is_lossy && is_soon && in_chains < chains {
@@ -267,14 +267,14 @@ impl Leader {
             chains = in_chains;
         }
         let silence = |hops: usize| {
-            let recent = self.loss.all_arrive(hops + 1);
-            let lasting = self.loss.lasting_all_arrive(hops + 1);
+            let recent = self.loss.delivery_ppm(hops + 1);
+            let lasting = self.loss.long_term_delivery_ppm(hops + 1);
             1_000_000 - recent.max(lasting)
         };
         let chance = (0..timeouts).fold(1_000_000, |all, timeout| {
             all * silence(if timeout < chains { length } else { 1 }) / 1_000_000
         });
-        timeouts > chains && (!is_lossy || chance <= CHANCE_OF_A_WRONG_SUSPICION)
+        timeouts > chains && (!is_lossy || chance <= FALSE_SUSPICION_CHANCE)
     }
 
     /// Treats a silent member as crashed until it replies.
@@ -284,7 +284,8 @@ impl Leader {
             *self.suspected_at = context.now;
             // The round that a quorum owes may need this member's answer. On streams, nothing else
             // would ask another member before the next request (rule R90).
-            self.confirm_wanted |= context.core.policies.has_streams() && self.lease.is_owed();
+            self.confirm_wanted |=
+                context.core.policies.has_streams() && self.lease.is_reply_pending();
         }
     }
 
@@ -308,12 +309,12 @@ impl Leader {
 
     /// Sends the batch to one more follower, of those that owe no answer.
     fn maybe_substitute(&mut self, context: &mut Context<'_>) {
-        let prompt = self.prompt(context.core);
+        let responsive = self.responsive(context.core);
         let spare = self
             .healthy(context.core)
             .iter()
             .filter(|member| self.progress[member.rank()].awaiting.is_none())
-            .min_by_key(|member| self.turn(prompt, *member));
+            .min_by_key(|member| self.rotation_key(responsive, *member));
         if let Some(member) = spare {
             context.mark(Mark::SubstituteSent);
             let lacks = self.progress[member.rank()].next <= self.batched_through;
@@ -324,7 +325,7 @@ impl Leader {
 
     /// If a batch's quorum has shrunk, sends the batch to other healthy followers, so that it does
     /// not wait for the silent ones.
-    pub fn maybe_widen(&mut self, context: &mut Context<'_>) {
+    pub fn maybe_add_receivers(&mut self, context: &mut Context<'_>) {
         let core = &context.core;
         let oldest = core.commit + 1;
         if self.batches.is_empty() {
@@ -341,8 +342,8 @@ impl Leader {
         }
         let lacks = |member: &Member| !holds(member) && self.is_worth_asking(core, *member, oldest);
         let mut spare: Vec<Member> = self.healthy(core).iter().filter(lacks).collect();
-        let prompt = self.prompt(core);
-        spare.sort_by_key(|member| self.turn(prompt, *member));
+        let responsive = self.responsive(core);
+        spare.sort_by_key(|member| self.rotation_key(responsive, *member));
         context.mark_if(!spare.is_empty(), Mark::QuorumWidened);
         for member in spare.into_iter().take(missing) {
             self.send_append_to(context, member, Cause::Replicate, true);

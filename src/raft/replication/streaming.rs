@@ -8,13 +8,14 @@ use crate::types::{Index, Member, MemberSet, Micros};
 
 impl Leader {
     /// Whether `member` may be sent more entries. Without streams there is no window.
-    pub fn has_room(&self, core: &Core, member: Member) -> bool {
-        !core.policies.has_streams() || self.progress[member.rank()].stream.has_room(&core.tuning)
+    pub fn has_window_space(&self, core: &Core, member: Member) -> bool {
+        !core.policies.has_streams()
+            || self.progress[member.rank()].stream.has_window_space(&core.tuning)
     }
 
     /// Whether one append can bring `member` up to date.
-    pub fn is_near(&self, core: &Core, member: Member) -> bool {
-        !self.lags(core, member) && self.has_room(core, member)
+    pub fn is_nearly_caught_up(&self, core: &Core, member: Member) -> bool {
+        !self.lags(core, member) && self.has_window_space(core, member)
     }
 
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
@@ -30,7 +31,7 @@ impl Leader {
         if !names_acknowledged_entry {
             what.first = progress.next;
         }
-        if !self.has_room(core, member) {
+        if !self.has_window_space(core, member) {
             what.last = what.first - 1;
         }
         if what.cause == Cause::Resend && what.first > what.last {
@@ -46,14 +47,14 @@ impl Leader {
         if !progress.answered || progress.probing || progress.stream.is_closed {
             return;
         }
-        while self.lags(context.core, member) && self.has_room(context.core, member) {
+        while self.lags(context.core, member) && self.has_window_space(context.core, member) {
             self.send_append_to(context, member, Cause::CatchUp, true);
         }
         let progress = &self.progress[member.rank()];
-        let owes_answer = progress.awaiting.is_some() || progress.stream.is_stalled;
-        let is_full = !self.has_room(context.core, member);
+        let is_reply_due = progress.awaiting.is_some() || progress.stream.is_stalled;
+        let is_full = !self.has_window_space(context.core, member);
         // Only an acknowledgement opens the window, so one must be on its way.
-        if is_full && !owes_answer && !progress.suspect {
+        if is_full && !is_reply_due && !progress.suspect {
             self.probe(context, member, Cause::Probe);
         }
     }
@@ -64,7 +65,7 @@ impl Leader {
         let core = &context.core;
         let progress = &self.progress[member.rank()];
         let last = progress.matched;
-        let told_commit = progress.told_commit;
+        let sent_commit = progress.sent_commit;
         let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
         let knows_last = last >= core.snapshot_through();
         if !(core.policies.has_streams() && is_idle && knows_last) {
@@ -78,12 +79,12 @@ impl Leader {
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
         );
         // The follower commits no further than this append reaches (rule R11).
-        self.progress[member.rank()].told_commit = told_commit.max(last.min(context.core.commit));
+        self.progress[member.rank()].sent_commit = sent_commit.max(last.min(context.core.commit));
     }
 
     /// How many followers get each batch. One more makes up for a slow disk here (rule R35).
     pub fn batch_receivers(&self, core: &Core) -> usize {
-        core.others_needed() + usize::from(self.is_own_copy_late)
+        core.followers_for_quorum() + usize::from(self.is_own_sync_late)
     }
 
     /// Whether `member` will acknowledge the entry at `index` without being asked again.
@@ -92,14 +93,14 @@ impl Leader {
         let is_asked = progress.awaiting.is_some() && !progress.stream.is_stalled;
         let was_sent = progress.next > index;
         // On a stream, a commit notice carries entries without asking for an answer.
-        let owes_answer = is_asked || !core.policies.has_streams();
-        progress.is_healthy() && was_sent && owes_answer
+        let is_reply_due = is_asked || !core.policies.has_streams();
+        progress.is_healthy() && was_sent && is_reply_due
     }
 
     /// Whether another append to `member` could help to commit the entry at `index`.
     pub fn is_worth_asking(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
-        let can_send = progress.next <= index && self.has_room(core, member);
+        let can_send = progress.next <= index && self.has_window_space(core, member);
         let can_ask = progress.awaiting.is_none();
         // Without streams, any append may have been lost.
         !core.policies.has_streams() || can_send || can_ask
@@ -131,8 +132,8 @@ impl Leader {
             return None;
         }
 
-        let owes_answer = |member: Member| self.progress[member.rank()].awaiting.is_some();
-        let is_asked_already = self.healthy(core).iter().any(owes_answer);
+        let is_reply_due = |member: Member| self.progress[member.rank()].awaiting.is_some();
+        let is_asked_already = self.healthy(core).iter().any(is_reply_due);
         (!is_asked_already).then_some(due_at)
     }
 

@@ -77,7 +77,7 @@ impl RoundTrip {
     }
 
     /// Whether there are enough samples to trust: one alone may be an answer that was held up.
-    pub const fn is_sure(&self) -> bool {
+    pub const fn has_enough_samples(&self) -> bool {
         self.samples >= WINDOW
     }
 
@@ -96,7 +96,7 @@ const SHORT_MEMORY: u64 = 64;
 const LONG_MEMORY: u64 = 1_024;
 
 /// The weight of the previous leader's loss estimate, in messages.
-const TOLD_COUNTS_AS: u64 = 200;
+const REPORTED_LOSS_WEIGHT: u64 = 200;
 
 /// The most consecutive timeouts that loss can explain.
 const MAX_SILENCES_BY_LOSS: u8 = 10;
@@ -105,7 +105,7 @@ const MAX_SILENCES_BY_LOSS: u8 = 10;
 pub const CHANCE_OF_SILENCE_BY_LOSS: u64 = 10_000;
 
 /// The largest loss that a leader tells its followers, in parts per million (rule R29).
-pub const MAX_LOSS_TOLD: u64 = 500_000;
+pub const MAX_REPORTED_LOSS: u64 = 500_000;
 
 /// The share of messages that are lost, as exponential averages over some 64 and some 1,024 of
 /// them.
@@ -113,22 +113,22 @@ pub const MAX_LOSS_TOLD: u64 = 500_000;
 pub struct Loss {
     parts_per_million: u64,
     /// The long-term average.
-    lasting_ppm: u64,
+    long_term_ppm: u64,
     /// The number of observed messages, up to the long window.
     known: u64,
 }
 
 impl Loss {
     /// An estimate inherited from the previous leader.
-    pub const fn told(parts_per_million: u64) -> Loss {
-        Loss { parts_per_million, lasting_ppm: parts_per_million, known: TOLD_COUNTS_AS }
+    pub const fn reported(parts_per_million: u64) -> Loss {
+        Loss { parts_per_million, long_term_ppm: parts_per_million, known: REPORTED_LOSS_WEIGHT }
     }
 
     /// Notes that `messages` messages arrived.
     pub fn arrived(&mut self, messages: usize) {
         for _ in 0..messages {
             self.parts_per_million -= self.parts_per_million / SHORT_MEMORY;
-            self.lasting_ppm -= self.one_of_known(self.lasting_ppm);
+            self.long_term_ppm -= self.one_of_known(self.long_term_ppm);
         }
     }
 
@@ -136,7 +136,7 @@ impl Loss {
     pub fn lost(&mut self) {
         self.parts_per_million +=
             (1_000_000 - self.parts_per_million.min(1_000_000)) / SHORT_MEMORY;
-        self.lasting_ppm += self.one_of_known(1_000_000 - self.lasting_ppm.min(1_000_000));
+        self.long_term_ppm += self.one_of_known(1_000_000 - self.long_term_ppm.min(1_000_000));
     }
 
     /// Notes one more message, and returns its share of `all`.
@@ -155,7 +155,7 @@ impl Loss {
     /// are few observations.
     pub fn at_most_ppm(&self) -> u64 {
         let known = self.known.max(SHORT_MEMORY);
-        let average = self.lasting_ppm.min(1_000_000);
+        let average = self.long_term_ppm.min(1_000_000);
         let careful = average + 2 * deviation(average, known) + 2_000_000 / known;
         let recent = self.parts_per_million.min(1_000_000);
         let risen = recent.saturating_sub(2 * deviation(recent, 2 * SHORT_MEMORY));
@@ -163,19 +163,19 @@ impl Loss {
     }
 
     /// The probability that all of `messages` arrive, in parts per million.
-    pub fn all_arrive(&self, messages: usize) -> u64 {
-        all_arrive(self.parts_per_million, messages)
+    pub fn delivery_ppm(&self, messages: usize) -> u64 {
+        delivery_ppm(self.parts_per_million, messages)
     }
 
     /// The probability that all of `messages` arrive, from the long-term estimate.
-    pub fn lasting_all_arrive(&self, messages: usize) -> u64 {
-        all_arrive(self.lasting_ppm(), messages)
+    pub fn long_term_delivery_ppm(&self, messages: usize) -> u64 {
+        delivery_ppm(self.long_term_ppm(), messages)
     }
 
     /// The long-term loss, in parts per million. An ongoing silence changes it little. Missing
     /// observations count as delivered messages.
-    pub fn lasting_ppm(&self) -> u64 {
-        (self.lasting_ppm * self.known / self.known.max(SHORT_MEMORY)).min(1_000_000)
+    pub fn long_term_ppm(&self) -> u64 {
+        (self.long_term_ppm * self.known / self.known.max(SHORT_MEMORY)).min(1_000_000)
     }
 
     /// The estimated loss, in parts per million.
@@ -211,7 +211,7 @@ pub fn silences_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
 }
 
 /// The probability that all of `messages` arrive, in parts per million.
-pub fn all_arrive(loss_ppm: u64, messages: usize) -> u64 {
+pub fn delivery_ppm(loss_ppm: u64, messages: usize) -> u64 {
     let one = 1_000_000 - loss_ppm.min(1_000_000);
     (0..messages).fold(1_000_000, |all, _| all * one / 1_000_000)
 }
@@ -332,7 +332,7 @@ mod tests {
         (0..30).for_each(|_| loss.lost());
         assert!(loss.at_most_ppm() > 150_000, "{}", loss.at_most_ppm());
         // Half of twice 64 messages: a standard deviation is 4.4 %.
-        let half = Loss { parts_per_million: 500_000, lasting_ppm: 0, known: LONG_MEMORY };
+        let half = Loss { parts_per_million: 500_000, long_term_ppm: 0, known: LONG_MEMORY };
         assert_eq!(half.at_most_ppm(), of_silences(500_000 - 2 * 44_194));
     }
 
@@ -362,8 +362,11 @@ mod tests {
 
     #[test]
     fn a_round_trip_is_sure_from_the_third_sample_on() {
-        assert_eq!((sampled(&[]).smoothed(), sampled(&[]).is_sure()), (None, false));
-        assert!(!sampled(&[100, 100]).is_sure() && sampled(&[100, 100, 100]).is_sure());
+        assert_eq!((sampled(&[]).smoothed(), sampled(&[]).has_enough_samples()), (None, false));
+        assert!(
+            !sampled(&[100, 100]).has_enough_samples()
+                && sampled(&[100, 100, 100]).has_enough_samples()
+        );
     }
 
     #[test]
@@ -387,14 +390,14 @@ mod tests {
 
     #[test]
     fn the_long_memory_of_loss_holds_so_many_messages_and_no_more() {
-        let full = Loss { known: LONG_MEMORY, lasting_ppm: 1_000_000, ..Loss::default() };
+        let full = Loss { known: LONG_MEMORY, long_term_ppm: 1_000_000, ..Loss::default() };
         let mut loss = full;
         loss.arrived(1);
-        assert_eq!(loss.lasting_ppm, 1_000_000 - 1_000_000 / LONG_MEMORY);
+        assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_MEMORY);
         let mut loss = Loss { known: LONG_MEMORY - 1, ..full };
         loss.arrived(1);
         assert_eq!(
-            (loss.known, loss.lasting_ppm),
+            (loss.known, loss.long_term_ppm),
             (LONG_MEMORY, 1_000_000 - 1_000_000 / LONG_MEMORY)
         );
     }

@@ -79,14 +79,14 @@ pub(crate) struct RollCall {
     /// The end of the longest log of another voter.
     pub longest: Position,
     /// When it has last heard of another member or of a longer log.
-    pub news_at: Micros,
+    pub progress_at: Micros,
     /// When another member last confirmed this start.
     pub answered_at: Micros,
 }
 
 /// Entries that a leader has announced to a member, and that this member lacked at its next start.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Awaited {
+pub(crate) struct LostAnnouncement {
     pub through: Position,
     /// When the leader's objection arrived (rule R93).
     pub since: Micros,

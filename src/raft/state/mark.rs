@@ -25,7 +25,7 @@ pub enum Mark {
     // Elections.
     /// A member's own promise postponed its election (rule R7).
     CandidacyPutOffByPromise,
-    /// A candidacy dropped the long election timeout that its leader had stated (rule R29).
+    /// A candidacy dropped the long election timeout that its leader had advised (rule R29).
     StatedTimeoutDropped,
     /// A new term shortened the long timeout of a follower that was not a watcher (rule R30).
     StatedWaitEnded,
@@ -61,7 +61,7 @@ pub enum Mark {
     VoteRefusedForLeader,
     /// A vote was refused because the own log is longer (§5.4.1).
     VoteRefusedByLog,
-    /// A candidate of a lower term was answered with the own (rule R7).
+    /// A candidate of a lower term was answered with the current term (rule R7).
     VoteOfLowerTerm,
     /// The same vote was asked for and given again (rule R21).
     VoteRepeated,
@@ -100,7 +100,7 @@ pub enum Mark {
     /// An old copy of an append ended no candidacy (rule R21).
     CampaignOutlivedOldCopy,
     // Inquiries.
-    /// A silent leader was asked whether it lives (rule R28).
+    /// A silent leader was asked whether it is alive (rule R28).
     LeaderAsked,
     /// A leader that was given up was asked once more before a further candidacy (rule R28).
     LeaderAskedOnceMore,
@@ -128,7 +128,7 @@ pub enum Mark {
     StoodForOthers,
     /// A client waited, and the leader was asked because of it.
     LeaderAskedForClient,
-    /// A leader out of touch was told that a client waits (rule R6).
+    /// A leader without contact to a quorum learned that a client waits (rule R6).
     QuorumAskedForClient,
     // A follower and its log.
     /// An append was refused: the log has no such entry before it.
@@ -145,7 +145,7 @@ pub enum Mark {
     AppendRepeated,
     /// The leader's commit index lay beyond what its append had checked (rule R11).
     CommitHeldBack,
-    /// An append of a round that is no news was accepted (rule R21).
+    /// An append of a round that was not new was accepted (rule R21).
     OldRoundAccepted,
     /// A hop relayed an append (rule R14).
     AppendRelayed,
@@ -155,7 +155,7 @@ pub enum Mark {
     ChainAcknowledged,
     /// A refusal told of hops that had accepted before (rule R14).
     ChainBroken,
-    /// Acknowledgements of one drain became one (rule R13).
+    /// Several acknowledgements were merged (rule R13).
     AcknowledgementsShared,
     /// A new term came before a shared acknowledgement was sent.
     AcknowledgementDropped,
@@ -170,7 +170,7 @@ pub enum Mark {
     HintShowedAgreement,
     /// A hint showed no agreement, and the leader looks further down.
     HintShowedNone,
-    /// A refusal that is no news was ignored (rule R13).
+    /// A refusal that was not new was ignored (rule R13).
     OldRefusalIgnored,
     /// A reply was overdue, so the leader resent.
     AnswerOverdue,
@@ -212,7 +212,7 @@ pub enum Mark {
     LaggardSentEntries,
     /// A slow follower was left out of a quorum (rule R26).
     SlowLeftOut,
-    /// A heartbeat asked a suspect whether it lives.
+    /// A heartbeat asked a suspect whether it is alive.
     SuspectProbed,
     /// A message for the commit index alone was sent (`eager_commit`).
     CommitTold,

@@ -8,11 +8,11 @@ pub(crate) mod storage;
 pub(crate) mod unhashed;
 
 use self::estimate::RoundTrip;
-use self::loss::{Awaited, Integrity, RollCall};
+use self::loss::{Integrity, LostAnnouncement, RollCall};
 use self::mark::{Mark, Marks};
 use self::random::Random;
-use self::storage::Storing;
-use self::unhashed::Incidental;
+use self::storage::Persistence;
+use self::unhashed::Unhashed;
 use crate::event::{Event, Output, To};
 use crate::log::Log;
 use crate::log::configuration::Configuration;
@@ -30,9 +30,9 @@ pub(crate) struct Core {
     /// Number of members that this one knows, itself included.
     pub count: usize,
     /// Number of initial members. They have the lowest ranks.
-    pub begun_with: usize,
+    pub initial_members: usize,
     /// The tuning in force.
-    pub tuning: Incidental<Tuning>,
+    pub tuning: Unhashed<Tuning>,
     /// Random numbers for election timeouts.
     pub random: Random,
     /// Latest term seen (§5.1).
@@ -42,7 +42,7 @@ pub(crate) struct Core {
     /// When a leader was last heard, in microseconds.
     pub heard_at: Micros,
     /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
-    pub times_heard: Incidental<u64>,
+    pub times_heard: Unhashed<u64>,
     /// The log.
     pub log: Log,
     /// Highest index known to be committed and held here.
@@ -60,7 +60,7 @@ pub(crate) struct Core {
     pub silent_until: Micros,
     /// The loss that the newest append of any term reported, in parts per million (rule R29).
     /// `None`: no leader was heard yet.
-    pub told_loss_ppm: Option<u64>,
+    pub reported_loss_ppm: Option<u64>,
     /// The round trip to assume for links that this member has not measured. It comes from the
     /// newest append (rule R29) or, before the first append, from this member's own election. Zero:
     /// the resend timeout is long enough.
@@ -68,30 +68,30 @@ pub(crate) struct Core {
     /// Round trip to each other member, by rank, measured in every role.
     pub round_trips: Vec<RoundTrip>,
     /// How much of this state is on disk. `None`: this member has no disk (rule R20).
-    pub storing: Option<Storing>,
+    pub persistence: Option<Persistence>,
     /// The incarnation in which this member joined with a new disk (rule R39). 0: it is an initial
     /// member.
     pub joined_in: u32,
     /// When to send the next request to join.
-    pub asks_at: Micros,
+    pub join_request_at: Micros,
     /// This member's incarnation, and the latest known incarnations of the others (rule R43).
     pub incarnations: Incarnations,
     /// Whether the log has lost entries to damage (rule R67).
     pub integrity: Integrity,
     /// `None` once a managed member has caught up with a leader, and for any other member.
     pub roll_call: Option<RollCall>,
-    pub awaited: Option<Awaited>,
+    pub awaited: Option<LostAnnouncement>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
     /// R41).
-    pub outsider: Option<Member>,
+    pub removed_candidate: Option<Member>,
     /// How messages travel, how followers catch up, and who decides about members.
     pub policies: Policies,
     /// The learner, with its first incarnation, that the caller allows to become a voter.
     pub promotes: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
-    pub marks: Incidental<Marks>,
+    pub marks: Unhashed<Marks>,
 }
 
 /// The state that is valid for one term. Each new term begins with the default.
@@ -99,7 +99,7 @@ pub(crate) struct Core {
 pub(crate) struct TermState {
     /// The member that got this replica's vote in this term.
     pub voted_for: Option<Member>,
-    /// The leader of this term, as far as heard. A pre-candidate goes on naming it (rule R18).
+    /// The leader of this term, if it is known. A pre-candidate goes on naming it (rule R18).
     pub leader: Option<Member>,
     /// Newest round received in this term. Only a newer one resets the election timer (rule R21).
     pub heard_round: Round,
@@ -108,50 +108,50 @@ pub(crate) struct TermState {
     pub promised_round: Round,
     /// The rounds that this member relayed along a chain (rule R14). The model checker
     /// ignores them, because the network may duplicate any message anyway.
-    pub passed_on: Incidental<RecentRounds>,
-    /// The acknowledgement of what has been accepted in the current drain, not sent yet.
-    pub owed: Option<AppendReply>,
+    pub relayed_rounds: Unhashed<RecentRounds>,
+    /// The acknowledgement that waits until the socket is drained, so that it covers all appends.
+    pub pending_ack: Option<AppendReply>,
     /// The entries that earlier hops are known to hold, from the newest chain that this member
     /// accepted in this term (rule R32).
-    pub relayed: Option<Repeated>,
-    /// The election timeout that the newest append stated, within this member's own bounds; zero:
+    pub chain_ack: Option<Repeated>,
+    /// The election timeout that the newest append advised, within this member's own bounds; zero:
     /// none (rule R29).
-    pub told_timeout: Micros,
+    pub advised_timeout: Micros,
     /// The number of inquiries that the newest append asked for (rule R29); zero: none.
-    pub told_inquiries: u64,
+    pub advised_inquiries: u64,
     /// When each question of the latest inquiry was sent. The reply then gives the round trip to
     /// the leader.
     pub inquired_at: Vec<Micros>,
-    /// The question to a silent leader that is under way (rule R28).
+    /// The question to a silent leader that is in progress (rule R28).
     pub inquiry: Option<Inquiry>,
     /// Whether the leader has left the inquiries unanswered since it was last heard.
-    pub given_up: bool,
+    pub leader_timed_out: bool,
     /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
     /// `None`: neither has happened in this term since a leader was last heard.
-    pub met: Option<MemberSet>,
+    pub reachable: Option<MemberSet>,
     /// The latest pre-vote that a member with streams has refused for its leader.
     pub refused_pre_vote: Option<(Member, PreVote)>,
 }
 
 impl Core {
     /// Whether `member` was reachable during a failed election.
-    pub fn has_met(&self, member: Member) -> bool {
-        self.this_term.met.is_some_and(|met| met.contains(member))
+    pub fn is_reachable(&self, member: Member) -> bool {
+        self.this_term.reachable.is_some_and(|reachable| reachable.contains(member))
     }
 
     /// Notes that `member` is reachable.
-    pub fn meet(&mut self, member: Member) {
-        self.this_term.met.iter_mut().for_each(|met| met.insert(member));
+    pub fn mark_reachable(&mut self, member: Member) {
+        self.this_term.reachable.iter_mut().for_each(|reachable| reachable.insert(member));
     }
 
-    /// Number of others that a commit needs: f.
-    pub fn others_needed(&self) -> usize {
+    /// The number of followers that make a quorum with the leader: f.
+    pub fn followers_for_quorum(&self) -> usize {
         self.voters().len() / 2
     }
 
     /// The largest value that enough others for a quorum have reached.
     pub fn reached_by_quorum(&self, value: impl Fn(Member) -> u64) -> u64 {
-        self.kth_largest(self.others_needed(), value)
+        self.kth_largest(self.followers_for_quorum(), value)
     }
 
     /// The largest value that `k` of the others have reached: their k-th largest. They are so few
@@ -169,13 +169,15 @@ impl Core {
 
     /// The voters of the latest configuration.
     pub fn voters(&self) -> MemberSet {
-        self.log.members().map_or_else(|| MemberSet::all(self.begun_with), |members| members.voters)
+        self.log
+            .members()
+            .map_or_else(|| MemberSet::all(self.initial_members), |members| members.voters)
     }
 
     /// The latest configuration up to `last`, with its index. The initial one has index 0.
     pub fn configuration(&self, last: Index) -> (Index, Configuration) {
         let found = self.log.configuration(last).cloned();
-        found.unwrap_or_else(|| (0, Configuration::first(self.begun_with)))
+        found.unwrap_or_else(|| (0, Configuration::first(self.initial_members)))
     }
 
     /// Whether `member` is outside the latest configuration: it was removed, or another learner
@@ -185,7 +187,7 @@ impl Core {
     }
 
     /// Whether the latest configuration lists `member` as removed (rule R41).
-    pub fn is_gone(&self, member: Member) -> bool {
+    pub fn is_removed(&self, member: Member) -> bool {
         self.log.members().is_some_and(|members| members.gone.contains(member))
     }
 
@@ -197,7 +199,7 @@ impl Core {
     }
 
     /// Whether this member is the only voter.
-    pub fn is_alone(&self) -> bool {
+    pub fn is_only_voter(&self) -> bool {
         self.policies.caller_decides_members() && self.voters() == MemberSet::only(self.me)
     }
 
@@ -249,7 +251,8 @@ impl Core {
             return usual;
         };
         let interval = self.tuning.heartbeat_interval();
-        let most = if trip.is_sure() { interval } else { interval.min(Micros(usual.0 * 8)) };
+        let most =
+            if trip.has_enough_samples() { interval } else { interval.min(Micros(usual.0 * 8)) };
         // A round trip is two messages; each further hop adds one.
         Micros((measured.0 * (hops as u64 + 1)).div_ceil(2)).clamp(fixed, most)
     }
@@ -262,7 +265,7 @@ impl Core {
 
     /// Adopts `trip` as the usual round trip if it exceeds the resend timeout. It is capped at an
     /// eighth of the minimum election timeout, so that it cannot block elections (rule R29).
-    pub fn take_round_trip(&mut self, trip: Micros) {
+    pub fn adopt_round_trip(&mut self, trip: Micros) {
         let most = Micros(self.tuning.election_timeout_min_us / 8);
         let fits = trip <= self.tuning.resend_timeout();
         self.usual_round_trip = if fits { Micros(0) } else { trip.min(most) };
@@ -274,16 +277,16 @@ impl Core {
         self.early_candidacy_at = None;
         let low = self.tuning.election_timeout_min_us;
         let high = self.tuning.election_timeout_max_us;
-        let (low, high) = match self.this_term.told_timeout.0 {
+        let (low, high) = match self.this_term.advised_timeout.0 {
             0 => (low, high),
-            told => (told, told * high / low),
+            advised => (advised, advised * high / low),
         };
         self.election_at = now + Micros(self.random.between(low, high));
     }
 
     /// Shortens the election timeout at the start of a term. The previous leader may have set it to
     /// minutes for a follower that was not a watcher (rule R30).
-    pub fn end_stated_wait(&mut self, now: Micros) {
+    pub fn end_advised_timeout(&mut self, now: Micros) {
         let own = self.tuning.election_timeout_max_us;
         if self.election_at > now + Micros(own) {
             self.marks.add(Mark::StatedWaitEnded);
@@ -293,19 +296,23 @@ impl Core {
     }
 
     /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
-    pub fn take_timeout(&mut self, stated: Micros) {
+    pub fn adopt_timeout(&mut self, advised_timeout: Micros) {
         let least = Micros(self.tuning.resend_timeout_us * 2);
-        self.this_term.told_timeout = match stated.0 {
-            0 => stated,
-            _ => stated.clamp(least, NOT_WATCHING),
+        self.this_term.advised_timeout = match advised_timeout.0 {
+            0 => advised_timeout,
+            _ => advised_timeout.clamp(least, NOT_WATCHING),
         };
     }
 
     /// How long after its last append the leader counts as alive, so that clients are redirected to
     /// it.
-    pub fn believed_for(&self) -> Micros {
+    pub fn leader_trust_period(&self) -> Micros {
         let own = self.tuning.election_timeout_min();
-        if self.this_term.told_timeout.0 > 0 { own.min(self.this_term.told_timeout) } else { own }
+        if self.this_term.advised_timeout.0 > 0 {
+            own.min(self.this_term.advised_timeout)
+        } else {
+            own
+        }
     }
 
     /// Delays this member's election, so that another candidate can finish first (rule R25).
@@ -314,12 +321,13 @@ impl Core {
         self.election_at = self.election_at.max(now + Micros(self.usual_timeout().0 * 2));
     }
 
-    /// When a member that does not lead has to be woken: at once, if it owes an acknowledgement.
+    /// When a member that does not lead has to be woken: at once, if an acknowledgement is pending.
     pub fn deadline(&self) -> Micros {
         let inquiry =
             self.this_term.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
-        let next = self.candidacy_at().min(inquiry).min(self.asks_at).min(self.asks_others_at());
-        if self.this_term.owed.is_some() { Micros(0) } else { next }
+        let next =
+            self.candidacy_at().min(inquiry).min(self.join_request_at).min(self.disk_check_at());
+        if self.this_term.pending_ack.is_some() { Micros(0) } else { next }
     }
 
     /// When to start an election. None starts during an inquiry.
@@ -333,7 +341,7 @@ impl Core {
     /// Until when this member must not vote or start an election. It may be bound by a promise
     /// (rule R7), or the check of its disk may be incomplete (rule R43).
     pub fn bound_until(&self) -> Micros {
-        self.promise_until.max(self.incarnations.unsure_until())
+        self.promise_until.max(self.incarnations.unconfirmed_until())
     }
 
     /// Whether this member must not vote or start an election now.
@@ -344,13 +352,13 @@ impl Core {
     /// Extends the promise. A promise that would end earlier changes nothing (rule R7).
     pub fn promise(&mut self, now: Micros, length: Micros) {
         self.promise_until = self.promise_until.max(now + length);
-        self.storing.iter_mut().for_each(|storing| storing.promise(length));
+        self.persistence.iter_mut().for_each(|persistence| persistence.promise(length));
     }
 
     /// The last index at which this member's own copy counts towards a quorum: the last synced one
     /// (rule R35).
-    pub fn own_copy_through(&self) -> Index {
-        self.storing.as_ref().map_or(self.log.last_index(), Storing::through)
+    pub fn own_match_index(&self) -> Index {
+        self.persistence.as_ref().map_or(self.log.last_index(), Persistence::through)
     }
 }
 
@@ -404,7 +412,7 @@ impl Context<'_> {
     /// Enters a higher term (§5.1).
     pub fn start_term(&mut self, term: Term) {
         assert!(term > self.core.term, "a term begins twice");
-        self.mark_if(self.core.this_term.owed.is_some(), Mark::AcknowledgementDropped);
+        self.mark_if(self.core.this_term.pending_ack.is_some(), Mark::AcknowledgementDropped);
         self.core.term = term;
         self.core.this_term = TermState::default();
         self.emit(Event::TermStarted { term });
@@ -421,7 +429,7 @@ impl Context<'_> {
         if was_joining && self.core.may_vote() {
             // Its reply lets the leader promote it. A voter that forgot its admission in a restart
             // would never vote, and no leader could be elected to tell it again (rule R40).
-            self.core.storing.iter_mut().for_each(|storing| storing.has_news = true);
+            self.core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty = true);
         }
         self.core.heard_commit = self.core.heard_commit.max(through);
         self.out.push(Output::Commit { through });

@@ -1,8 +1,8 @@
-//! A member's durable state, and how much of it is synced.
+//! A member's persistent state, and how much of it an fsync has made durable.
 
 use std::sync::Arc;
 
-use super::unhashed::Incidental;
+use super::unhashed::Unhashed;
 use crate::log::Log;
 use crate::types::{Entry, Index, Member, Micros, Term};
 
@@ -43,8 +43,8 @@ impl Stored {
         self.commit = (*commit).max(cleaned);
         let known = cleaned.saturating_sub(*after);
         self.log.truncate_from(after + known + 1);
-        let news = entries.iter().skip(known as usize);
-        news.for_each(|entry| self.log.push(entry.clone()));
+        let new_entries = entries.iter().skip(known as usize);
+        new_entries.for_each(|entry| self.log.push(entry.clone()));
     }
 }
 
@@ -65,9 +65,9 @@ pub struct Unstored {
     pub entries: Arc<[Entry]>,
 }
 
-/// Tracks which state is synced, being written, or not written yet.
+/// Tracks which state is durable (fsync has returned), being written, or not written yet.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Storing {
+pub(crate) struct Persistence {
     /// The longest promise that was ever given.
     longest_promise: Micros,
     /// Term, vote and longest promise as they were stored last, or are being stored.
@@ -75,16 +75,16 @@ pub(crate) struct Storing {
     /// The first entry that no write has included.
     next: Index,
     /// The last entry of the write in progress; `None`: there is no such write.
-    under_way: Option<Index>,
+    in_flight: Option<Index>,
     /// The log is stored up to here.
     through: Index,
     /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
-    pub has_news: bool,
+    pub is_dirty: bool,
     /// Whether the write in progress changes more than the log.
-    writes_state: Incidental<bool>,
+    writes_state: Unhashed<bool>,
 }
 
-impl Storing {
+impl Persistence {
     /// A promise of this length is given.
     pub fn promise(&mut self, length: Micros) {
         self.longest_promise = self.longest_promise.max(length);
@@ -94,7 +94,7 @@ impl Storing {
     pub fn truncate_from(&mut self, first: Index) {
         self.next = self.next.min(first);
         self.through = self.through.min(first - 1);
-        self.under_way = self.under_way.map(|last| last.min(first - 1));
+        self.in_flight = self.in_flight.map(|last| last.min(first - 1));
     }
 
     /// The log is stored up to here.
@@ -103,30 +103,30 @@ impl Storing {
     }
 
     /// The state after reading `stored`, whose log ends at `last`.
-    pub const fn of(stored: &Stored, last: Index) -> Storing {
+    pub const fn of(stored: &Stored, last: Index) -> Persistence {
         let Stored { term, voted_for, longest_promise, .. } = *stored;
         let taken = (term, voted_for, longest_promise);
         let next = last + 1;
         let through = last;
-        Storing {
+        Persistence {
             longest_promise,
             taken,
             next,
-            under_way: None,
+            in_flight: None,
             through,
-            has_news: false,
-            writes_state: Incidental { value: false },
+            is_dirty: false,
+            writes_state: Unhashed { value: false },
         }
     }
 
     /// Whether something is being stored.
-    pub const fn is_under_way(&self) -> bool {
-        self.under_way.is_some()
+    pub const fn is_write_in_flight(&self) -> bool {
+        self.in_flight.is_some()
     }
 
     /// Whether this state differs from the last write.
     pub fn lacks(&self, term: Term, voted_for: Option<Member>, last: Index) -> bool {
-        self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.has_news
+        self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.is_dirty
     }
 
     /// Whether everything except new entries is synced.
@@ -138,24 +138,24 @@ impl Storing {
     pub fn replace(&mut self, commit: Index, last: Index) {
         self.truncate_from(commit + 1);
         self.next = last + 1;
-        self.has_news = true;
+        self.is_dirty = true;
     }
 
     /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
-        assert!(self.under_way.is_none(), "two writes are in progress");
+        assert!(self.in_flight.is_none(), "two writes are in progress");
         assert!(term >= self.taken.0, "the stored term would go back");
         *self.writes_state = !self.has_state(term, voted_for);
         self.taken = (term, voted_for, self.longest_promise);
-        self.under_way = Some(last);
-        self.has_news = false;
+        self.in_flight = Some(last);
+        self.is_dirty = false;
         (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
     }
 
     /// Completes the write in progress. Returns false if there is none.
     pub fn finish(&mut self) -> bool {
         *self.writes_state = false;
-        let stored = self.under_way.take();
+        let stored = self.in_flight.take();
         self.through = self.through.max(stored.unwrap_or(0));
         stored.is_some()
     }

@@ -13,13 +13,13 @@ mod watching;
 
 use super::*;
 use crate::Entry;
-use crate::replication::progress::{Leg, SentRound};
+use crate::replication::progress::{RoundPosition, SentRound};
 use crate::tuning::{Control, FanOut, HeartbeatTo, NOT_WATCHING, Reads, ResendFrom, inquiry_gap};
 use driven::Driven;
 
 const OTHER: Member = Member(1);
 
-/// The knobs of `course`.
+/// The settings of `course`.
 fn course() -> Tuning {
     Tuning::default()
 }
@@ -61,7 +61,7 @@ fn a_stated_election_timeout_is_spread_as_widely_as_the_own_one() {
     let mut core = core(course());
     let (low, high) = (core.tuning.election_timeout_min_us, core.tuning.election_timeout_max_us);
     for told in [0, low / 2] {
-        core.this_term.told_timeout = Micros(told);
+        core.this_term.advised_timeout = Micros(told);
         let mut drawn = Vec::new();
         for _ in 0..200 {
             core.reset_election(ms(5));
@@ -79,10 +79,10 @@ fn a_wait_that_a_leader_has_stated_ends_with_its_term_and_the_own_one_does_not()
     let mut core = core(course());
     let own = Micros(core.tuning.election_timeout_max_us);
     core.election_at = ms(7) + own;
-    core.end_stated_wait(ms(7));
+    core.end_advised_timeout(ms(7));
     assert_eq!(core.election_at, ms(7) + own);
     core.election_at = NOT_WATCHING;
-    core.end_stated_wait(ms(7));
+    core.end_advised_timeout(ms(7));
     let least = ms(7) + core.tuning.election_timeout_min();
     assert!(core.election_at >= least && core.election_at <= ms(7) + own);
 }
@@ -91,11 +91,11 @@ fn a_wait_that_a_leader_has_stated_ends_with_its_term_and_the_own_one_does_not()
 fn a_leader_is_believed_in_for_the_timeout_that_it_stated_but_no_longer_than_the_own_one() {
     let mut core = core(course());
     let own = core.tuning.election_timeout_min();
-    assert_eq!(core.believed_for(), own);
-    core.this_term.told_timeout = ms(500);
-    assert_eq!(core.believed_for(), ms(500));
-    core.this_term.told_timeout = NOT_WATCHING;
-    assert_eq!(core.believed_for(), own);
+    assert_eq!(core.leader_trust_period(), own);
+    core.this_term.advised_timeout = ms(500);
+    assert_eq!(core.leader_trust_period(), ms(500));
+    core.this_term.advised_timeout = NOT_WATCHING;
+    assert_eq!(core.leader_trust_period(), own);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_replica_that_yields_waits_two_resends_at_least() {
 fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
     let asked = |inquiries| {
         let tuning = Tuning { inquiries, control: Control::Static, ..course() };
-        (core(tuning.clone()).longest_inquiry(), core(tuning).stated_inquiries())
+        (core(tuning.clone()).longest_inquiry(), core(tuning).inquiries_to_advise())
     };
     let gap = inquiry_gap(ms(3), 3, 1);
     assert_eq!(asked(0), (Micros(0), 0));
@@ -120,7 +120,7 @@ fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
     assert_eq!(asked(3), (ms(3) + gap + gap, 0));
     let adaptive = Tuning { inquiries: 3, control: Control::Adaptive, ..course() };
     let mut core = core(adaptive);
-    assert_eq!(core.stated_inquiries(), 3, "where knobs follow what is measured");
+    assert_eq!(core.inquiries_to_advise(), 3, "where knobs follow what is measured");
     (1..5).for_each(|rank| sample(&mut core, Member(rank), 100, Micros(100)));
     let least = Micros(1_500);
     let gap = inquiry_gap(least, 3, 1);
@@ -145,7 +145,8 @@ fn a_quorum_is_in_touch_for_two_resend_timeouts_of_the_slowest_that_counts() {
     let mut core = core(Tuning { resend_from: ResendFrom::RoundTrip, ..course() });
     let mut leader = leader(&mut core);
     leader.lease.ask(1, ms(10));
-    let in_touch = |leader: &Leader, core: &Core, after| leader.is_in_touch(core, ms(10) + after);
+    let in_touch =
+        |leader: &Leader, core: &Core, after| leader.has_quorum_contact(core, ms(10) + after);
     assert!(in_touch(&leader, &core, Micros(5_999)) && !in_touch(&leader, &core, ms(6)));
     (1..5).for_each(|rank| sample(&mut core, Member(rank), 1, ms(2)));
     assert_eq!(core.resend_timeout(OTHER, 1), ms(6));
@@ -195,19 +196,19 @@ fn a_follower_behind_by_more_entries_or_half_the_bytes_of_an_append_is_sent_what
 fn followers_that_take_more_than_twice_as_long_as_a_quorum_do_not_count() {
     let mut core = core(Tuning { resend_timeout_us: 100_000, ..course() });
     let leader = leader(&mut core);
-    let mut prompt = |trips_us: [u64; 4]| {
+    let mut responsive = |trips_us: [u64; 4]| {
         for (rank, trip_us) in (1..5).zip(trips_us) {
             core.round_trips[rank] = Default::default();
             sample(&mut core, Member(rank as u8), 3, Micros(trip_us));
         }
-        leader.prompt(&core).iter().map(|member| member.0).collect::<Vec<_>>()
+        leader.responsive(&core).iter().map(|member| member.0).collect::<Vec<_>>()
     };
     let slack = 5_000;
-    assert_eq!(prompt([10_000, 10_000, 10_000, 20_000 + slack]), [1, 2, 3, 4]);
-    assert_eq!(prompt([10_000, 10_000, 10_000, 20_001 + slack]), [1, 2, 3]);
+    assert_eq!(responsive([10_000, 10_000, 10_000, 20_000 + slack]), [1, 2, 3, 4]);
+    assert_eq!(responsive([10_000, 10_000, 10_000, 20_001 + slack]), [1, 2, 3]);
     // Two are a quorum with the leader, and the slower of them counts.
-    assert_eq!(prompt([10_000, 20_000, 40_000 + slack, 90_000]), [1, 2, 3]);
-    assert_eq!(prompt([10_000, 20_000, 40_001 + slack, 90_000]), [1, 2]);
+    assert_eq!(responsive([10_000, 20_000, 40_000 + slack, 90_000]), [1, 2, 3]);
+    assert_eq!(responsive([10_000, 20_000, 40_001 + slack, 90_000]), [1, 2]);
 }
 
 /// A leader that knows nothing else goes by its own inquiries and timeouts.
@@ -220,33 +221,34 @@ fn a_quorum_is_lost_an_election_timeout_and_its_inquiries_after_something_waits(
     let lost_at = ms(100) + core.tuning.election_timeout_min() + core.longest_inquiry();
     assert_eq!(leader.quorum_lost_at(&core), lost_at);
     let half = Micros(core.tuning.election_timeout_min_us / 2);
-    leader.maybe_ask_again(&core, lost_at - half - Micros(1), lost_at);
-    assert!(!leader.everyone.wanted, "not yet");
-    leader.maybe_ask_again(&core, lost_at - half, lost_at);
-    assert!(leader.everyone.wanted, "half a timeout before");
-    (leader.everyone.wanted, leader.touch_wanted, leader.confirm_wanted) = (false, false, false);
+    leader.maybe_check_quorum(&core, lost_at - half - Micros(1), lost_at);
+    assert!(!leader.quorum_check.wanted, "not yet");
+    leader.maybe_check_quorum(&core, lost_at - half, lost_at);
+    assert!(leader.quorum_check.wanted, "half a timeout before");
+    (leader.quorum_check.wanted, leader.contact_wanted, leader.confirm_wanted) =
+        (false, false, false);
     leader.waits_since = None;
     assert_eq!(leader.quorum_lost_at(&core), Micros::NEVER);
     (core.tuning.heartbeat_to, core.tuning.quiet) = (HeartbeatTo::Everyone, false);
     assert!(!core.tuning.is_sparse());
     let lost_at = core.tuning.election_timeout_min() + core.longest_inquiry();
     assert_eq!(leader.quorum_lost_at(&core), lost_at, "it counts from the last lease");
-    let asks_at = core.tuning.election_timeout_min() - core.tuning.resend_timeout();
-    leader.maybe_ask_again(&core, asks_at - Micros(1), lost_at);
-    assert!(!leader.touch_wanted);
-    leader.maybe_ask_again(&core, asks_at, lost_at);
-    assert!(leader.touch_wanted && leader.confirm_wanted);
+    let join_request_at = core.tuning.election_timeout_min() - core.tuning.resend_timeout();
+    leader.maybe_check_quorum(&core, join_request_at - Micros(1), lost_at);
+    assert!(!leader.contact_wanted);
+    leader.maybe_check_quorum(&core, join_request_at, lost_at);
+    assert!(leader.contact_wanted && leader.confirm_wanted);
 }
 
 #[test]
 fn a_leader_that_is_out_of_touch_asks_for_a_client_only_if_no_heartbeat_is_near() {
-    let asks = |heartbeat_us, owed, wanted| {
+    let asks = |heartbeat_us, pending_ack, wanted| {
         let mut core = core(Tuning { heartbeat_interval_us: heartbeat_us, ..course() });
         let mut leader = leader(&mut core);
-        if owed {
+        if pending_ack {
             leader.lease.ask(1, Micros(0));
         }
-        leader.touch_wanted = wanted;
+        leader.contact_wanted = wanted;
         leader.on_leader_wanted(&mut core, ms(50));
         leader.confirm_wanted
     };
@@ -263,7 +265,7 @@ fn a_suspect_is_spare_only_while_others_are_a_quorum() {
     let mut leader = leader(&mut core);
     let overdue = |leader: &Leader, core: &Core| leader.overdue_at(core, OTHER, false);
     assert_eq!(overdue(&leader, &core), None, "nothing is awaited");
-    leader.progress[1].sent(Leg { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
+    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
     assert_eq!(overdue(&leader, &core), Some(ms(13)));
     leader.progress[1].awaiting.as_mut().unwrap().attempts = 40;
     let often = Micros(3_000 << 6);
@@ -336,8 +338,8 @@ fn a_heartbeat_follows_from_the_timeout_that_was_stated() {
     leader.progress[1].addressed_at = ms(50);
     let interval = core.tuning.heartbeat_interval();
     assert_eq!(leader.heartbeat_at(&core, OTHER), ms(50) + interval, "none was stated");
-    leader.progress[1].told_timeout = core.tuning.election_timeout_min() + ms(650);
-    let longer = core.tuning.heartbeat_within(leader.progress[1].told_timeout);
+    leader.progress[1].advised_timeout = core.tuning.election_timeout_min() + ms(650);
+    let longer = core.tuning.heartbeat_within(leader.progress[1].advised_timeout);
     assert!(longer > interval);
     assert_eq!(leader.heartbeat_at(&core, OTHER), ms(50) + longer);
 }
@@ -348,7 +350,7 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
     let tuning = Tuning { quiet: true, probe_interval_us: 4_000_000, ..course() };
     let mut core = core(tuning);
     let mut leader = leader(&mut core);
-    leader.worked_at = ms(1_000);
+    leader.proposed_at = ms(1_000);
     leader.progress[1].suspect = true;
     let mut asked_at = |addressed_at| {
         leader.progress[1].addressed_at = addressed_at;
@@ -363,7 +365,7 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
 fn where_much_is_lost_the_living_are_asked_steadily_and_suspects_are_not() {
     let mut core = core(Tuning { silence_is_loss_above_per_mille: 40, ..course() });
     let mut leader = leader(&mut core);
-    leader.progress[1].sent(Leg { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
+    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
     leader.progress[1].awaiting.as_mut().unwrap().attempts = 2;
     let overdue = |leader: &Leader| leader.overdue_at(&core, OTHER, false);
     assert_eq!(overdue(&leader), Some(ms(10 + 4 * 3)), "two doublings");

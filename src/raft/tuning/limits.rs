@@ -1,4 +1,4 @@
-//! The valid values of each knob, alone and in combination.
+//! The valid values of each setting, alone and in combination.
 
 use strum::VariantNames;
 
@@ -9,7 +9,7 @@ use crate::types::Micros;
 /// The longest that most times can be.
 const MINUTE: u64 = 60_000_000;
 
-/// A numeric knob and its range.
+/// A numeric setting and its range.
 struct Range {
     key: &'static str,
     least: u64,
@@ -23,7 +23,7 @@ macro_rules! knob {
     };
 }
 
-/// The knobs that may have any value in their range.
+/// The settings that may have any value in their range.
 const INDEPENDENT: &[Range] = &[
     knob!(heartbeat_interval_us, 1_000, 10_000_000),
     knob!(message_price_us, 0, 1_000_000),
@@ -50,7 +50,7 @@ const INDEPENDENT: &[Range] = &[
     knob!(waiting_most_requests, 1, 1_000_000),
 ];
 
-/// The knobs whose range other knobs narrow ([`Tuning::check`]).
+/// The settings whose range other settings narrow ([`Tuning::check`]).
 const DEPENDENT: &[Range] = &[
     knob!(election_timeout_min_us, 2_000, MINUTE),
     knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
@@ -62,13 +62,13 @@ const DEPENDENT: &[Range] = &[
     knob!(probe_interval_us, 0, MINUTE),
 ];
 
-/// The range of the knob `key`, if it is a number with limits.
+/// The range of the setting `key`, if it is a number with limits.
 pub fn limits_of(key: &str) -> Option<(u64, u64)> {
     let range = INDEPENDENT.iter().chain(DEPENDENT).find(|range| range.key == key)?;
     Some((range.least, range.most))
 }
 
-/// The values of the knob `key`, if it is a choice between words.
+/// The values of the setting `key`, if it is a choice between words.
 pub fn choices_of(key: &str) -> Option<&'static [&'static str]> {
     Some(match key {
         "control" => tuning::Control::VARIANTS,
@@ -84,8 +84,7 @@ pub fn choices_of(key: &str) -> Option<&'static [&'static str]> {
 impl Tuning {
     /// Checks every limit.
     ///
-    /// # Errors
-    /// The first knob that breaks its rule.
+    /// # Errors The first setting that breaks its rule.
     pub fn check(&self) -> Result<(), Violation> {
         let within = |key, value: u64, low: u64, high: u64| {
             if (low..=high).contains(&value) {

@@ -1,4 +1,4 @@
-//! The knobs of the core. Each has its unit in its name, and its limits.
+//! The settings of the core. Each has its unit in its name, and its limits.
 
 pub(crate) mod limits;
 pub(crate) mod policy;
@@ -47,7 +47,7 @@ pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
     (1..inquiries).fold(timeout, |sum, asked| sum + inquiry_gap(timeout, inquiries, asked))
 }
 
-/// How the knobs are set while a replica runs.
+/// How the settings are set while a replica runs.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
 )]
@@ -133,11 +133,11 @@ pub enum ResendFrom {
     RoundTrip,
 }
 
-/// The knobs. All times are in microseconds.
+/// The settings. All times are in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tuning {
-    /// How the knobs are set while a replica runs.
+    /// How the settings are set while a replica runs.
     #[serde(default)]
     pub control: Control,
     /// The price of a message, in microseconds of client latency. Only the controller uses it.
@@ -146,7 +146,7 @@ pub struct Tuning {
     /// The time within which the controller aims to detect a crashed leader.
     #[serde(default = "usual::<1_300_000>")]
     pub detection_target_us: u64,
-    /// How many elections a day a controller's heartbeats may start although the leader lives.
+    /// How many elections a day a controller's heartbeats may start although the leader is alive.
     #[serde(default = "usual::<1>")]
     pub wrong_elections_per_day: u64,
     /// Messages per hundred commits: a controller keeps above this many. 0: no limit.
@@ -226,7 +226,7 @@ pub struct Tuning {
     pub pipeline_window: u64,
     /// How long to wait for an answer before sending again.
     pub resend_timeout_us: u64,
-    /// How often a suspect is asked whether it lives, at least, while others are enough for a
+    /// How often a suspect is asked whether it is alive, at least, while others are enough for a
     /// quorum. 0: once a heartbeat interval.
     #[serde(default)]
     pub probe_interval_us: u64,
@@ -240,14 +240,14 @@ pub struct Tuning {
     pub quorum_spares: u64,
     /// Most followers in one chain; several chains run side by side. 0: all f in one chain.
     pub chain_length: u64,
-    /// Most entries of a batch that goes along a chain while no other is under way. For a longer
+    /// Most entries of a batch that goes along a chain while no other is in progress. For a longer
     /// one several clients wait, so it goes to each follower directly. 0: no limit.
     #[serde(default)]
     pub chain_most_entries: u64,
     /// Above this loss, in thousandths, a timeout counts as loss and not as a crash. Chains then
     /// become direct sends (R16), and a first timeout adds no substitute.
     pub silence_is_loss_above_per_mille: u64,
-    /// Whether one message acknowledges all appends that one drain of the socket brought (rule
+    /// Whether one message acknowledges all appends that were queued in the socket together (rule
     /// R13).
     #[serde(default)]
     pub shared_acknowledgements: bool,
@@ -325,7 +325,7 @@ impl Default for Tuning {
     }
 }
 
-/// The default of a knob that older profiles lack. It keeps their behaviour.
+/// The default of a setting that older profiles lack. It keeps their behaviour.
 const fn usual<const VALUE: u64>() -> u64 {
     VALUE
 }
@@ -334,7 +334,7 @@ const fn usual<const VALUE: u64>() -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {rule}")]
 pub struct Violation {
-    /// The knob's name.
+    /// The setting's name.
     pub key: &'static str,
     /// The rule that the value breaks.
     pub rule: String,

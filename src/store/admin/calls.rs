@@ -9,7 +9,7 @@ use laconic_client::connection::Cause;
 use laconic_client::{Client, status};
 use laconic_common::Failure;
 use laconic_mvcc::api::{
-    AlarmMember, AlarmRequest, AlarmResponse, Member, MemberListRequest, MembersResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, MemberInfo, MemberListRequest, MembersResponse,
     SnapshotResponse,
 };
 use laconic_mvcc::state::State;
@@ -19,7 +19,7 @@ use tempfile::NamedTempFile;
 /// A member reads all its values before it sends the first part of a snapshot.
 const SLOW_READ_BYTES_PER_SECOND: u64 = 2 << 20;
 
-pub fn members(client: &mut Client) -> Result<Vec<Member>, Failure> {
+pub fn members(client: &mut Client) -> Result<Vec<MemberInfo>, Failure> {
     let request = MemberListRequest { linearizable: true };
     client.call("Cluster/MemberList", &request).map(|it: MembersResponse| it.members)
 }

@@ -3,22 +3,22 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_basis::message_times;
 use laconic_budget::brief::{MessageCount, Room, fitted, message_table};
 use laconic_budget::{Chart, bar_chart};
 use laconic_doctor::{Diagnosis, Status, answer};
 use laconic_history::budget_words;
 use laconic_history::counts::part;
+use laconic_model::message_times;
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{
     bytes, count, counted, limit, limited, number, percent, size, spaced, time,
 };
 
+use super::compliance::Resource;
 use super::etcd::EtcdCosts;
 use super::etcd_timers;
 use super::findings::Finding;
 use super::first_screen::{harm, headline, waterfall};
-use super::keeping::Resource;
 use super::minimum::SURPLUSES;
 use super::replays::{batch_wait_chart, curves, failover_chart, links, price};
 use super::report::{Cost, Report, TradeOff};

@@ -8,10 +8,11 @@
 //! - `doctor` has the answer of that command. `etcd` has the costs that etcd's metrics show, and
 //!   [`etcd_timers`] the timers that suit it.
 //! - `clocks` aligns the members' records for a trace.
-//! - [`keeping`] says how an operator's budget was kept.
+//! - [`compliance`] says how an operator's budget was kept.
 
 mod advice;
 mod clocks;
+pub mod compliance;
 mod curve;
 mod diff;
 mod doctor;
@@ -21,7 +22,6 @@ pub mod etcd_timers;
 mod findings;
 mod first_screen;
 mod in_force;
-pub mod keeping;
 mod minimum;
 mod price;
 mod replays;

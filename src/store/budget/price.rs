@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_basis::limits::Limits;
 use laconic_history::counts::{Observation, StageTimes, part};
 use laconic_history::{Evidence, MemberHistory};
+use laconic_model::limits::Limits;
 use laconic_mvcc::control::Goals;
 use laconic_raft::Micros;
 use laconic_timers::rough;

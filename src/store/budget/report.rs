@@ -2,9 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_basis::limits;
-use laconic_basis::limits::{Limits, StatedBy};
-use laconic_basis::message_times::{MessageTime, TimeSamples};
 use laconic_budget::report::LimitRow;
 use laconic_doctor::Diagnosis;
 use laconic_history::counts::{
@@ -12,14 +9,17 @@ use laconic_history::counts::{
     leader_changes, part,
 };
 use laconic_history::{ErrorKind, Evidence, Period, Slice};
+use laconic_model::limits;
+use laconic_model::limits::{Limits, StatedBy};
+use laconic_model::message_times::{MessageTime, TimeSamples};
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
 
+use super::compliance::Compliance;
 use super::etcd::EtcdCosts;
 use super::findings::{Finding, findings};
 use super::in_force::InForce;
-use super::keeping::Keeping;
 use super::minimum::{NEEDS, Need, SURPLUSES};
 use super::price::{Latency, Settings};
 use super::replays::{Basis, Question, ReplayError, Replays};
@@ -87,7 +87,7 @@ pub struct Report {
     /// The limits in the members' profile and flags.
     pub limits: Vec<LimitRow>,
     /// How the controller has kept its limits.
-    pub budget: Keeping,
+    pub budget: Compliance,
     /// Why the report is incomplete.
     pub problems: Vec<String>,
     /// Set if the cluster is etcd. Only this and the diagnosis are known then.
@@ -320,7 +320,7 @@ impl Report {
         let newest = with_storage.max_by_key(|one| one.started_us + one.until.0);
         let storage = newest.and_then(|one| one.storage.clone());
         let in_force = InForce::of(evidence, period, leader_of(all));
-        let budget = Keeping::of(all, &totals, evidence, period, &in_force);
+        let budget = Compliance::of(all, &totals, evidence, period, &in_force);
         let clients = totals.shares(totals.clients.clone());
         let prefixes = totals.shares(totals.busy_prefixes());
         let settings = Settings::of(all, evidence);

@@ -11,4 +11,4 @@ pub use url::Url;
 
 /// `laconic doctor` sends this byte first if a member has closed its connection. It then gets in
 /// for a short visit although all connections are taken, because it must find out who holds them.
-pub const VISIT: u8 = 5;
+pub const DIAGNOSTIC_CONNECTION: u8 = 5;

@@ -11,11 +11,11 @@
 
 mod budget;
 mod changes;
+mod compliance;
 mod culprits;
 mod following;
 mod grid;
 mod heat;
-mod keeping;
 mod levels;
 mod markup;
 mod members;

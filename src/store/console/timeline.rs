@@ -6,9 +6,9 @@ use laconic_doctor::{Severity, Trouble};
 use laconic_history::{Evidence, MemberHistory, Period, Slice};
 use serde::Serialize;
 
+use crate::compliance;
 use crate::grid::{Grid, clock};
 use crate::heat::{MEASURES, Measure};
-use crate::keeping;
 use crate::markup::{Element, Html, quiet, tag};
 use crate::plot::{self, Curve, MARGIN, Plot, Readout, SHADES, Style};
 use crate::series::{Unit, latencies, minimum_messages, overdue, peak, ranks, rates, total};
@@ -161,7 +161,7 @@ pub fn timeline(evidence: &Evidence, window: Period, troubles: &[Trouble]) -> El
     let mut curves = Vec::from_iter(plots.iter().flat_map(Plot::readouts));
     let mut panels = vec![lanes(evidence, grid, &mut curves)];
     panels.extend(plots.iter().map(Plot::panel));
-    panels.extend(keeping::panels(evidence, grid, &mut curves));
+    panels.extend(compliance::panels(evidence, grid, &mut curves));
     let mut ticks = Panel::new(MARGIN, 20.0);
     ticks.ticks_below(0.0, &grid.ticks());
     panels.push(ticks);

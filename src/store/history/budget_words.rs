@@ -1,7 +1,7 @@
 //! What a leader says about its budget, in words for the log and for reports.
 
 use laconic_mvcc::control::{
-    Balance, BudgetDecision, BudgetNews, Choice, Obstacle, Resource, Shortfall,
+    Balance, BudgetDecision, BudgetEvent, Choice, Obstacle, Resource, Shortfall,
 };
 use laconic_util::words::{number, size, time};
 
@@ -69,7 +69,7 @@ fn decision_words(decision: &BudgetDecision) -> String {
 }
 
 /// Whether the budget can be met, and why not.
-pub fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> String {
+pub fn compliance_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> String {
     let budget = format!("the budget of {}", rate(resource, allowed));
     let Some(Shortfall { smallest, obstacle }) = shortfall else {
         return format!("{budget} can be met again");
@@ -93,10 +93,10 @@ pub fn outlook_words(&Balance { resource, allowed, shortfall, .. }: &Balance) ->
     format!("{budget} cannot be met, because {why}; the smallest that could be met is {smallest}")
 }
 
-/// `news` as a sentence, without its capital and its full stop.
-pub fn news_words(news: &BudgetNews) -> String {
-    match news {
-        BudgetNews::Decision(decision) => decision_words(decision),
-        BudgetNews::Outlook(balance) => outlook_words(balance),
+/// `event` as a sentence, without its capital and its full stop.
+pub fn event_words(event: &BudgetEvent) -> String {
+    match event {
+        BudgetEvent::Decision(decision) => decision_words(decision),
+        BudgetEvent::Compliance(balance) => compliance_words(balance),
     }
 }

@@ -102,7 +102,7 @@ pub struct Lifetime {
     pub late_heartbeats: u64,
     /// The changes of leader that it has seen, without its first leader.
     pub leader_changes: u64,
-    /// How often a client has made it hand over the lead.
+    /// How often a client has made it hand over leadership.
     pub transfers: u64,
     /// Whether its version has pre-vote on by default. Only 3.4 has not.
     pub has_pre_vote_by_default: bool,

@@ -1,6 +1,6 @@
 //! What happened to a member at one moment.
 
-use laconic_mvcc::control::BudgetNews;
+use laconic_mvcc::control::BudgetEvent;
 use laconic_mvcc::measure::LeaderChange;
 use serde::{Deserialize, Serialize};
 
@@ -181,7 +181,7 @@ pub enum Event {
     /// As the leader, it has something to say about the budget.
     Budget {
         /// What that is.
-        news: BudgetNews,
+        news: BudgetEvent,
     },
     /// An event that only a later version knows.
     #[serde(other)]

@@ -41,7 +41,7 @@ pub(super) fn inflate<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T>
 #[derive(Clone, Debug)]
 pub struct Packed {
     period: Period,
-    shows_suffering: bool,
+    shows_client_impact: bool,
     /// How many of the [`TIERS`] it has passed.
     tier: usize,
     pub(super) bytes: Arc<[u8]>,
@@ -54,8 +54,8 @@ impl Packed {
     }
 
     pub(super) fn with_bytes(slice: &Slice, bytes: &[u8]) -> Packed {
-        let shows_suffering = slice.shows_suffering();
-        Packed { period: slice.period, shows_suffering, tier: 0, bytes: bytes.into() }
+        let shows_client_impact = slice.shows_client_impact();
+        Packed { period: slice.period, shows_client_impact, tier: 0, bytes: bytes.into() }
     }
 
     /// The slice again.
@@ -206,8 +206,8 @@ impl History {
     }
 
     /// When a client last suffered before `time`.
-    pub fn last_suffering_before(&self, time: Micros) -> Option<Micros> {
+    pub fn last_impact_before(&self, time: Micros) -> Option<Micros> {
         let earlier = self.slices.iter().filter(|slice| slice.period.until <= time);
-        earlier.rev().find(|slice| slice.shows_suffering).map(|slice| slice.period.until)
+        earlier.rev().find(|slice| slice.shows_client_impact).map(|slice| slice.period.until)
     }
 }

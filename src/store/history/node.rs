@@ -1,7 +1,7 @@
 //! Reads the figures that only a member's node knows.
 
-use laconic_mvcc::api::{AlarmMember, Member, alarm};
-use laconic_mvcc::control::Steering;
+use laconic_mvcc::api::{AlarmMember, MemberInfo, alarm};
+use laconic_mvcc::control::BudgetController;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
@@ -74,7 +74,7 @@ fn observe(node: &Node, now: Micros) -> Observation {
     let raft = node.raft();
     let peers = node.state().members.current().map(|(rank, member)| {
         let round_trip = node.round_trip(rank).filter(|_| raft.is_leader());
-        let Member { id, name, client_urls, is_learner, .. } = member.clone();
+        let MemberInfo { id, name, client_urls, is_learner, .. } = member.clone();
         (rank.0, Peer { id, is_learner, name, client_urls, round_trip })
     });
     Observation {
@@ -87,7 +87,11 @@ fn observe(node: &Node, now: Micros) -> Observation {
         timeout: raft.tuning().election_timeout_min(),
         heartbeat: raft.tuning().heartbeat_interval(),
         plan: node.plan(),
-        balances: node.steering().into_iter().flat_map(Steering::balances).collect(),
+        balances: node
+            .budget_controller()
+            .into_iter()
+            .flat_map(BudgetController::balances)
+            .collect(),
         is_leader: raft.is_leader(),
         is_leaderless: raft.trusted_leader().is_none(),
         spent: spent(node),
@@ -117,7 +121,7 @@ impl NodeReading {
             expired_leases: node.costs().expired_leases,
             lapsed_leases: node.costs().lapsed_leases,
             lapsed_without_keys: node.costs().lapsed_without_keys,
-            batch_wait: node.steering().map_or(Micros(0), Steering::wait),
+            batch_wait: node.budget_controller().map_or(Micros(0), BudgetController::wait),
             levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
         }
     }

@@ -87,7 +87,7 @@ impl SaveSchedule {
         let has_trouble = self.unsaved.iter().any(Slice::is_notable);
         let debt = (-self.allowance).max(0) as u64;
         let is_worth_credit =
-            self.has_news || (has_trouble && (is_writing || newest.shows_suffering()));
+            self.has_news || (has_trouble && (is_writing || newest.shows_client_impact()));
         let is_urgent = is_worth_credit && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
         let credit = if is_urgent { MAX_DEBT } else { 0 };
         let is_due = is_urgent || (is_writing && waited >= CALM_PAUSE);

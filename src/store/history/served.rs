@@ -180,7 +180,7 @@ impl ServedRequest {
     }
 
     /// How long it may take under this latency `goal`. Its own size and kind need their time.
-    pub fn patience(&self, goal: Micros) -> Micros {
+    pub fn slow_after(&self, goal: Micros) -> Micros {
         const BYTES_PER_US: u64 = 20;
         const US_PER_KEY: u64 = 10;
         let goals = match self.operation {

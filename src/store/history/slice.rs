@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::mem::discriminant;
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_mvcc::control::Budget;
 use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
@@ -300,7 +300,7 @@ impl Slice {
     }
 
     /// Whether a request failed, was slow or is overdue, or a watcher was late.
-    pub fn shows_suffering(&self) -> bool {
+    pub fn shows_client_impact(&self) -> bool {
         let is_overdue = self.standing.longest_wait_us >= NOTABLE_US;
         is_overdue || !(self.slow.is_empty() && self.errors.is_empty() && self.late.is_empty())
     }
@@ -310,7 +310,7 @@ impl Slice {
         let longest = self.processor.longest_pause_us.max(self.syncs.longest_us);
         let has_bad_link = self.links.values().any(|link| link.down_us + link.closes > 0);
         let has_event = self.events.iter().any(|(_, event)| !event.is_routine());
-        self.shows_suffering() || longest >= NOTABLE_US || has_bad_link || has_event
+        self.shows_client_impact() || longest >= NOTABLE_US || has_bad_link || has_event
     }
 
     /// The ranks whose links should be probed, because something that may depend on them was slow.

@@ -175,7 +175,7 @@ impl Usage {
         served.count_stages(&mut self.stage_times[place]);
 
         let goal = self.latency_goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
-        if took > goal.0 && took > served.patience(goal).0 {
+        if took > goal.0 && took > served.slow_after(goal).0 {
             // A request that has failed counts as that, but still shows where the time went.
             tally.slow = served.error.is_none().into();
             let slow = SlowRequests { wait: served.wait(), count: tally.slow, longest_us: took };

@@ -147,7 +147,7 @@ pub struct Applied {
     /// The version whose value the next entry needs. The job has ended before that entry.
     pub(crate) blocked: Option<Version>,
     /// The entries up to this index do without values that cannot be read.
-    goes_on_through: Index,
+    skips_lost_values_through: Index,
 }
 
 impl ApplyJob {
@@ -164,8 +164,8 @@ impl ApplyJob {
     }
 
     /// Makes the first entry do without the value that it needs, because no member has that.
-    pub(crate) fn despite_loss(mut self) -> ApplyJob {
-        self.applied.goes_on_through = self.applied.state.index + 1;
+    pub(crate) fn skipping_lost_values(mut self) -> ApplyJob {
+        self.applied.skips_lost_values_through = self.applied.state.index + 1;
         self
     }
 
@@ -219,7 +219,7 @@ impl Applied {
             has_diverged: false,
             heavy: None,
             blocked: None,
-            goes_on_through: 0,
+            skips_lost_values_through: 0,
         }
     }
 
@@ -279,15 +279,15 @@ impl Applied {
         let bytes = source.command.len() as u64;
         let keys_before = self.state.keys.count();
 
-        let goes_on = self.state.index <= self.goes_on_through;
-        let on_loss = if goes_on { OnLoss::GoOn } else { OnLoss::Wait };
+        let skips_lost_value = self.state.index <= self.skips_lost_values_through;
+        let on_loss = if skips_lost_value { OnLoss::GoOn } else { OnLoss::Wait };
         let result = match self.state.apply_entry(write, source, client, on_loss) {
             Ok(outcome) => {
-                self.digests.has_lost_value |= goes_on;
+                self.digests.has_lost_value |= skips_lost_value;
                 Ok(outcome)
             }
             Err(ApplyError::Client(error)) => Err(error),
-            Err(ApplyError::Blocked(_)) if goes_on => Err(Error::Unreadable),
+            Err(ApplyError::Blocked(_)) if skips_lost_value => Err(Error::Unreadable),
             Err(ApplyError::Blocked(blocked)) => return Err(blocked),
         };
 
@@ -312,7 +312,7 @@ impl Applied {
 /// cannot be read.
 pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
     let decoded = decode(state.index, &entries);
-    let mut applied = Applied { goes_on_through: Index::MAX, ..Applied::new(state) };
+    let mut applied = Applied { skips_lost_values_through: Index::MAX, ..Applied::new(state) };
     applied.apply_all(decoded);
     applied.state
 }

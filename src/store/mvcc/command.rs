@@ -1,6 +1,6 @@
 //! The entries of the store's log.
 
-use laconic_raft::Member as Rank;
+use laconic_raft::Member;
 use prost::{Message, Oneof};
 
 use crate::api::*;
@@ -17,7 +17,7 @@ pub const NO_REQUEST: RequestId = 0;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The member's rank.
-    pub member: Rank,
+    pub member: Member,
     /// The number of its start.
     pub incarnation: u32,
 }
@@ -174,10 +174,10 @@ pub enum Write {
     Alarm(AlarmRequest),
     /// Adds a member with the given ID.
     #[prost(message, tag = "12")]
-    AddMember(Member),
+    AddMember(MemberInfo),
     /// Sets a member's peer URLs if any are given, and otherwise its name and client URLs.
     #[prost(message, tag = "13")]
-    UpdateMember(Member),
+    UpdateMember(MemberInfo),
     /// Removes the member with this ID.
     #[prost(uint64, tag = "14")]
     RemoveMember(u64),
@@ -190,10 +190,10 @@ pub enum Write {
     /// Sets or removes the limit of a prefix.
     #[prost(message, tag = "20")]
     Limit(Limit),
-    /// Gives each full prefix its grace from this entry on (rule R86). Earlier entries keep the
+    /// Gives each full prefix its overdraft from this entry on (rule R86). Earlier entries keep the
     /// rule by which the members of that time have judged them.
     #[prost(message, tag = "21")]
-    BeginGrace(()),
+    BeginOverdraft(()),
 }
 
 /// A granted lease.
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!((revocation.incarnation, revocation.request), (7, 8));
         assert_eq!((revocation.revokes, revocation.updates_member), (Some(9), None));
 
-        let update = summary_of(Write::UpdateMember(Member { id: 1, ..Member::default() }));
+        let update = summary_of(Write::UpdateMember(MemberInfo { id: 1, ..MemberInfo::default() }));
         assert_eq!((update.revokes, update.updates_member), (None, Some(())));
 
         assert_eq!(summary_of(AuthChange::Enable(true).into()).changes_users, Some(()));

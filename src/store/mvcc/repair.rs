@@ -138,7 +138,7 @@ impl RepairJob {
                 && versions.iter().any(is_used)
             {
                 let finding = format!("{}: {error}", volume.path_of(&file.name()));
-                storage.damage().condemn(file, finding);
+                storage.damage().mark_bad(file, finding);
             }
         }
         storage.check_all(versions);

@@ -17,17 +17,17 @@ use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::state::{Keys, Revision, in_range};
 pub use crate::topics::Topics;
-pub use crate::watch_index::{Audience, Subscription, WatchIndex};
 use crate::watch_index::{Hit, Listener};
+pub use crate::watch_index::{Subscription, WatchIndex, WatchInterest};
 pub use crate::watch_response::{NO_WATCH, refusal};
 use crate::watch_response::{fragments, response};
 pub use crate::watcher::{HasRoom, PollError};
-use crate::watcher::{Patience, RESPONSE_BYTES, Reading, Span, Watcher};
+use crate::watcher::{RESPONSE_BYTES, Reading, Span, WaitPolicy, Watcher};
 
 /// What a response costs towards the size of a poll, besides its events.
 const HEADER_BYTES: u64 = 64;
-/// A poll is quick if at most this many watchers have news, and each is at most this many changes
-/// behind.
+/// A poll is quick if at most this many watchers have new events, and each is at most this many
+/// changes behind.
 const QUICK_WATCHERS: usize = 256;
 const QUICK_CHANGES: usize = 256;
 
@@ -210,7 +210,7 @@ impl Watchers {
         has_room: HasRoom,
     ) -> Result<Vec<WatchResponse>, PollError> {
         let through = self.collect_hits(keys);
-        self.respond(keys, through, Patience::WaitForDisk, has_room)
+        self.respond(keys, through, WaitPolicy::WaitForDisk, has_room)
     }
 
     /// [`Watchers::poll_within`] for a caller that has no bound on its memory.
@@ -237,7 +237,7 @@ impl Watchers {
             return None;
         }
 
-        self.respond(keys, through, Patience::None, has_room).ok()
+        self.respond(keys, through, WaitPolicy::None, has_room).ok()
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
@@ -252,7 +252,7 @@ impl Watchers {
         &mut self,
         keys: &Keys,
         through: Revision,
-        patience: Patience,
+        wait_policy: WaitPolicy,
         has_room: HasRoom,
     ) -> Result<Vec<WatchResponse>, PollError> {
         self.schedule();
@@ -265,7 +265,8 @@ impl Watchers {
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
             let cache = self.index.event_cache();
             let has_room = &|more| has_room(bytes + more);
-            let reading = Reading { keys, through, patience, steps: &self.steps, cache, has_room };
+            let reading =
+                Reading { keys, through, wait_policy, steps: &self.steps, cache, has_room };
             let response = match watcher.poll(reading, span) {
                 Ok(response) => response,
                 // The other watchers of the stream go on.

@@ -109,7 +109,7 @@ struct Shared {
 
 /// What a member's node must know about its watchers and subscriptions.
 #[derive(Clone, Debug)]
-pub struct Audience {
+pub struct WatchInterest {
     /// What they wait for.
     pub topics: Arc<Topics>,
     /// The latest revision that has woken one of them.
@@ -134,9 +134,9 @@ impl WatchIndex {
     }
 
     /// The watchers as they are now. This never waits for [`WatchIndex::advance`].
-    pub fn audience(&self) -> Audience {
+    pub fn interest(&self) -> WatchInterest {
         let woken_at = locked(&self.0.inbox).woken_at;
-        Audience { topics: self.0.topic_counts.topics(), woken_at }
+        WatchInterest { topics: self.0.topic_counts.topics(), woken_at }
     }
 
     /// Wakes the streams that have events in the new revisions of `keys`. They get no event of a

@@ -74,7 +74,7 @@ pub struct Reading<'a> {
     pub keys: &'a Keys,
     /// The last revision that both `keys` and the index have. Nothing later is sent.
     pub through: Revision,
-    pub patience: Patience,
+    pub wait_policy: WaitPolicy,
     pub steps: &'a Cell<u64>,
     pub cache: &'a EventCache,
     pub has_room: HasRoom<'a>,
@@ -82,7 +82,7 @@ pub struct Reading<'a> {
 
 /// Whether a poll may wait for values.
 #[derive(Clone, Copy)]
-pub enum Patience {
+pub enum WaitPolicy {
     /// A value counts as being repaired if it is not at hand, or would make the response large.
     None,
     WaitForDisk,
@@ -163,9 +163,9 @@ impl Reading<'_> {
     }
 
     fn load(&self, version: &Version) -> Result<KeyValue, Error> {
-        match self.patience {
-            Patience::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
-            Patience::WaitForDisk => self.keys.load(version),
+        match self.wait_policy {
+            WaitPolicy::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
+            WaitPolicy::WaitForDisk => self.keys.load(version),
         }
     }
 }
@@ -252,7 +252,7 @@ impl Watcher {
         let changes = keys.history_of(key, range_end, wanted.revisions.clone(), steps);
         let plan = Plan::of(changes, &wanted);
         // One revision can have any size, and copying a large one would delay other clients.
-        if plan.bytes > RESPONSE_BYTES && matches!(reading.patience, Patience::None) {
+        if plan.bytes > RESPONSE_BYTES && matches!(reading.wait_policy, WaitPolicy::None) {
             return Err(Error::Repairing.into());
         }
         reading.reserve(plan.bytes)?;

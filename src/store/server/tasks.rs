@@ -33,7 +33,7 @@ pub fn spawn_on(runtime: &Runtime, task: impl Future<Output = ()> + Send + 'stat
 
 /// Runs `future`. Whenever it is woken, the other tasks that are ready run first. tokio would run
 /// it next, after each task that wakes it.
-pub async fn last_in_line<F: Future>(future: F) -> F::Output {
+pub async fn with_low_priority<F: Future>(future: F) -> F::Output {
     let mut future = pin!(future);
     let mut has_waited = false;
     poll_fn(|context| {
@@ -64,21 +64,22 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 /// Runs `work`, which may take long, in the current task. Another thread serves the other clients
 /// meanwhile. Only a task of the clients' runtime may call this.
-pub async fn aside<T>(work: impl FnOnce() -> T) -> T {
+pub async fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     static THREADS: Semaphore = Semaphore::const_new(8);
     let _permit = THREADS.acquire().await;
     tokio::task::block_in_place(work)
 }
 
-/// Does what [`aside`] does, for `work` that may wait for the disk. It has threads of its own, so
-/// that a slow disk delays no check of permissions.
-pub async fn aside_for_disk<T>(work: impl FnOnce() -> T) -> T {
+/// Does what [`block_in_place`] does, for `work` that may wait for the disk. It has threads of its
+/// own, so that a slow disk delays no check of permissions.
+pub async fn block_in_place_for_disk<T>(work: impl FnOnce() -> T) -> T {
     static THREADS: Semaphore = Semaphore::const_new(16);
     let _permit = THREADS.acquire().await;
     tokio::task::block_in_place(work)
 }
 
-/// Runs `work`, which looks at this many `items`: at once if they are few, and else [`aside`].
-pub async fn aside_if_many<T>(items: usize, work: impl FnOnce() -> T) -> T {
-    if items <= FEW_ITEMS { work() } else { Box::pin(aside(work)).await }
+/// Runs `work`, which looks at this many `items`: at once if they are few, and else
+/// [`block_in_place`].
+pub async fn block_in_place_if_many<T>(items: usize, work: impl FnOnce() -> T) -> T {
+    if items <= FEW_ITEMS { work() } else { Box::pin(block_in_place(work)).await }
 }

@@ -6,7 +6,7 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_campaign::{Disk, SharedFiles};
-use laconic_mvcc::api::{Member, PutRequest};
+use laconic_mvcc::api::{MemberInfo, PutRequest};
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::{Node, Settings};
 use laconic_raft::Micros;
@@ -51,7 +51,7 @@ impl Cluster {
     /// Adds one member after the other, until there are three.
     fn grow(&mut self) {
         for id in [2, 3] {
-            self.must_write(0, Write::AddMember(Member { id, ..Member::default() }));
+            self.must_write(0, Write::AddMember(MemberInfo { id, ..MemberInfo::default() }));
             let has_joined = |it: &Cluster| {
                 let have_started = it.judge.members.current().all(|(_, one)| one.has_started());
                 have_started && it.configuration().voters.len() as u64 == id

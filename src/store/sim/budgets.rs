@@ -2,7 +2,9 @@
 //! swings nor causes an election (rule R85).
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::control::{Balance, Budget, BudgetDecision, BudgetNews, Choice, Goals, Resource};
+use laconic_mvcc::control::{
+    Balance, Budget, BudgetDecision, BudgetEvent, Choice, Goals, Resource,
+};
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 
@@ -106,7 +108,7 @@ impl Cluster {
         let counts = [self.counted("messages"), self.counted("syncs"), bytes.unwrap_or(0)];
         let rate = |it: Resource| counts[it as usize] as f64 / SETTLING.as_seconds() * it.seconds();
         let gaps = self.budget_news[known_news..].iter().filter_map(|news| match news {
-            BudgetNews::Decision(BudgetDecision {
+            BudgetEvent::Decision(BudgetDecision {
                 choice: Choice::Batches { gap_us, .. },
                 measured_saving: None,
                 ..
@@ -118,8 +120,8 @@ impl Cluster {
 
     /// How the leader sees its first limit.
     pub fn first_balance(&self) -> Balance {
-        let steering = self.leader().and_then(|leader| self.node(leader).steering());
-        steering.and_then(|it| it.balances().next()).expect("a leader has a budget")
+        let controller = self.leader().and_then(|leader| self.node(leader).budget_controller());
+        controller.and_then(|it| it.balances().next()).expect("a leader has a budget")
     }
 
     fn check_budget(&mut self, host: usize, writers: Writers) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use laconic_campaign::SharedFiles;
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
-use laconic_mvcc::control::{BudgetNews, RequestKind};
+use laconic_mvcc::control::{BudgetEvent, RequestKind};
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::measure::{LeaderChange, Timeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
@@ -263,7 +263,7 @@ pub struct Cluster {
     /// What the members have reported about their leaders.
     pub changes: Vec<LeaderChange>,
     /// What the leaders have said about the budget.
-    pub budget_news: Vec<BudgetNews>,
+    pub budget_news: Vec<BudgetEvent>,
     /// What the processes have spent that no longer run.
     pub spent_before: Balance,
     pub counts: Counts,

@@ -1,7 +1,7 @@
 //! Creates a cluster, and runs its events in the order of their times.
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::state::Members;
 use laconic_raft::Micros;
 
@@ -10,7 +10,7 @@ use crate::judge::Judge;
 
 impl Cluster {
     pub fn new(seed: u64, setup: Setup) -> Cluster {
-        let founder = |id| Member { id, name: "founder".into(), ..Member::default() };
+        let founder = |id| MemberInfo { id, name: "founder".into(), ..MemberInfo::default() };
         let mut judge = Judge::default();
         judge.members = Members::initial((1..=setup.members).map(founder)).into();
         judge.drift = setup.drift;

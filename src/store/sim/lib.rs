@@ -1,5 +1,5 @@
-//! Runs the multi-version store in virtual time, with faults, and checks every answer. The members
-//! and their file formats are the real ones. Equal seeds give equal runs.
+//! Deterministic simulation: runs the multi-version store in virtual time, with faults, and checks
+//! every answer. The members and their file formats are the real ones. Equal seeds give equal runs.
 //!
 //! - `cluster` has the machines and the event queue, and `engine` advances the time.
 //! - `process`, `disk_threads` and `network` stand in for the server and for TCP.

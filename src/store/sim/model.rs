@@ -21,7 +21,7 @@ pub struct Point {
     pub users: Rc<Users>,
     /// The bytes that each limited prefix may hold.
     pub limits: BTreeMap<Bytes, u64>,
-    pub has_grace: bool,
+    pub has_overdraft: bool,
     /// For each prefix whose last put exceeded its limit: the first revision of such a put.
     pub full_from: BTreeMap<Bytes, i64>,
     /// What such a prefix has drawn on its pool since then, or since the last compaction.
@@ -86,7 +86,7 @@ impl Default for Model {
             leases: BTreeMap::new(),
             users: Rc::default(),
             limits: BTreeMap::new(),
-            has_grace: false,
+            has_overdraft: false,
             full_from: BTreeMap::new(),
             drawn: BTreeMap::new(),
         };
@@ -134,8 +134,8 @@ impl Model {
                 point.drawn.retain(|prefix, _| point.limits.contains_key(prefix));
                 Ok(None)
             }
-            Write::BeginGrace(()) => {
-                point.has_grace = true;
+            Write::BeginOverdraft(()) => {
+                point.has_overdraft = true;
                 Ok(None)
             }
             Write::Keys(ref op) if self.exceeds_limit(point, keys, op) => Err(Error::PrefixFull),
@@ -186,17 +186,17 @@ impl Model {
             let is_full = added > 0 && self.bytes_under(point, prefix) + added > *max_bytes;
             let pool = point.drawn.get(prefix).unwrap_or(&0)
                 + most_added(keys, prefix, op, &|key, bytes| drawn(keys, key, bytes));
-            let has_grace = point.has_grace && pool <= 16 << 10;
-            is_full && !(has_grace && self.is_in_grace(point, prefix, op))
+            let has_overdraft = point.has_overdraft && pool <= 16 << 10;
+            is_full && !(has_overdraft && self.is_in_overdraft(point, prefix, op))
         })
     }
 
-    fn is_in_grace(&self, point: &Point, prefix: &[u8], op: &RequestOp) -> bool {
+    fn is_in_overdraft(&self, point: &Point, prefix: &[u8], op: &RequestOp) -> bool {
         let put = match &op.request {
             Some(Request::Put(put)) if put.key.starts_with(prefix) => put,
             Some(Request::Txn(txn)) => {
                 let mut parts = txn.success.iter().chain(&txn.failure);
-                return parts.all(|op| self.is_in_grace(point, prefix, op));
+                return parts.all(|op| self.is_in_overdraft(point, prefix, op));
             }
             _ => return true,
         };
@@ -231,7 +231,7 @@ impl Model {
             if puts.is_empty() {
                 continue;
             }
-            if point.has_grace && self.bytes_under(point, &prefix) > max_bytes {
+            if point.has_overdraft && self.bytes_under(point, &prefix) > max_bytes {
                 let bytes = puts.iter().map(|it| drawn(before, &it.key, cost(&it.key, &it.value)));
                 *point.drawn.entry(prefix.clone()).or_default() += bytes.sum::<u64>();
                 point.full_from.entry(prefix).or_insert(revision);

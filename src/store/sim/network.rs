@@ -331,9 +331,9 @@ impl Cluster {
             _ => true,
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
-        let announced = frame.annex.announced.map(|index| LogEnd { term: frame.term, index });
+        let announced = frame.extension.announced.map(|index| LogEnd { term: frame.term, index });
         assert!(announced <= Some(process.synced), "a leader announces an unsynced entry");
-        if frame.annex.announced.is_some() {
+        if frame.extension.announced.is_some() {
             self.count("appends of announcing leaders");
         }
         if matches!(frame.body, Body::Survey(..)) {

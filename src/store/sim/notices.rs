@@ -26,7 +26,7 @@ pub fn put_at(key: &str) -> Call {
 impl Process {
     /// Gives the node its turn. Whatever the faults, a leader may hold back no commit for long.
     pub fn turn(&mut self, clock: Micros) -> Vec<Action> {
-        self.node.set_audience(self.watch_index.audience());
+        self.node.set_watch_interest(self.watch_index.interest());
         let actions = self.node.turn(clock);
 
         // Within one turn, a follower can be sent all commits and then miss a new one.

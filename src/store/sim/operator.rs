@@ -1,7 +1,7 @@
 //! An operator who adds, promotes and removes members, and replaces machines that are lost.
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::command::Write;
 use laconic_raft::{Configuration, Micros};
 
@@ -59,7 +59,7 @@ impl Cluster {
         let Some(host) = self.any_running() else { return };
         let members = self.judge.members.clone();
         let learner = members.current().find(|(_, member)| member.is_learner);
-        let stays = |member: &Member| {
+        let stays = |member: &MemberInfo| {
             member.id != self.hosts[host].id && !member.is_learner && member.has_started()
         };
         // A damaged member needs a quorum of others.
@@ -72,7 +72,11 @@ impl Cluster {
             let is_learner = self.one_in(3);
             self.ask(
                 host,
-                Call::Write(Write::AddMember(Member { id, is_learner, ..Member::default() })),
+                Call::Write(Write::AddMember(MemberInfo {
+                    id,
+                    is_learner,
+                    ..MemberInfo::default()
+                })),
             );
         } else if may_leave {
             self.leaving = Some(host);
@@ -89,7 +93,7 @@ impl Cluster {
         self.start_new_members();
         let members = self.judge.members.clone();
         for (_, member) in members.current().filter(|(_, member)| !member.has_started()) {
-            let named = Member { name: "joiner".into(), ..member.clone() };
+            let named = MemberInfo { name: "joiner".into(), ..member.clone() };
             if let Some(host) = self.host_of(member.id) {
                 self.ask(host, Call::Write(Write::UpdateMember(named)));
             }

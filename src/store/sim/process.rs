@@ -8,7 +8,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::disk::{Disk, Recovered};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::measure::Timeline;
-use laconic_mvcc::node::{Action, ApplyJob, Node, PlacementNews, RequestId};
+use laconic_mvcc::node::{Action, ApplyJob, Node, PlacementEvent, RequestId};
 use laconic_mvcc::repair::{DamageEvent, RepairJob};
 use laconic_mvcc::state::{Outcome, ROOT, State};
 use laconic_mvcc::values::ValueFiles;
@@ -283,9 +283,9 @@ impl Cluster {
             }
             Action::Placement(news) => {
                 self.count(match news {
-                    PlacementNews::Moving { .. } => "moves of the lead for speed",
-                    PlacementNews::Measured { .. } => "measured gains of such moves",
-                    PlacementNews::Undoing { .. } => "such moves undone",
+                    PlacementEvent::Moving { .. } => "moves of the lead for speed",
+                    PlacementEvent::Measured { .. } => "measured gains of such moves",
+                    PlacementEvent::Undoing { .. } => "such moves undone",
                 });
                 self.note(host, format_args!("{news:?}"));
             }

@@ -61,13 +61,13 @@ impl Cluster {
         }
     }
 
-    /// Sets or removes a limit, or begins the grace. A limit is small, so that it refuses many
+    /// Sets or removes a limit, or begins the overdraft. A limit is small, so that it refuses many
     /// puts.
     pub fn change_limit(&mut self) {
         let Some(host) = self.any_running() else { return };
         // The entries before and after this one are judged by different rules.
         if self.one_in(8) {
-            return self.ask_as(host, Call::Write(Write::BeginGrace(())), Sender::Member);
+            return self.ask_as(host, Call::Write(Write::BeginOverdraft(())), Sender::Member);
         }
         let limit = Limit {
             prefix: self.key(),

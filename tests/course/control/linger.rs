@@ -337,7 +337,7 @@ fn slow_a_steady_load_seldom_changes_the_rule() {
 }
 
 fn course() -> Tuning {
-    laconic_basis::tuning_file::load("course").expect("a profile").tuning
+    laconic_model::tuning_file::load("course").expect("a profile").tuning
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
-use laconic_foreign::etcd::capture::Capture;
-use laconic_foreign::etcd::tap::{Overview, Sighting, Tap};
+use laconic_import::etcd::capture::Capture;
+use laconic_import::etcd::tap::{Overview, Sighting, Tap};
 
 /// A packet: its time in microseconds, and its bytes with their Ethernet header.
 pub type Packet = (u64, Vec<u8>);

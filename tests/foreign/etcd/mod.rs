@@ -5,7 +5,7 @@ mod forms;
 
 use forms::{ETHERNET, heard, kept, over_ipv6, packets, pcap, pcapng, read, relinked, split};
 use laconic_campaign::test_seeds;
-use laconic_foreign::etcd::tap::Sighting;
+use laconic_import::etcd::tap::Sighting;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
@@ -128,8 +128,8 @@ fn damaged_captures_do_no_harm() {
 #[cfg(target_os = "linux")]
 #[test]
 fn messages_that_never_end_take_no_memory() {
-    use laconic_foreign::etcd::capture::Packet;
-    use laconic_foreign::etcd::tap::Tap;
+    use laconic_import::etcd::capture::Packet;
+    use laconic_import::etcd::tap::Tap;
 
     let most = || {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -20,7 +20,7 @@ pub const CORE: Subject = Subject {
         "src/raft",
         "src/course/control",
         "src/course/replica",
-        "src/profiler/basis",
+        "src/profiler/model",
         "src/profiler/budget",
     ],
     packages: &[],

@@ -10,7 +10,7 @@ use flate2::read::GzDecoder;
 use laconic::archive::{FileHeader, RecordFile, RecordReader, datagram};
 use laconic::raft::{Cause, To, Why};
 use laconic::record::{Fact, SIMULATOR};
-use laconic_foreign::symptoms::SymptomKind;
+use laconic_import::symptoms::SymptomKind;
 use serde_json::{Value, json};
 
 use super::flaws::PROGRAMS;

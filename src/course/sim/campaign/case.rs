@@ -1,7 +1,7 @@
 //! A test case: a scenario, the knobs, and the options of the run.
 
-use laconic_basis::tuning_file;
-use laconic_basis::tuning_file::EMBEDDED;
+use laconic_model::tuning_file;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{MemberSet, Micros, Tuning};
 

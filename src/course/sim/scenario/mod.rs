@@ -14,7 +14,7 @@ mod write;
 use std::fmt::{self, Display, Formatter};
 use std::path::Path;
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::Micros;
 use laconic_util::nearest::did_you_mean;
 use laconic_util::text_file;

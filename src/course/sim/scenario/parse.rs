@@ -1,7 +1,7 @@
 //! Makes a [`Scenario`] from the text of a scenario file, with the keys, ranges and defaults of
 //! interface §3 and with our own keys.
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::Micros;
 use laconic_util::nearest::shorten_unknown_field;
 use serde::Deserialize;

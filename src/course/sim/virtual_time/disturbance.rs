@@ -1,8 +1,8 @@
 //! Applies a scenario's `network.faults` during a run: which are active, and how they affect a
 //! delivery.
 
-use laconic_basis::faults::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_model::faults::AppliedFault;
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::Fate;
 

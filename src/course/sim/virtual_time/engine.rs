@@ -4,10 +4,10 @@
 mod deliveries;
 mod outages;
 
-use laconic_basis::faults::AppliedFault;
 use laconic_campaign::random_stream::{Probability, RandomStream};
+use laconic_model::faults::AppliedFault;
 use laconic_raft::invariants::{Broken, Invariants, check_all};
-use laconic_raft::safety_checks::Grounds;
+use laconic_raft::safety_checks::SafetyChecks;
 use laconic_raft::{Member, MemberSet, Micros, Raft};
 use laconic_records::archive::RecordFileError;
 use laconic_records::{Address, Fact, OperationKind, Record, SIMULATOR, Sink, Text};
@@ -58,7 +58,7 @@ pub(super) struct Engine<'a> {
     /// The knobs that the replicas have not got yet.
     retuning: Option<&'a Retuning>,
     invariants: Invariants,
-    grounds: Grounds,
+    grounds: SafetyChecks,
     /// Whether the replicas' clocks all show the same time.
     clocks_agree: bool,
     broken: Option<(Micros, Broken)>,
@@ -130,7 +130,7 @@ impl<'a> Engine<'a> {
             sample_at: SAMPLE_INTERVAL,
             retuning,
             invariants: Invariants::new(replicas),
-            grounds: Grounds::new(replicas),
+            grounds: SafetyChecks::new(replicas),
             clocks_agree: !jumps && scenario.clock_drift_ppm.iter().all(|drift| *drift == 0),
             broken: None,
             now: Micros(0),

@@ -22,7 +22,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-use laconic_basis::faults::AppliedFault;
+use laconic_model::faults::AppliedFault;
 use laconic_records::ClientRequest;
 use laconic_records::archive::RecordFileError;
 
@@ -43,7 +43,7 @@ pub use options::{Keep, Retuning, VirtualOptions};
 ///
 /// let options = VirtualOptions {
 ///     seed: 1,
-///     tuning: laconic_basis::tuning_file::load("course")?.tuning,
+///     tuning: laconic_model::tuning_file::load("course")?.tuning,
 ///     precise: false,
 ///     through_codec: false,
 ///     delays: Delays::embedded(),

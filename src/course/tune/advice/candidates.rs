@@ -1,8 +1,8 @@
 //! The settings that are worth a try: built-in profiles, sweeps, and remedies for a price.
 
-use laconic_basis::tuning_file;
-use laconic_basis::tuning_file::EMBEDDED;
 use laconic_budget::report::Change;
+use laconic_model::tuning_file;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_raft::tuning::{Control, FanOut, HeartbeatAnswers, HeartbeatTo, Reads, ResendFrom};
 use laconic_records::{KnobChange, changed_knobs};

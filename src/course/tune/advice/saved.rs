@@ -1,7 +1,7 @@
 //! Advised settings as a profile, for `laconic budget --save-profile`.
 
-use laconic_basis::run_info::RunInfo;
-use laconic_basis::tuning_file::EMBEDDED;
+use laconic_model::run_info::RunInfo;
+use laconic_model::tuning_file::EMBEDDED;
 use laconic_raft::Tuning;
 use laconic_records::{KnobChange, changed_knobs};
 

@@ -17,7 +17,7 @@ mod variants;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::Tuning;
 use laconic_sim::scenario::Scenario;
 use rayon::prelude::*;

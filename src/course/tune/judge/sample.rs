@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use laconic_basis::limits::{Limits, StatedBy};
 use laconic_budget::report::{LimitRow, spent};
 use laconic_budget::{BudgetReport, answers_per_second};
+use laconic_model::limits::{Limits, StatedBy};
 use laconic_raft::{Cause, Micros, Tuning};
 use laconic_sim::folder::client_requests;
 use laconic_sim::history::ClientOperation;

@@ -8,7 +8,7 @@ use super::*;
 const LEADER: Member = Member(0);
 
 fn evidence() -> Evidence {
-    let tuning = laconic_basis::tuning_file::load("fast").unwrap().tuning;
+    let tuning = laconic_model::tuning_file::load("fast").unwrap().tuning;
     Evidence::new(5, &tuning, 400_000)
 }
 

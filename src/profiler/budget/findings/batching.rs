@@ -1,7 +1,7 @@
 //! What batches cost, and how many there are.
 
-use laconic_basis::bounds;
-use laconic_basis::bounds::ample_lag;
+use laconic_model::bounds;
+use laconic_model::bounds::ample_lag;
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Cause, Micros, Why};
 use laconic_util::words::{count, counted, number, time};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_basis::bounds;
+use laconic_model::bounds;
 use laconic_raft::tuning::FanOut;
 use laconic_raft::{Index, Micros, Tuning};
 use laconic_records::{AnswerKind, OperationKind, RequestId};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::{Index, Member, Micros, Raft, RoleName, Tuning};
 use laconic_records::Membership;
 use metrics::Gauge;

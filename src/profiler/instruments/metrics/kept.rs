@@ -1,6 +1,6 @@
 //! The metrics of a saved run. Families that cannot be computed from its records are left out.
 
-use laconic_basis::run_info::RunInfo;
+use laconic_model::run_info::RunInfo;
 use laconic_raft::{Member, MemberSet, Micros};
 use laconic_records::{Address, Fact, Membership, Record, Sink};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::{Membership, Observable, Record, Sink};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_raft::{Disposition, Event, Index, Kind, Member, Micros, Raft, Tuning};
 use laconic_records::{Fact, Garbage, Membership, Observable, Record, Sink, Work};
 use metrics::Counter;

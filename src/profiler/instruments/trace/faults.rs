@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use laconic_basis::faults::AppliedFault;
+use laconic_model::faults::AppliedFault;
 use laconic_raft::Micros;
 
 use super::chrome::{ChromeFile, Slice};

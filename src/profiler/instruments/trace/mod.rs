@@ -60,7 +60,7 @@ mod transit;
 
 use std::io::{self, Write};
 
-use laconic_basis::faults::AppliedFault;
+use laconic_model::faults::AppliedFault;
 use laconic_raft::{Member, Micros};
 use laconic_records::{ClientRequest, Fact, Record, SIMULATOR};
 

@@ -11,7 +11,7 @@ use std::io::{BufRead, Lines};
 use std::iter::{from_fn, once};
 use std::ops::Range;
 
-use laconic_basis::message_times::{Side, TimeSamples};
+use laconic_model::message_times::{Side, TimeSamples};
 use laconic_raft::Kind;
 use serde::Deserialize;
 use serde_json::Value;

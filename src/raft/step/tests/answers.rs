@@ -99,14 +99,14 @@ fn disagreeing(terms: &[Term]) -> (Driven, [Append; 2]) {
     let last = log.last_index();
     (leading.raft.core.term, leading.raft.core.commit) = (9, 0);
     let leader = leading.leader();
-    (leader.opened, leader.batched_through) = (0, last);
+    (leader.noop_index, leader.batched_through) = (0, last);
     for progress in &mut leader.progress[1..] {
         (progress.matched, progress.next) = (0, last + 1);
     }
     leader.progress[LAST.rank()].suspect = true;
     let questions = [(); 2].map(|()| {
         let leader = leading.leader();
-        (leader.touch_wanted, leader.confirm_wanted) = (true, true);
+        (leader.contact_wanted, leader.confirm_wanted) = (true, true);
         let question = leading.wake(Micros(0)).pop().expect("it asks everyone");
         assert_eq!(question.route.first(), Some(LAST));
         question
@@ -127,15 +127,15 @@ fn r13_a_refusal_is_news_only_if_it_answers_what_was_sent_since_the_last_one() {
     assert_eq!(questions[0].previous.index, 5);
     let of_three = Hint { term: 3, first: 4, last: 5 };
     let trusted = Event::Trusted { member: LAST };
-    let out = leading.hear(LAST, refusal(&questions[0], of_three));
+    let out = leading.on_leader_heard(LAST, refusal(&questions[0], of_three));
     assert!(events(&out).contains(&trusted));
     let next = appends(&out);
     assert_eq!((next.len(), next[0].previous.index), (1, 3), "none of term 3 agrees");
     for late in &questions {
-        let out = leading.hear(LAST, refusal(late, of_three));
+        let out = leading.on_leader_heard(LAST, refusal(late, of_three));
         assert_eq!(out, [], "round {}", late.round);
     }
-    let out = leading.hear(LAST, refusal(&next[0], Hint { term: 2, first: 2, last: 3 }));
+    let out = leading.on_leader_heard(LAST, refusal(&next[0], Hint { term: 2, first: 2, last: 3 }));
     let last = appends(&out);
     assert_eq!((last.len(), last[0].previous.index), (1, 1), "none of term 2 agrees");
     assert!(!events(&out).contains(&trusted), "it was trusted already");

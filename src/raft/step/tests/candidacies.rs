@@ -11,7 +11,7 @@ use crate::types::MemberSet;
 #[test]
 fn r28_a_second_candidacy_in_vain_asks_each_of_the_silent_once() {
     let says_yes = |driven: &mut Driven, from: u8| {
-        driven.hear(Member(from), pre_vote_reply((0, 1), true, Cause::Campaign, None));
+        driven.on_leader_heard(Member(from), pre_vote_reply((0, 1), true, Cause::Campaign, None));
     };
     let mut driven = Driven::standing(5, direct(), 1);
     says_yes(&mut driven, 3);
@@ -30,7 +30,7 @@ fn r28_a_replica_that_met_a_quorum_asks_as_if_for_the_first_time() {
     let mut driven = Driven::standing(5, direct(), 1);
     for from in [2, 3] {
         let request = pre_vote(1, (0, 0), Cause::Campaign);
-        driven.hear(Member(from), request);
+        driven.on_leader_heard(Member(from), request);
     }
     while !asked(&driven.next()).contains(&Cause::Campaign) {}
     assert_eq!(retries(&mut driven), [4; 3]);
@@ -49,7 +49,7 @@ fn elected(mut driven: Driven) -> (Driven, Vec<Append>) {
     for _ in 0..2 {
         let yes = [2, 3].map(|rank| (Member(rank), driven.yes()));
         for (from, message) in yes {
-            let out = driven.hear(from, message);
+            let out = driven.on_leader_heard(from, message);
             if driven.raft.is_leader() {
                 return (driven, appends(&out));
             }
@@ -98,7 +98,7 @@ fn r18_a_failed_candidate_campaigns_when_a_shorter_log_asks() {
     let mut driven = follower(5, direct(), append(1, 2));
     until_it_stands(&mut driven);
     retries_until_silent(&mut driven);
-    let out = driven.hear(Member(4), pre_vote(2, (1, 1), Cause::Campaign));
+    let out = driven.on_leader_heard(Member(4), pre_vote(2, (1, 1), Cause::Campaign));
     assert_eq!(answers(&out), [(4, 1, false)]);
     let before = driven.now;
     let mut causes = asked(&out);
@@ -106,7 +106,7 @@ fn r18_a_failed_candidate_campaigns_when_a_shorter_log_asks() {
         causes.extend(asked(&driven.next()));
     }
     assert!(driven.now < before + ms(20), "it does not wait for an election timeout");
-    assert!(driven.raft.core.has_met(Member(4)));
+    assert!(driven.raft.core.is_reachable(Member(4)));
 }
 
 /// Runs until the retries stop.
@@ -154,12 +154,12 @@ fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
         let mut driven = follower(5, direct(), append(1, 2));
         for (from, index) in requests {
             let last = (u64::from(*index > 0), *index);
-            let out = driven.hear(Member(*from), pre_vote(2, last, Cause::Campaign));
+            let out = driven.on_leader_heard(Member(*from), pre_vote(2, last, Cause::Campaign));
             let no = (*index < 2).then_some((*from, 1, false));
             assert_eq!(answers(&out), no.into_iter().collect::<Vec<_>>(), "{requests:?}");
         }
         let mut out = Vec::new();
-        while !driven.raft.core.this_term.given_up {
+        while !driven.raft.core.this_term.leader_timed_out {
             out = driven.next();
         }
         let equal = requests.iter().filter(|(_, index)| *index == 2);
@@ -177,7 +177,7 @@ fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
 #[test]
 fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_leader() {
     let mut driven = follower(5, direct(), append(1, 2));
-    let out = driven.hear(Member(2), pre_vote(1, (0, 0), Cause::Campaign));
+    let out = driven.on_leader_heard(Member(2), pre_vote(1, (0, 0), Cause::Campaign));
     let Some(Output::Send { message: Message::PreVoteReply(reply), .. }) = out.first() else {
         panic!("{out:?}");
     };
@@ -191,7 +191,7 @@ fn r28_a_replica_that_learns_of_a_leader_of_a_later_term_asks_that_one() {
     let cases = [(Some(Member(3)), true), (Some(Member(0)), false), (None, false)];
     for (leader, expected) in cases {
         let mut driven = Driven::standing(5, direct(), 1);
-        driven.hear(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, leader));
+        driven.on_leader_heard(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, leader));
         assert_eq!(driven.raft.core.term, 7);
         let at = driven.now;
         let is_asked = asked(&driven.next()) == [Cause::Inquiry] && driven.now == at;
@@ -208,7 +208,10 @@ fn r28_a_replica_without_a_leader_in_its_term_asks_the_one_that_a_refusal_names(
     let is_asked = |known: Option<Member>, term| {
         let mut driven = Driven::standing(3, direct(), 1);
         (driven.raft.core.term, driven.raft.core.this_term.leader) = (4, known);
-        driven.hear(OTHER, pre_vote_reply((term, 5), false, Cause::Campaign, Some(Member(2))));
+        driven.on_leader_heard(
+            OTHER,
+            pre_vote_reply((term, 5), false, Cause::Campaign, Some(Member(2))),
+        );
         let at = driven.now;
         asked(&driven.next()) == [Cause::Inquiry] && driven.now == at
     };
@@ -242,9 +245,13 @@ fn r25_of_two_that_have_just_asked_for_the_last_time_the_lower_rank_goes_on() {
     retries_until_silent(&mut driven);
     let other = pre_vote(2, (0, 0), Cause::Retry);
     driven.now += ms(2);
-    assert_eq!(answers(&driven.hear(Member(4), other.clone())), [(4, 1, false)]);
+    assert_eq!(answers(&driven.on_leader_heard(Member(4), other.clone())), [(4, 1, false)]);
     driven.now += ms(2);
-    assert_eq!(answers(&driven.hear(Member(4), other)), [(4, 1, true)], "nobody has answered");
+    assert_eq!(
+        answers(&driven.on_leader_heard(Member(4), other)),
+        [(4, 1, true)],
+        "nobody has answered"
+    );
 }
 
 /// Rule R28: after a grant from a member that it has not met, it immediately asks those that it has
@@ -254,7 +261,7 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     let mut driven = Driven::standing(5, direct(), 1);
     let says_yes = |driven: &mut Driven, from: u8| {
         let yes = driven.yes();
-        driven.hear(Member(from), yes);
+        driven.on_leader_heard(Member(from), yes);
     };
     says_yes(&mut driven, 3);
     retries_until_silent(&mut driven);
@@ -264,7 +271,7 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     assert_eq!(asked(&driven.next()), [Cause::Retry; 3]);
     assert_eq!(driven.now, at);
     assert_eq!(
-        driven.raft.core.this_term.met.map(MemberSet::len),
+        driven.raft.core.this_term.reachable.map(MemberSet::len),
         Some(2),
         "they are a quorum with it"
     );
@@ -276,12 +283,13 @@ fn r28_a_leader_that_says_it_leads_no_more_is_asked_like_the_others() {
     let mut driven = follower(5, direct(), append(1, 0));
     until_it_stands(&mut driven);
     retries_until_silent(&mut driven);
-    driven.hear(Member(4), pre_vote(2, (0, 0), Cause::Campaign));
+    driven.on_leader_heard(Member(4), pre_vote(2, (0, 0), Cause::Campaign));
     let mut out = Vec::new();
     while !asked(&out).contains(&Cause::Campaign) {
         out = driven.next();
         if asked(&out) == [Cause::Inquiry] {
-            out = driven.hear(OTHER, pre_vote_reply((1, 2), false, Cause::Inquiry, None));
+            out =
+                driven.on_leader_heard(OTHER, pre_vote_reply((1, 2), false, Cause::Inquiry, None));
         }
     }
     let to = |output: &Output| match output {
@@ -328,16 +336,19 @@ fn asked_members(out: &[Output]) -> Vec<u8> {
 fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared() {
     let heard = Append { loss_ppm: 300_000, ..append(1, 0) };
     let mut driven = follower(5, direct(), heard);
-    while !driven.raft.core.this_term.given_up {
+    while !driven.raft.core.this_term.leader_timed_out {
         driven.next();
     }
     driven.raft.role = Role::Follower;
-    driven.raft.core.this_term.met = None;
+    driven.raft.core.this_term.reachable = None;
     for from in [2, 3] {
-        let out = driven.hear(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
+        let out = driven.on_leader_heard(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
         assert_eq!(answers(&out), [(from, 1, true)]);
     }
-    assert_eq!(driven.raft.core.this_term.met, Some([Member(2), Member(3)].into_iter().collect()));
+    assert_eq!(
+        driven.raft.core.this_term.reachable,
+        Some([Member(2), Member(3)].into_iter().collect())
+    );
     let mut out = Vec::new();
     while !asked(&out).contains(&Cause::Campaign) {
         out = driven.next();
@@ -355,7 +366,10 @@ fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared(
 #[test]
 fn r28_a_leader_that_is_named_is_not_asked_by_who_asks_none() {
     let mut driven = Driven::standing(5, unasked(), 1);
-    driven.hear(Member(2), pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))));
+    driven.on_leader_heard(
+        Member(2),
+        pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))),
+    );
     assert_eq!((driven.raft.core.term, driven.raft.leader()), (7, None));
     assert!(driven.raft.core.this_term.inquiry.is_none());
 }

@@ -18,7 +18,7 @@ fn r30_a_leader_waits_for_a_quorum_while_anything_waits() {
     let now = Driven::leading(5, course()).now;
     assert_eq!(waits(&|_| ()), None);
     assert_eq!(waits(&|leading| leading.raft.core.commit = 0), Some(now), "an entry");
-    assert_eq!(waits(&|leading| leading.leader().touch_wanted = true), Some(now), "a client");
+    assert_eq!(waits(&|leading| leading.leader().contact_wanted = true), Some(now), "a client");
     assert_eq!(waits(&|leading| leading.leader().reads.push_back((1, 9))), Some(now), "a read");
     assert_eq!(waits(&|leading| leading.leader().lease.ask(9, Micros(5))), Some(now), "a round");
 }
@@ -41,9 +41,9 @@ fn of_two_followers_one_can_be_slow() {
         leader.progress[rank].accept(&SentRound { number: 1, ..Default::default() }, 0, Micros(0));
     }
     sample(&mut core, Member(1), 3, ms(10));
-    assert_eq!(leader.prompt(&core).len(), 2, "of one nothing is known");
+    assert_eq!(leader.responsive(&core).len(), 2, "of one nothing is known");
     sample(&mut core, Member(2), 3, ms(100));
-    assert_eq!(leader.prompt(&core).iter().collect::<Vec<_>>(), [Member(1)]);
+    assert_eq!(leader.responsive(&core).iter().collect::<Vec<_>>(), [Member(1)]);
 }
 
 /// A follower that lacks a single entry may lack more bytes than an append carries with the batch.
@@ -58,10 +58,10 @@ fn a_follower_that_lacks_more_than_an_append_carries_is_in_no_quorum() {
     leader.batched_through = 2;
     (1..5).for_each(|rank| leader.progress[rank].next = 3);
     leader.progress[2].next = 2;
-    let quorum = leader.choose_quorum(&core, leader.prompt(&core), 3);
+    let quorum = leader.choose_quorum(&core, leader.responsive(&core), 3);
     assert_eq!(quorum, [1, 3, 4].map(Member), "two entries do not fit into one append");
     core.tuning.batch_most_bytes += 1;
-    let quorum = leader.choose_quorum(&core, leader.prompt(&core), 3);
+    let quorum = leader.choose_quorum(&core, leader.responsive(&core), 3);
     assert_eq!(quorum.len(), 4);
 }
 
@@ -87,7 +87,7 @@ fn r16_loss_explains_silences_as_long_as_it_would_cause_as_many_in_a_hundredth_o
     for every in (2..=40).chain([1_000]) {
         let mut leading = Driven::leading(5, course());
         leading.loses(1, every);
-        let one_arrives = leading.leader().loss.lasting_all_arrive(1) as f64 / 1e6;
+        let one_arrives = leading.leader().loss.long_term_delivery_ppm(1) as f64 / 1e6;
         assert!((one_arrives - 1.0 + 1.0 / every as f64).abs() < 0.01, "{every}: {one_arrives}");
         for messages in [2, 3] {
             let silence = 1.0 - one_arrives.powi(messages);

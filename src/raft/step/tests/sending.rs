@@ -17,7 +17,7 @@ fn a_suspect_must_answer_probes_but_not_batches() {
             |rank: usize, leading: &mut Driven| leading.leader().progress[rank].awaiting.is_some();
         assert_eq!([1, 2, 3, 4].map(|rank| awaits(rank, &mut leading)), [false, true, true, true]);
     }
-    leading.leader().touch_wanted = true;
+    leading.leader().contact_wanted = true;
     leading.leader().confirm_wanted = true;
     leading.wake(Micros(0));
     assert!(leading.leader().progress[1].awaiting.is_some(), "it was probed");
@@ -40,7 +40,7 @@ fn r28_a_follower_with_replaced_entries_is_sent_what_follows_the_common_part() {
         let mut asked = Driven { raft: leading.raft.clone(), now: leading.now };
         asked.leader().progress[3].next = 4;
         let request = PreVote { term: 4, last, cause: Cause::Inquiry, question: 0 };
-        let sent = appends(&asked.hear(Member(3), Message::PreVote(request)));
+        let sent = appends(&asked.on_leader_heard(Member(3), Message::PreVote(request)));
         let is_it = (sent.len(), sent[0].previous.index, sent[0].entries.len());
         assert_eq!(is_it, (1, previous, entries), "{last:?}");
     }
@@ -70,7 +70,7 @@ fn r28_a_returning_replica_is_sent_what_its_log_lacks_and_nothing_else() {
     leader.progress[3].suspect = true;
     let last = Position { term: 1, index: 2 };
     let request = PreVote { term: 2, last, cause: Cause::Inquiry, question: 0 };
-    let sent = appends(&leading.hear(Member(3), Message::PreVote(request)));
+    let sent = appends(&leading.on_leader_heard(Member(3), Message::PreVote(request)));
     assert_eq!((sent.len(), sent[0].previous, sent[0].entries.len()), (1, last, 2));
     assert!(sent[0].wants_answer);
 }
@@ -94,7 +94,7 @@ fn r29_a_leader_tells_its_longest_round_trip_to_those_it_counts_on() {
     assert_eq!(told(ResendFrom::Fixed, ms(9)), Micros(0));
     let mut core = core(Tuning { resend_timeout_us: 3_000, ..course() });
     let timeout_after = [ms(3), ms(4), ms(120_000)].map(|trip| {
-        core.take_round_trip(trip);
+        core.adopt_round_trip(trip);
         core.usual_timeout()
     });
     assert_eq!(timeout_after, [ms(3), ms(6), Micros(1_300_000 / 8 * 3 / 2)]);

@@ -44,7 +44,7 @@ fn silence_until_suspected(
         let loss = &leading.leader().loss;
         let is_lossy = loss.parts_per_million() > 40_000;
         // The silence is among the latest messages, so they alone cannot explain it.
-        let arrives = loss.all_arrive(1).max(loss.lasting_all_arrive(1));
+        let arrives = loss.delivery_ppm(1).max(loss.long_term_delivery_ppm(1));
         let loss = 1.0 - arrives as f64 / 1e6;
         let was_direct = silent.len() > 1 && silent.last() == Some(&1);
         let is_unlikely = !is_lossy || chance_of_silence(&silent, loss) <= 0.05;
@@ -104,9 +104,9 @@ fn r16_soon_after_a_suspicion_the_next_member_is_suspected_by_its_own_silence_al
         let now = leading.now;
         let leader = leading.leader();
         *leader.suspected_at = since.map_or(Micros(0), |since| now - since);
-        let leg = Leg { round: leader.rounds.newest, hops: 1, place: 0 };
-        leader.progress[3].sent(leg, 1, true, now);
-        leader.touch_wanted = true;
+        let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
+        leader.progress[3].sent(position, 1, true, now);
+        leader.contact_wanted = true;
         let mut silences = 0;
         while !leading.leader().progress[3].suspect {
             leading.overdue(Member(3));
@@ -139,10 +139,11 @@ fn a_timeout_says_whether_a_batch_waits_for_the_silent_one() {
         leader.flush_at = None;
         leader.batched_through = 5;
         leader.batches.extend(is_batch.then_some(4));
-        let (leg, first) = (Leg { round: leader.rounds.newest, hops: 1, place: 0 }, matched + 1);
+        let (position, first) =
+            (RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 }, matched + 1);
         let progress = &mut leader.progress[1];
         (progress.matched, progress.next) = (matched, next);
-        progress.sent(leg, first, true, now);
+        progress.sent(position, first, true, now);
         let waits = events(&leading.overdue(OTHER)).into_iter().find_map(|event| match event {
             Event::ResendTimeout { batch_waits, .. } => Some(batch_waits),
             _ => None,
@@ -163,16 +164,20 @@ fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_wa
         let leader = leading.leader();
         (leader.flush_at, leader.batched_through) = (None, 5);
         leader.batches.extend([3, 5]);
-        let leg = Leg { round: leader.rounds.newest, hops: 1, place: 0 };
+        let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
         leader.progress[2].suspect = true;
         let progress = &mut leader.progress[1];
         (progress.suspect, progress.next) = (true, next);
-        progress.sent(leg, 2, true, now);
+        progress.sent(position, 2, true, now);
         let again = appends(&leading.overdue(OTHER));
         let again = again.iter().find(|append| append.route.first() == Some(OTHER)).unwrap();
         assert_eq!((again.cause, again.previous.index, again.entries.len()), (cause, 1, sent));
-        let owed = leading.leader().progress[1].awaiting.map(|awaiting| awaiting.round);
-        assert_eq!(owed, Some(again.round), "an answer to an earlier round does not do (R26)");
+        let pending_ack = leading.leader().progress[1].awaiting.map(|awaiting| awaiting.round);
+        assert_eq!(
+            pending_ack,
+            Some(again.round),
+            "an answer to an earlier round does not do (R26)"
+        );
     }
 }
 
@@ -233,8 +238,8 @@ fn a_backlog_that_leaves_no_room_for_the_batch_goes_first() {
     assert_eq!(receivers(&batch), [1, 2]);
     assert!(batch.iter().all(|append| append.entries.len() == 5), "{batch:?}");
     // If a reply is pending, the entries may still be in flight.
-    let (leg, now) = (Leg { round: 4, hops: 1, place: 0 }, asked.now);
-    asked.leader().progress[1].sent(leg, 3, true, now);
+    let (position, now) = (RoundPosition { round: 4, hops: 1, place: 0 }, asked.now);
+    asked.leader().progress[1].sent(position, 3, true, now);
     assert_eq!(asked.wake(Micros(0)), []);
 }
 
@@ -245,9 +250,9 @@ fn for_a_read_without_a_quorum_the_suspects_are_asked_and_then_a_quorum() {
     let mut leading = Driven::leading(5, Tuning { reads: Reads::Confirm, ..direct() });
     let now = leading.now;
     let leader = leading.leader();
-    let leg = Leg { round: leader.rounds.newest, hops: 1, place: 0 };
+    let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
     (2..5).for_each(|rank| leader.progress[rank].suspect = true);
-    leader.progress[4].sent(leg, 2, true, now);
+    leader.progress[4].sent(position, 2, true, now);
     leading.step(Input::Read { ticket: 1 });
     assert_eq!(leading.wake(Micros(0)), []);
     let mut asked = Vec::new();
@@ -270,12 +275,12 @@ fn r06_a_leader_out_of_touch_refuses_puts_and_asks_everyone_for_a_client_that_wa
     let mut leading = Driven::leading(5, direct());
     let now = leading.now;
     let leader = leading.leader();
-    let leg = Leg { round: leader.rounds.newest, hops: 1, place: 0 };
+    let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
     leader.lease.ask(leader.rounds.newest, now);
     leader.progress[3].suspect = true;
     leading.now += ms(6);
     let now = leading.now;
-    leading.leader().progress[4].sent(leg, 2, true, now);
+    leading.leader().progress[4].sent(position, 2, true, now);
     assert!(!leading.raft.accepts_proposals(now));
     let command = [7u8; 10].into();
     let out = leading.step(Input::Propose { ticket: 5, command });

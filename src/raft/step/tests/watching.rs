@@ -22,11 +22,11 @@ fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
         let now = leading.now;
         let leader = leading.leader();
         assert_eq!(leader.watchers, [Member(1), Member(2)]);
-        leader.progress[1].told_timeout = own;
+        leader.progress[1].advised_timeout = own;
         let second = &mut leader.progress[2];
-        (second.told_timeout, second.suspect) = (told, !is_well);
+        (second.advised_timeout, second.suspect) = (told, !is_well);
         if let Some(timeouts) = timeouts {
-            second.sent(Leg { round: 9, hops: 1, place: 0 }, 2, true, now);
+            second.sent(RoundPosition { round: 9, hops: 1, place: 0 }, 2, true, now);
             second.awaiting.as_mut().unwrap().attempts = timeouts;
         }
         assert_eq!(leader.is_watched(), expected, "{told} {timeouts:?} {is_well}");
@@ -103,6 +103,8 @@ fn the_store_hears_of_a_leader_that_a_third_member_has_named_first() {
     follower.raft.core.this_term.leader = Some(leader);
 
     let heard = Event::LeaderHeard { leader, term };
-    assert!(events(&follower.hear(leader, Message::Append(append.clone()))).contains(&heard));
-    assert!(!events(&follower.hear(leader, Message::Append(append))).contains(&heard));
+    assert!(
+        events(&follower.on_leader_heard(leader, Message::Append(append.clone()))).contains(&heard)
+    );
+    assert!(!events(&follower.on_leader_heard(leader, Message::Append(append))).contains(&heard));
 }

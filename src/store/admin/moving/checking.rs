@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use laconic_client::{Client, status};
 use laconic_common::Failure;
 use laconic_history::counts::{member_name, printable};
-use laconic_mvcc::api::{AlarmMember, HashRequest, HashResponse, Member, StatusResponse, alarm};
+use laconic_mvcc::api::{
+    AlarmMember, HashRequest, HashResponse, MemberInfo, StatusResponse, alarm,
+};
 use laconic_server::for_admin::{
     Flags, Tls, describe, listed_members, problems_of_settings, try_handshake,
 };
@@ -80,7 +82,7 @@ impl Move {
     /// One member's snapshot replaces all, so they must have the same keys at `revision`.
     fn check_members(
         &self,
-        members: &[Member],
+        members: &[MemberInfo],
         revision: i64,
         report: &mut Report,
     ) -> Result<(), Failure> {
@@ -156,7 +158,7 @@ impl Move {
 /// The version of `member`, and the hash of its keys at `revision`.
 fn hash_at(
     client: &mut Client,
-    member: &Member,
+    member: &MemberInfo,
     revision: i64,
 ) -> Result<(String, HashResponse), Failure> {
     let StatusResponse { header, version, .. } = status(client)?;
@@ -180,7 +182,7 @@ fn check_etcds_listen_urls(flags: &Flags, report: &mut Report) {
 }
 
 /// The new cluster is founded from `--initial-cluster`, so that must have today's members.
-fn check_list(flags: &Flags, members: &[Member], report: &mut Report) {
+fn check_list(flags: &Flags, members: &[MemberInfo], report: &mut Report) {
     let listed = match listed_members(flags) {
         Ok(listed) => Vec::from_iter(listed.current().map(|(_, member)| member.clone())),
         Err(failure) => return report.problem(failure),

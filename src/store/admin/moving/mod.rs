@@ -20,7 +20,7 @@ use std::time::Duration;
 use laconic_client::{Client, Credentials, status};
 use laconic_common::Failure;
 use laconic_common::unpacking::unpack;
-use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, Member, alarm_action};
+use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, MemberInfo, alarm_action};
 use laconic_mvcc::disk::names::ETCD_DATA;
 use laconic_mvcc::state::{Auth, State};
 use laconic_server::for_admin::{
@@ -305,7 +305,7 @@ fn quoted(value: &str) -> String {
 }
 
 /// The value of `--initial-cluster` for these `members`.
-fn initial_cluster(members: &[Member]) -> String {
+fn initial_cluster(members: &[MemberInfo]) -> String {
     let mut pairs = Vec::new();
     for member in members {
         pairs.extend(member.peer_urls.iter().map(|url| format!("{}={url}", member.name)));

@@ -283,7 +283,8 @@ impl Search<'_> {
         Ok(Some((self.finding(name, words, present, &best), best)))
     }
 
-    /// Moves the lead to the member that serves the clients fastest, unless the slowest ones lose.
+    /// Moves leadership to the member that serves the clients fastest, unless the slowest ones
+    /// lose.
     fn leader(&self, present: &Trial) -> Result<Step, String> {
         let (share, least) = MIN_LEADER_GAIN;
         let links = present.replay.round_trips.values();

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_common::{Url, VISIT, net};
+use laconic_common::{DIAGNOSTIC_CONNECTION, Url, net};
 use laconic_history::time_of_day;
 use laconic_raft::Micros;
 use laconic_util::http_client;
@@ -37,15 +37,15 @@ fn is_hang_up(error: &Error) -> bool {
 
 /// Opens a connection to the member at `url`.
 pub async fn open(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
-    let opened = tokio::time::timeout(CONNECT_TIMEOUT, open_or_visit(url, connector)).await;
+    let opened = tokio::time::timeout(CONNECT_TIMEOUT, open_even_over_limit(url, connector)).await;
     opened.map_err(|_| Silence)?
 }
 
-async fn open_or_visit(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
+async fn open_even_over_limit(url: &Url, connector: Option<TlsConnector>) -> Result<Sender, Error> {
     let mut opened = open_with(&[], url, connector.clone()).await;
     if opened.as_ref().is_err_and(is_hang_up) {
         // The member may have no connection left.
-        opened = open_with(&[VISIT], url, connector).await.or(opened);
+        opened = open_with(&[DIAGNOSTIC_CONNECTION], url, connector).await.or(opened);
     }
     opened.map_err(|error| explanation(&error).map_or(error, Error::from))
 }

@@ -62,7 +62,7 @@ impl Evidence {
 }
 
 /// The position of a host, and the result of its look-up.
-type Found = (usize, io::Result<Vec<SocketAddr>>);
+type LookupResult = (usize, io::Result<Vec<SocketAddr>>);
 
 /// The attempts to reach one service. Dropping the race ends them.
 pub struct Race {
@@ -70,9 +70,9 @@ pub struct Race {
     last_used: Option<SocketAddr>,
     attempt_timeout: Duration,
     /// The first addresses of each name.
-    lookups: JoinSet<Found>,
+    lookups: JoinSet<LookupResult>,
     /// The current addresses of the names that have last good ones. The race may end without them.
-    updates: JoinSet<Found>,
+    updates: JoinSet<LookupResult>,
     known: BTreeSet<(usize, SocketAddr)>,
     untried: VecDeque<(usize, SocketAddr)>,
     attempts: JoinSet<(usize, SocketAddr, io::Result<TcpStream>)>,

@@ -55,7 +55,7 @@ pub struct Trouble {
     pub failed: u64,
     /// Those that were answered slowly.
     pub slow: u64,
-    /// Whether it has hurt clients only through a leader, and the lead has left that member.
+    /// Whether it has hurt clients only through a leader, and leadership has left that member.
     #[serde(skip)]
     pub is_bypassed: bool,
     /// What it blames.
@@ -110,7 +110,7 @@ fn advice(group: &Group, is_over: bool) -> Advice {
     advice
 }
 
-/// See [`Trouble::is_bypassed`]. Only distance and a slow disk make the lead move (rule R92).
+/// See [`Trouble::is_bypassed`]. Only distance and a slow disk make leadership move (rule R92).
 fn is_bypassed(context: &Context, group: &Group) -> bool {
     let leaders = context.leaders(context.end());
     let is_former_leader = |suspect: &Suspect| {

@@ -176,7 +176,7 @@ impl Verdict {
         let earlier = context.members().filter_map(|member| {
             let before = member.during(Period::new(Micros(0), context.period.from)).iter();
             let before = before.filter(|it| !context.is_joining(member.state.rank, it.period.from));
-            let last = before.rev().find(|slice| slice.shows_suffering());
+            let last = before.rev().find(|slice| slice.shows_client_impact());
             last.map(|slice| slice.period.until).or(member.suffered_before)
         });
         if let Some(last) = earlier.max().filter(|_| status == Status::Healthy) {

@@ -172,7 +172,7 @@ fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
         suspect.advice = advice_for(context, &suspect.members, &present);
         suspect.severity = Some(Severity::Hurt);
     }
-    if context.sum(period).shows_suffering() {
+    if context.sum(period).shows_client_impact() {
         suspect.severity = Some(Severity::Hurt);
     }
     (period.length() >= SECOND).then_some(suspect)

@@ -44,7 +44,7 @@ impl fmt::Display for Percent {
     }
 }
 
-/// How high a pile must be.
+/// How many things clients must hold before that counts as a leak.
 #[derive(Clone, Copy)]
 pub struct Height {
     /// If it grows steadily.
@@ -115,7 +115,7 @@ pub const WATCHERS: Height = Height { growing: 500, many: 10_000 };
 pub const CONNECTIONS: Height = Height { growing: 200, many: 2_000 };
 pub const LEASES: Height = Height { growing: 300, many: 10_000 };
 pub const WAITERS: Height = Height { growing: 5, many: 10 };
-/// A client with less of a pile is not to blame for it.
+/// A client with a smaller share of a leak is not to blame for it.
 pub const LARGE_SHARE: Percent = Percent(15);
 /// One or two may be spare processes that wait for the holder to fail.
 pub const MANY_WAITERS: u64 = 3;

@@ -13,7 +13,7 @@
 //! 3. `logs` finds what the lines mean, and which member has written them. `pages` does the same
 //!    for saved `metrics`.
 //!
-//! `reader` runs these stages, and the `roster` gives each member a rank.
+//! `reader` runs these stages, and the `registry` gives each member a rank.
 
 mod files;
 mod input;
@@ -24,7 +24,7 @@ mod logs;
 mod metrics;
 mod pages;
 mod reader;
-mod roster;
+mod registry;
 mod snapshot;
 #[cfg(test)]
 mod tests;

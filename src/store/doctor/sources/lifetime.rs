@@ -4,7 +4,7 @@ use laconic_history::{Lifetime, TimerFlags, Work};
 use laconic_raft::Micros;
 
 use crate::metrics::{Metrics, label};
-use crate::roster::parse_id;
+use crate::registry::parse_id;
 
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 const COMMITS: &str = "etcd_disk_backend_commit_duration_seconds";

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laconic_history::Work;
 use laconic_instruments::metrics::exposition;
 
-use crate::roster::parse_id;
+use crate::registry::parse_id;
 
 /// The values on one page, by their name and then by the text of their labels.
 #[derive(Clone, Default)]

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::lifetime::{LAST_COLLECTION, lifetime};
 use crate::metrics::Metrics;
-use crate::roster::Roster;
+use crate::registry::Registry;
 
 const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 const HAS_LEADER: &str = "etcd_server_has_leader";
@@ -81,7 +81,7 @@ impl PageLines {
         // The next page begins where the first series comes again.
         let series = line.get(..sample.0.name.len() + sample.0.labels.len() + 1).unwrap_or(line);
         if self.0.last().is_none_or(|page| page.starts_with(series)) {
-            self.0.truncate(Roster::MAX_MEMBERS);
+            self.0.truncate(Registry::MAX_MEMBERS);
             self.0.push(String::new());
         }
         if let Some(page) = self.0.last_mut().filter(|page| page.len() < MAX_PAGE_BYTES) {
@@ -102,7 +102,7 @@ impl PageLines {
 /// Adds a saved `page` to `evidence`, as the state of the member `name` in this `moment`.
 pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: Period) {
     let id = page.member_id().unwrap_or_else(|| xxh3_64(name.as_bytes()));
-    let rank = Roster::of(evidence).rank_of(id);
+    let rank = Registry::of(evidence).rank_of(id);
     if evidence.member(rank).is_none() {
         let mut members =
             evidence.authority().map(|it| it.state.members.clone()).unwrap_or_default();

@@ -12,7 +12,7 @@ use crate::lines::{decode, each_line, unwrap};
 use crate::logs::{Members, Origin, Stream, add_histories, names};
 use crate::metrics::Metrics;
 use crate::pages::{PageLines, add_page};
-use crate::roster::Roster;
+use crate::registry::Registry;
 
 /// With more records in all, the largest stream is made coarser. That bounds the memory.
 const MAX_RECORDS: usize = 60_000;
@@ -150,7 +150,7 @@ impl Reader {
 /// # Errors
 /// If none is of etcd and there is no other evidence, or if they are of another cluster.
 pub fn add_logs(evidence: &mut Evidence, sources: Vec<LogSource>) -> Result<(), String> {
-    let members = Members::new(Roster::of(evidence));
+    let members = Members::new(Registry::of(evidence));
     let mut reader = Reader { members, streams: Vec::new(), pages: Vec::new(), lines: 0 };
     let problems = Vec::from_iter(sources.into_iter().flat_map(|source| reader.search(source)));
 

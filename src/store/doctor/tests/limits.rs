@@ -79,7 +79,7 @@ fn the_advice_says_what_a_limit_would_not_stop() {
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/mail/", tally));
     let advice = world.trouble().advice;
     assert!(
-        advice.contains("covers 62 % of the bytes") && advice.contains("its grace"),
+        advice.contains("covers 62 % of the bytes") && advice.contains("its overdraft"),
         "{advice}"
     );
 }
@@ -117,6 +117,6 @@ fn there_is_no_forecast_for_writes_that_a_limit_will_stop() {
     };
     assert_eq!(seconds_left(2 * QUOTA), Some(101.0));
     assert_eq!(seconds_left(60_000_000), None);
-    // Only the grace can make this prefix grow.
+    // Only the overdraft can make this prefix grow.
     assert_eq!(seconds_left(10_000_000), Some(101.0));
 }

@@ -10,7 +10,7 @@ use crate::*;
 const TOO_OLD: [&str; 3] = [
     "the cluster has users or roles, so every member needs a newer Laconic",
     "this cluster has had limits, so each member must be newer than 0.2",
-    "this cluster has had limits with a grace, so each member must be newer than 0.3",
+    "this cluster has had overdrafts of limits, so each member must be newer than 0.3",
 ];
 
 /// The calls of the other members to m2 end with `error`.

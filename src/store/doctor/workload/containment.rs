@@ -129,7 +129,7 @@ pub fn step(Containment { words, share }: &Containment) -> String {
     format!(
         "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
          bytes that were written. It does not stop puts to other keys, or the four further updates \
-         that its grace allows for each key.",
+         that its overdraft allows for each key.",
         percent(*share),
     )
 }
@@ -139,7 +139,7 @@ fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
 }
 
 /// The limits that have bytes left, but fewer than the store has `room`. One without any left lets
-/// only its grace through, and nothing says how much that will be.
+/// only its overdraft through, and nothing says how much that will be.
 fn holding<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
     let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
     limits(context).iter().filter(holds)
@@ -164,7 +164,7 @@ pub fn why_unstopped(context: &Context, prefix: &str) -> String {
         "it has no --bytes".to_owned()
     } else if bytes > max_bytes {
         format!(
-            "that prefix holds {} instead of {}, as its grace can allow",
+            "that prefix holds {} instead of {}, as its overdraft can allow",
             size(*bytes),
             size(*max_bytes)
         )

@@ -17,36 +17,36 @@ use crate::model::trend::{Growth, growth, time_above};
 
 /// A client that still needs a lease renews it at least this often, in seconds.
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
-/// A pile is of a usual height if it has had this part of it before.
+/// A count is usual if it has reached this part of its value before.
 const USUAL_HEIGHT: Percent = Percent(67);
 /// gRPC's clients wait at most this long before they try again.
 const RETRY: Micros = Micros::from_seconds(120);
 /// A member needs fewer files than this for itself, besides a sixteenth of its limit.
 const OWN_FILES: u64 = 512;
 const LOCK_ADVICE: &str = "Let them hold the lock for less time, or split it.";
-/// A pile grows if it gains this part of its height, or keeps gaining for a minute.
+/// A count grows if it gains this part of its value, or keeps gaining for a minute.
 const CLEAR_GROWTH: Percent = Percent(5);
 
-/// One thing that clients can pile up.
-struct Pile {
+/// One kind of thing that clients can leak.
+struct LeakKind {
     stock: Stock,
     kind: Kind,
-    /// The name of the things in the pile, in the plural.
+    /// The name of these things, in the plural.
     things: &'static str,
     height: Height,
-    /// The flag that sets the pile's limit.
+    /// The flag that sets their limit.
     flag: Option<&'static str>,
-    /// The operation by which a client adds to the pile, if the history counts it.
+    /// The operation by which a client adds one, if the history counts it.
     action: Option<Operation>,
     /// The errors that clients get at the limit.
     errors: &'static [ErrorKind],
     advice: &'static str,
-    /// The trouble and the advice if no client holds much of the pile.
+    /// The trouble and the advice if no client holds many of them.
     spread: (Kind, &'static str),
 }
 
-const PILES: [Pile; 4] = [
-    Pile {
+const LEAK_KINDS: [LeakKind; 4] = [
+    LeakKind {
         stock: Stock::Watchers,
         kind: Kind::WatcherLeak,
         things: "watchers",
@@ -58,7 +58,7 @@ const PILES: [Pile; 4] = [
                  them for now.",
         spread: (Kind::ManyWatchers, "Spread the clients over more members."),
     },
-    Pile {
+    LeakKind {
         stock: Stock::Leases,
         kind: Kind::LeaseLeak,
         things: "leases",
@@ -70,7 +70,7 @@ const PILES: [Pile; 4] = [
                  `etcdctl lease list` shows them.",
         spread: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
     },
-    Pile {
+    LeakKind {
         stock: Stock::Waiters,
         kind: Kind::LockQueue,
         things: "clients that wait for a lock or an election",
@@ -81,7 +81,7 @@ const PILES: [Pile; 4] = [
         advice: LOCK_ADVICE,
         spread: (Kind::LockQueue, LOCK_ADVICE),
     },
-    Pile {
+    LeakKind {
         stock: Stock::Connections,
         kind: Kind::ConnectionLeak,
         things: "client connections",
@@ -117,18 +117,18 @@ fn are_renewed(context: &Context, leases: u64, period: Period) -> bool {
     renewals as f64 / sum.period.seconds() >= leases as f64 / LONGEST_RENEWAL_GAP
 }
 
-/// A pile at its highest in the period.
+/// A count at its highest in the period.
 struct Peak<'a> {
     level: &'a Level,
-    /// The time in which the pile was high, or growing.
+    /// The time in which the count was high, or growing.
     period: Period,
-    /// The pile's growth, if that lasted to the end of `period`.
+    /// The count's growth, if that lasted to the end of `period`.
     growth: Option<Growth>,
     holder: Option<Holder>,
-    /// Whether many clients hold the pile, and none a large part.
+    /// Whether many clients hold these things, and none a large part.
     is_spread: bool,
     is_nearly_full: bool,
-    /// The number of things that the holder adds in a second, if the pile stays level only because
+    /// The number of things that the holder adds in a second, if the count stays level only because
     /// older things end.
     inflow: Option<f64>,
 }
@@ -149,7 +149,7 @@ fn pile_age(member: &MemberHistory, peak: &Peak) -> Micros {
     span(slices.rev().take_while(is_high).map(|slice| slice.period)).length()
 }
 
-impl Pile {
+impl LeakKind {
     /// How many new ones the largest holder of `level` takes in a second, if it has lately taken as
     /// many as it holds. The member closes idle connections, so their leak levels off.
     fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
@@ -402,11 +402,11 @@ fn ending_certificate(context: &Context, member: &MemberHistory) -> Option<Suspe
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
-    for pile in &PILES {
+    for leak in &LEAK_KINDS {
         // All members have the same leases.
-        let count = if pile.stock == Stock::Leases { 1 } else { usize::MAX };
+        let count = if leak.stock == Stock::Leases { 1 } else { usize::MAX };
         found.extend(
-            context.members().filter_map(|member| pile.suspect(context, member)).take(count),
+            context.members().filter_map(|member| leak.suspect(context, member)).take(count),
         );
     }
     for member in context.members() {

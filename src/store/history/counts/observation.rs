@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_basis::limits::Limits;
-use laconic_basis::message_times::TimeSamples;
+use laconic_model::limits::Limits;
+use laconic_model::message_times::TimeSamples;
 use laconic_mvcc::control::{Balance, Delays, Goals, Plan};
 use laconic_mvcc::measure::{LeaderChange, Purpose};
 use laconic_mvcc::node::Adjustment;

@@ -1,4 +1,5 @@
-//! Decides which of its clients' requests a member takes on, and when.
+//! Admission control: decides which requests a member accepts, and when. Under overload, this
+//! backpressure keeps up the throughput.
 //!
 //! A [`Gate`] lets a [`Window`] of requests in. The rest waits in a [`FairQueue`] (rule R87).
 //! [`Rates`] refuses the puts beyond a prefix's limit (rule R86). None of them has a clock.

@@ -6,7 +6,7 @@ use prost::bytes::Bytes;
 use super::kv::ResponseHeader;
 
 #[derive(Clone, PartialEq, Message)]
-pub struct Member {
+pub struct MemberInfo {
     #[prost(uint64, tag = "1")]
     pub id: u64,
     #[prost(string, tag = "2")]
@@ -38,9 +38,9 @@ pub struct MemberAddResponse {
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     #[prost(message, optional, tag = "2")]
-    pub member: Option<Member>,
+    pub member: Option<MemberInfo>,
     #[prost(message, repeated, tag = "3")]
-    pub members: Vec<Member>,
+    pub members: Vec<MemberInfo>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -62,7 +62,7 @@ pub struct MembersResponse {
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
     #[prost(message, repeated, tag = "2")]
-    pub members: Vec<Member>,
+    pub members: Vec<MemberInfo>,
 }
 
 #[derive(Clone, PartialEq, Message)]

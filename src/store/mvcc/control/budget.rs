@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 /// Something that a budget limits. Its amounts are always in the unit of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Resource {
-    /// The messages of all members in a second.
+    /// The messages of all members per second.
     #[serde(rename = "messages_per_second")]
     Messages,
-    /// The syncs of all members in a second.
+    /// The syncs of all members per second.
     #[serde(rename = "syncs_per_second")]
     Syncs,
     /// The bytes that the busiest member writes in a day. Each disk wears out by itself.
@@ -67,7 +67,7 @@ impl Budget {
     }
 }
 
-/// How a cluster has recently stood with one limit.
+/// How a cluster has recently complied with one limit.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Balance {
     /// What is limited.
@@ -138,19 +138,19 @@ pub struct BudgetDecision {
     pub predicted_saving: f64,
     /// How much less was spent in the next few seconds; `None` until those have passed.
     pub measured_saving: Option<f64>,
-    /// The writes in a second before the decision, and while its saving was measured.
+    /// The writes per second before the decision, and while its saving was measured.
     pub writes_per_second: (f64, Option<f64>),
 }
 
 /// What a leader's controller tells the operator about the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum BudgetNews {
+pub enum BudgetEvent {
     /// It has decided, or has measured the saving of an earlier decision.
     Decision(BudgetDecision),
     /// A limit cannot be met, or can be met again.
-    Outlook(Balance),
+    Compliance(Balance),
 }
 
 // No amount is ever NaN: each is a count over a time that is not zero.
-impl Eq for BudgetNews {}
+impl Eq for BudgetEvent {}

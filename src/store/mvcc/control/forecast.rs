@@ -32,7 +32,7 @@ pub struct Load {
     /// The share of the time in which a write was in flight.
     pub busy_share: f64,
     pub own_syncs: f64,
-    /// In a second.
+    /// Per second.
     pub heartbeat_messages: f64,
     /// What has caused most of the messages that do not belong to a batch.
     pub most_messages: Obstacle,

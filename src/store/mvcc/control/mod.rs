@@ -1,12 +1,13 @@
 //! The server's controller. The operator states [`Goals`], and it sets the timers and the batching
 //! from what the member measures. The core chooses the followers by their round trips (rule R26).
 //!
-//! `steering` decides when batches leave. It measures the `spending`, asks `sharing` about the
-//! writers, makes a `forecast` for each limit of the [`Budget`], and sets the `pacing`.
+//! `budget_controller` decides when batches leave. It measures the `spending`, asks `sharing` about
+//! the writers, makes a `forecast` for each limit of the [`Budget`], and sets the `pacing`.
 //!
 //! `spares` decides how many followers a leader asks, and `placement` which member should lead.
 
 mod budget;
+mod budget_controller;
 mod forecast;
 mod goals;
 mod pacing;
@@ -15,12 +16,13 @@ mod placement;
 mod sharing;
 mod spares;
 mod spending;
-mod steering;
 mod timers;
 
 pub use budget::{
-    Balance, Budget, BudgetDecision, BudgetNews, Choice, Obstacle, Resource, Shortfall,
+    Balance, Budget, BudgetDecision, BudgetEvent, Choice, Obstacle, Resource, Shortfall,
 };
+pub(crate) use budget_controller::Bounds;
+pub use budget_controller::BudgetController;
 pub use goals::Goals;
 pub(crate) use pacing::Pace;
 pub use placement::RequestKind;
@@ -29,6 +31,4 @@ pub(crate) use placement::{
     is_worth_announcing,
 };
 pub(crate) use spares::Spares;
-pub(crate) use steering::Bounds;
-pub use steering::Steering;
 pub use timers::{Delays, Plan, Timers};

@@ -4,8 +4,8 @@
 //! gap. So a light load never waits, and more load brings no more batches. With only
 //! `--batch-wait`, each batch waits for that time, or until its writes stop coming.
 //!
-//! In both cases, writes wait only while the pacer has patience. A write that *overlaps* another
-//! proves that there are several clients, and renews the patience. Waits in vain use it up.
+//! In both cases, writes wait only while the pacer has wait credit. A write that *overlaps* another
+//! proves that there are several clients, and renews the wait credit. Waits in vain use it up.
 
 use laconic_raft::Micros;
 
@@ -73,8 +73,8 @@ pub struct Pacer {
     /// The mean time between the writes of a batch; `None` under a budget.
     spacing: Option<Micros>,
     /// How long writes may wait in vain after two have overlapped, and how much of that is left.
-    patience: Micros,
-    patience_left: Micros,
+    wait_credit: Micros,
+    wait_credit_left: Micros,
     open: Option<Batch>,
     was_joined: bool,
     waited: Micros,
@@ -83,25 +83,25 @@ pub struct Pacer {
 impl Pacer {
     /// A pacer that waits for the first overlap. Without a budget, it needs no tokens.
     pub fn new(pace: Pace, has_budget: bool) -> Pacer {
-        let patience = Micros(SPACINGS * pace.longest_wait.0);
+        let wait_credit = Micros(SPACINGS * pace.longest_wait.0);
         let spacing = (!has_budget).then_some(pace.longest_wait);
-        Pacer { pace, spacing, patience, ..Pacer::default() }
+        Pacer { pace, spacing, wait_credit, ..Pacer::default() }
     }
 
     /// Lets writes wait in vain for as long as suits writes with this mean `spacing`.
-    pub fn set_patience_for(&mut self, spacing: Micros) {
-        self.patience = Micros(SPACINGS * spacing.min(self.pace.longest_wait).0);
-        self.patience_left = self.patience;
+    pub fn set_wait_credit_for(&mut self, spacing: Micros) {
+        self.wait_credit = Micros(SPACINGS * spacing.min(self.pace.longest_wait).0);
+        self.wait_credit_left = self.wait_credit;
     }
 
     /// No write waits until two have overlapped again.
     pub const fn await_overlap(&mut self) {
-        self.patience_left = Micros(0);
+        self.wait_credit_left = Micros(0);
     }
 
     /// Whether writes may wait for others.
-    pub fn has_patience(&self) -> bool {
-        self.patience_left > Micros(0)
+    pub fn has_wait_credit(&self) -> bool {
+        self.wait_credit_left > Micros(0)
     }
 
     /// How long the batches since the last call have waited in all.
@@ -112,7 +112,7 @@ impl Pacer {
     /// A write has arrived. It `overlaps` if an earlier one is not committed yet.
     pub fn on_write(&mut self, now: Micros, overlaps: bool) {
         if overlaps {
-            self.patience_left = self.patience;
+            self.wait_credit_left = self.wait_credit;
         }
         self.was_joined = self.open.is_some();
         if let Some(batch) = &mut self.open {
@@ -123,7 +123,7 @@ impl Pacer {
             return;
         }
         let wanted = if self.spacing.is_some() { Micros::NEVER } else { self.token_at };
-        let latest_end = if self.has_patience() { self.pace.due_at(now, wanted) } else { now };
+        let latest_end = if self.has_wait_credit() { self.pace.due_at(now, wanted) } else { now };
         self.open = Some(Batch { since: now, newest_at: now, latest_end });
     }
 
@@ -148,7 +148,7 @@ impl Pacer {
         self.token_at = self.pace.next_token_at(self.token_at, left_at);
         self.waited += left_at.since(batch.since);
         if !self.was_joined {
-            self.patience_left = self.patience_left.since(left_at.since(batch.since));
+            self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.since));
             // The pause may have been too short for the present load.
             let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
             self.spacing = self.spacing.map(|mean| longer(mean).min(self.pace.longest_wait));

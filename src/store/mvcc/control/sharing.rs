@@ -11,10 +11,10 @@ use super::forecast::Load;
 /// Writes that overlap less than this share of what chance would bring are mostly one client's.
 const MIN_OVERLAP_SHARE: f64 = 0.3;
 /// If chance would bring fewer overlaps, their lack proves nothing.
-const TELLING_OVERLAPS: f64 = 3.0;
+const SIGNIFICANT_OVERLAPS: f64 = 3.0;
 /// The time after a trial doubles, from the first of these to the second.
-const SHORTEST_REST: Micros = Micros::from_seconds(8);
-const LONGEST_REST: Micros = Micros::from_seconds(300);
+const MIN_BACKOFF: Micros = Micros::from_seconds(8);
+const MAX_BACKOFF: Micros = Micros::from_seconds(300);
 
 /// What a window shows about its writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,10 +42,10 @@ impl Sharing {
             *self = Sharing::default();
             Writers::Several
         } else if load.overlaps > 0.0 && should_save && now >= self.next_trial_at {
-            self.rest = (self.rest + self.rest).clamp(SHORTEST_REST, LONGEST_REST);
+            self.rest = (self.rest + self.rest).clamp(MIN_BACKOFF, MAX_BACKOFF);
             self.next_trial_at = now + self.rest;
             Writers::Several
-        } else if by_chance >= TELLING_OVERLAPS {
+        } else if by_chance >= SIGNIFICANT_OVERLAPS {
             Writers::Serial
         } else {
             Writers::Unknown

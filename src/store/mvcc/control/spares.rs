@@ -60,7 +60,7 @@ pub struct Spares {
     /// Each follower's last late answer, until that is forgotten.
     late: [Option<Late>; RANKS],
     /// Whether late answers are so frequent that spares pay.
-    do_pay: bool,
+    are_worthwhile: bool,
     fan_outs: VecDeque<FanOut>,
 }
 
@@ -97,7 +97,8 @@ impl Spares {
         };
         if was_overtaken && usual().is_some_and(exceeds) {
             let mut earlier = self.late.iter().flatten();
-            self.do_pay |= earlier.any(|late| self.answers <= late.answers + ANSWERS_TO_BEGIN);
+            self.are_worthwhile |=
+                earlier.any(|late| self.answers <= late.answers + ANSWERS_TO_BEGIN);
             self.late[from.rank()] = Some(Late { at: now, answers: self.answers });
         }
     }
@@ -106,12 +107,12 @@ impl Spares {
         for late in &mut self.late {
             late.take_if(|it| self.answers > it.answers + CALM_ANSWERS || now > it.at + CALM_TIME);
         }
-        self.do_pay &= self.late.iter().any(Option::is_some);
+        self.are_worthwhile &= self.late.iter().any(Option::is_some);
     }
 
     /// The followers that each need a spare, because they have recently been late.
     pub fn unreliable(&self) -> MemberSet {
-        if !self.do_pay {
+        if !self.are_worthwhile {
             return MemberSet::EMPTY;
         }
         (0..RANKS as u8).map(Member).filter(|member| self.late[member.rank()].is_some()).collect()

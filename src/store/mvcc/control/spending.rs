@@ -29,7 +29,7 @@ struct Disk {
     uncharged_bytes: f64,
 }
 
-/// What one disk has spent in a second.
+/// What one disk has spent per second.
 #[derive(Default)]
 struct DiskRates {
     syncs: f64,

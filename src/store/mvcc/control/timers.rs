@@ -19,13 +19,13 @@ const WINDOW: Micros = Micros::from_seconds(1);
 
 /// The usual value of a delay: the smallest sample in the last two windows that had any.
 #[derive(Clone, Copy, Debug, Default)]
-struct Usual {
+struct WindowedMinimum {
     least_now: Option<Micros>,
     least_before: Option<Micros>,
     window_ends: Micros,
 }
 
-impl Usual {
+impl WindowedMinimum {
     fn add(&mut self, now: Micros, sample: Micros) {
         if now >= self.window_ends {
             self.least_before = self.least_now.take();
@@ -120,10 +120,10 @@ impl Plan {
 /// The measurements of one member, and its decisions as the leader.
 #[derive(Debug, Default)]
 pub struct Timers {
-    trips: [Usual; RANKS],
+    trips: [WindowedMinimum; RANKS],
     /// The oldest unanswered round of each follower that is being timed, and when it left.
     timed: [Option<(Round, Micros)>; RANKS],
-    sync: Usual,
+    sync: WindowedMinimum,
     synced_at: Micros,
     pauses: Pauses,
     /// When the controller decides next.

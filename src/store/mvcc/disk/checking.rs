@@ -34,7 +34,7 @@ pub(crate) fn check_files(storage: &Storage, me: Member) {
     // replaces them all.
     let all = files.list().unwrap_or_default();
     if let Some(last_segment) = all.into_iter().rfind(|file| file.is_segment()) {
-        storage.damage().condemn(last_segment, finding);
+        storage.damage().mark_bad(last_segment, finding);
     }
 }
 

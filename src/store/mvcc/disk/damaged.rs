@@ -46,7 +46,7 @@ pub(super) const fn max_aside_bytes(values: &ValueFiles) -> u64 {
 }
 
 /// Removes what only a member with a loss needs, and most of the damaged files.
-pub(super) fn tidy(values: &ValueFiles) -> io::Result<()> {
+pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
     aside::trim(values.volume(), max_aside_bytes(values))
 }
 

@@ -6,7 +6,7 @@
 //!
 //! - A deleted file that nothing writes any more is copied back from its open descriptor. That
 //!   needs neither a working log nor a majority.
-//! - Any other file is condemned, and so is each segment of the log. A save then writes its
+//! - Any other file is marked as bad, and so is each segment of the log. A save then writes its
 //!   contents elsewhere.
 
 use std::collections::BTreeSet;
@@ -66,10 +66,10 @@ impl NeededFiles {
         storage_of(keys).damage().note(format!("{}: {}", path.display(), Fault::Deleted));
     }
 
-    /// Copies back or condemns each faulty file. Call this every second or so.
+    /// Copies back each faulty file, or marks it as bad. Call this every second or so.
     ///
-    /// # Errors
-    /// A copy has failed. Its file is condemned, and the next call tries the copy again.
+    /// # Errors A copy has failed. Its file is marked as bad, and the next call tries the copy
+    /// again.
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
         // `are_whole` takes a held lock for a repair in progress, so a mere check takes no lock.
@@ -89,7 +89,7 @@ impl NeededFiles {
             if matches!(copied, Ok(true)) && !is_in_log {
                 storage.damage().note(text);
             } else {
-                storage.damage().condemn(file.unwrap_or(finding.last_segment), text);
+                storage.damage().mark_bad(file.unwrap_or(finding.last_segment), text);
             }
             result = result.and(copied.map(drop));
         }

@@ -7,17 +7,17 @@
 //!   decides what follows if that fails too. `damaged` has what remains of a repair.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
 //!   `front` lets another thread shorten the log.
-//! - `saving` writes a snapshot, in the format of `state_file`. `cleaning` chooses the files that
-//!   it empties.
+//! - `saving` writes a snapshot, in the format of `state_file`. `garbage_collection` chooses the
+//!   files that it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
 //!   `missing` repairs files that are deleted or changed under a running member.
 //! - [`conversion`] moves the files of an earlier version into the member's subfolder.
 
 mod checking;
-mod cleaning;
 pub mod conversion;
 mod damaged;
 mod front;
+mod garbage_collection;
 mod missing;
 mod opening;
 mod repair;
@@ -28,10 +28,10 @@ mod writing;
 
 pub(crate) use checking::check_files;
 pub use checking::read_whole_log;
-pub(crate) use cleaning::Purpose;
 pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
 pub use front::Front;
+pub(crate) use garbage_collection::Purpose;
 pub use laconic_wal::names;
 pub use missing::{LogState, NeededFiles};
 pub use opening::{LogGrowth, Recovered};

@@ -164,7 +164,7 @@ fn check_lengths(storage: &Storage, needed: &BTreeMap<FileId, u64>) {
             Ok(size) => format!("it has {size} bytes, but its values end at byte {length}"),
             Err(error) => error.to_string(),
         };
-        storage.damage().condemn(id, format!("{}: {cause}", volume.path_of(&id.name())));
+        storage.damage().mark_bad(id, format!("{}: {cause}", volume.path_of(&id.name())));
     }
 }
 
@@ -253,7 +253,7 @@ impl<F: Files> Disk<F> {
             // Any file may have the last copy of something.
             values.list()
         } else {
-            damaged::tidy(values).map(|()| lengths.into_keys().collect())
+            damaged::remove_repair_leftovers(values).map(|()| lengths.into_keys().collect())
         };
         let used = used.map_err(|source| failed(log.files(), "", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;

@@ -120,7 +120,7 @@ fn repair<F>(
     let damage = recovered.state.keys.damage().expect("a member's state has files");
     for file in damaged_segments.into_iter().map(FileId::segment) {
         let path = volume.path_of(&file.name());
-        damage.condemn(file, format!("{path}: it may have damaged values"));
+        damage.mark_bad(file, format!("{path}: it may have damaged values"));
     }
     Ok((disk, recovered))
 }
@@ -177,8 +177,8 @@ fn rebuild(
         return Err(Unusable::TermLost(cause));
     };
     // Nobody wants an empty store in place of a damaged one.
-    let goes_on = restart.accepts_loss && rebuilt.log().last_index() > 0;
-    if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !goes_on) {
+    let skips_lost_value = restart.accepts_loss && rebuilt.log().last_index() > 0;
+    if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !skips_lost_value) {
         return Err(Unusable::NoCopy {
             cause,
             intact: IntactPrefix::of(state, rebuilt.log(), loss),

@@ -1,5 +1,5 @@
-//! Saves a state. On the way it stores the repaired values, and empties the files that `cleaning`
-//! has chosen.
+//! Saves a state. On the way it stores the repaired values, and empties the files that
+//! `garbage_collection` has chosen.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use laconic_wal::StoreError;
 use laconic_wal::names::STATE;
 
-use super::cleaning::{Candidates, Purpose};
+use super::garbage_collection::{Candidates, Purpose};
 use super::state_file;
 use crate::api::Bytes;
 use crate::snapshot::Snapshot;
@@ -59,7 +59,7 @@ pub struct Saved {
     pub(super) result: SaveResult,
     /// The files that the state needs.
     pub(super) used: BTreeSet<FileId>,
-    /// The condemned files from which nothing more can be rescued.
+    /// The bad files from which nothing more can be rescued.
     pub(super) rescued: BTreeSet<FileId>,
     /// The log's front for this state, once that is written.
     pub(super) front: Option<laconic_wal::Snapshot>,
@@ -117,9 +117,9 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     let segment_bytes = files.segment_bytes() as u64;
     let unplaced = keys.values().locate_all();
     let repaired = storage.damage().repaired();
-    let condemned = storage.damage().condemned();
+    let bad_files = storage.damage().bad_files();
     let usage = keys.usage();
-    let candidates = Candidates::find(files, &usage, &condemned, purpose)?;
+    let candidates = Candidates::find(files, &usage, &bad_files, purpose)?;
 
     let from_memory = size_of_all(&unplaced) + size_of_all(&repaired);
     let needed = from_memory + keys.state_file_bytes();
@@ -155,7 +155,7 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     };
 
     let is_rescued = |file: &FileId| plan.files.contains(file) || !usage.contains_key(file);
-    let rescued = condemned.into_iter().filter(is_rescued).collect();
+    let rescued = bad_files.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
     let used = kept.chain(copier.finished().iter().copied()).collect();
     Ok(Saved {

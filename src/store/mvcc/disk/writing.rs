@@ -9,9 +9,9 @@ use laconic_raft::{Incarnation, Index, Stored, Unstored};
 use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
-use super::cleaning::Purpose;
 use super::damaged;
 use super::front::{Front, Installs};
+use super::garbage_collection::Purpose;
 use super::saving::{SaveResult, Saved, save, storage};
 use super::state_file;
 use crate::snapshot::Snapshot;
@@ -182,7 +182,8 @@ impl<F: Files> Disk<F> {
         if ends_recovery {
             // What was kept for the recovery may go only when its end is durable.
             self.log.sync()?;
-            damaged::tidy(&self.values).map_err(|source| failed(self.log.files(), "", source))?;
+            damaged::remove_repair_leftovers(&self.values)
+                .map_err(|source| failed(self.log.files(), "", source))?;
         }
 
         // The flag may go only when the entries with which the member has caught up are durable.

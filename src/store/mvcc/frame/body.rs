@@ -6,7 +6,7 @@ use laconic_raft::{Cause, Index, Kind, Message as RaftMessage, Micros, Term, Why
 use laconic_records::message_type;
 use prost::{Message, Oneof};
 
-use super::annex::Annex;
+use super::extension::FrameExtension;
 use super::repair::{Copies, Fetch};
 use super::survey::SurveyStep;
 use crate::topics::Topics;
@@ -50,7 +50,7 @@ pub enum ReadResult {
 
 /// A follower's request for the commit index, perhaps with a query.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Ask {
+pub struct ReadIndexRequest {
     /// The asker's incarnation.
     #[prost(uint32, tag = "1")]
     pub incarnation: u32,
@@ -62,12 +62,12 @@ pub struct Ask {
     pub query: Option<Query>,
 }
 
-/// The leader's answer to an [`Ask`].
+/// The leader's answer to an [`ReadIndexRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Answer {
     /// The request.
     #[prost(message, required, tag = "1")]
-    pub ask: Ask,
+    pub ask: ReadIndexRequest,
     /// An index with every write that was answered before the request.
     #[prost(uint64, tag = "2")]
     pub index: u64,
@@ -81,7 +81,7 @@ pub struct Answer {
 
 impl Answer {
     /// The answer to `ask`. The numbers are those of etcd's API, and are part of the peer protocol.
-    pub fn new(ask: Ask, index: u64, result: ReadResult) -> Answer {
+    pub fn new(ask: ReadIndexRequest, index: u64, result: ReadResult) -> Answer {
         let value = match (ask.query, result) {
             (None, ReadResult::Confirmed) => 0,
             (Some(Query::Renew(_)), ReadResult::Renewed { ttl }) => ttl,
@@ -139,7 +139,7 @@ pub enum Body {
     /// Commands for the leader of the frame's term (rule R49).
     Forward(Vec<Arc<[u8]>>),
     /// A request to the leader.
-    Ask(Ask),
+    ReadIndexRequest(ReadIndexRequest),
     /// Its answer.
     Answer(Answer),
     /// A snapshot follows.
@@ -173,7 +173,7 @@ impl Body {
         match self {
             Body::Raft(message) => (message.kind(), message.why()),
             Body::Forward(_) => message_type::FORWARD,
-            Body::Ask(_) => message_type::READ_REQUEST,
+            Body::ReadIndexRequest(_) => message_type::READ_REQUEST,
             Body::Answer(_) => message_type::READ_ANSWER,
             Body::Snapshot | Body::State => message_type::SNAPSHOT,
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => message_type::REPAIR,
@@ -201,12 +201,12 @@ pub struct Frame {
     /// The content.
     pub body: Body,
     /// What it carries beside the content.
-    pub annex: Annex,
+    pub extension: FrameExtension,
 }
 
 impl Frame {
-    /// A frame without an annex.
+    /// A frame without an extension.
     pub fn new(number: u64, term: Term, body: Body) -> Frame {
-        Frame { number, term, body, annex: Annex::default() }
+        Frame { number, term, body, extension: FrameExtension::default() }
     }
 }

@@ -11,8 +11,8 @@ use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage
 use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
-use super::annex::{Annex, DiskMeter, Succession, TracedWrite};
-use super::body::{Answer, Ask, Body, Frame};
+use super::body::{Answer, Body, Frame, ReadIndexRequest};
+use super::extension::{DiskMeter, FrameExtension, Succession, TracedWrite};
 use super::repair::{Copies, Fetch};
 use super::survey::{SurveyReport, SurveyStep};
 use crate::state::RANKS;
@@ -31,7 +31,7 @@ const WANT_STATE: u32 = 23;
 const STATE: u32 = 24;
 const PAUSED: u32 = 25;
 const WATCHING: u32 = 26;
-/// These go only to members that have sent [`Annex::sync_us`].
+/// These go only to members that have sent [`FrameExtension::sync_us`].
 const PING: u32 = 27;
 const PONG: u32 = 28;
 const REPORT: u32 = 29;
@@ -92,7 +92,7 @@ pub(super) struct Fields {
     #[prost(uint64, repeated, tag = "22")]
     pub repeated: Vec<u64>,
     #[prost(message, optional, tag = "23")]
-    pub ask: Option<Ask>,
+    pub ask: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "24")]
     pub answer: Option<Answer>,
     #[prost(message, optional, tag = "40")]
@@ -150,7 +150,7 @@ fn shared(command: &Arc<[u8]>) -> Bytes {
 
 impl Fields {
     pub fn of(frame: &Frame) -> Fields {
-        let Annex {
+        let FrameExtension {
             meter,
             traced,
             gap_us,
@@ -159,7 +159,7 @@ impl Fields {
             sync_us,
             succession,
             has_lost_majority,
-        } = frame.annex.clone();
+        } = frame.extension.clone();
         let head = Fields {
             number: frame.number,
             term: frame.term,
@@ -183,7 +183,7 @@ impl Fields {
                 let commands = commands.iter().map(shared).collect();
                 Fields { kind: FORWARD, commands, ..head }
             }
-            Body::Ask(ask) => Fields { kind: ASK, ask: Some(*ask), ..head },
+            Body::ReadIndexRequest(ask) => Fields { kind: ASK, ask: Some(*ask), ..head },
             Body::Answer(answer) => Fields { kind: ANSWER, answer: Some(*answer), ..head },
             Body::Snapshot => Fields { kind: SNAPSHOT, ..head },
             Body::Alive => Fields { kind: ALIVE, ..head },
@@ -212,7 +212,7 @@ impl Fields {
     }
 
     /// A leader of version 0.5 reads this kind as the time of the sender's commits. It ignores the
-    /// clients, so it gets a time for which it never moves the lead.
+    /// clients, so it gets a time for which it never moves leadership.
     fn of_report(self) -> Fields {
         Fields { kind: REPORT, round_trip_us: Micros::NEVER.0, ..self }
     }
@@ -280,7 +280,7 @@ impl Fields {
         let commands = std::mem::take(&mut self.commands).into_iter().map(|it| Arc::from(&*it));
         let body = match self.kind {
             FORWARD => Body::Forward(commands.collect()),
-            ASK => Body::Ask(self.ask?),
+            ASK => Body::ReadIndexRequest(self.ask?),
             ANSWER => Body::Answer(self.answer?),
             SNAPSHOT => Body::Snapshot,
             ALIVE => Body::Alive,
@@ -298,7 +298,7 @@ impl Fields {
                 Body::Raft(self.message(entries.collect())?)
             }
         };
-        let annex = Annex {
+        let extension = FrameExtension {
             meter: self.meter,
             traced: self.traced,
             gap_us: self.gap_us,
@@ -308,7 +308,7 @@ impl Fields {
             succession: self.succession,
             has_lost_majority: self.has_lost_majority,
         };
-        Some(Frame { number: self.number, term: self.term, body, annex })
+        Some(Frame { number: self.number, term: self.term, body, extension })
     }
 
     fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {

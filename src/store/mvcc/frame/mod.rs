@@ -1,16 +1,17 @@
-//! The messages between members: their types in `body`, `repair`, `survey` and `annex`, and their
-//! encoding in `encoding`. [`version_1`] is the encoding of members that are not upgraded yet.
+//! The messages between members: their types in `body`, `repair`, `survey` and `extension`, and
+//! their encoding in `encoding`. [`version_1`] is the encoding of members that are not upgraded
+//! yet.
 
-mod annex;
 mod body;
 mod encoding;
+mod extension;
 mod repair;
 mod survey;
 pub mod version_1;
 
-pub use annex::{Annex, DiskMeter, Gain, Succession, TracedWrite};
-pub use body::{Answer, Ask, Body, Frame, Query, ReadResult};
+pub use body::{Answer, Body, Frame, Query, ReadIndexRequest, ReadResult};
 pub use encoding::needs_repairs;
+pub use extension::{DiskMeter, FrameExtension, Gain, Succession, TracedWrite};
 pub use repair::{Copies, Copy, Fetch, Wanted};
 pub use survey::{SurveyReport, SurveyStep};
 
@@ -20,7 +21,7 @@ pub const VERSION: u32 = 5;
 pub const USERS_SINCE: u32 = 2;
 /// The first version that has limits by prefix.
 pub const LIMITS_SINCE: u32 = 4;
-/// The first version in which a full prefix has a grace.
-pub const GRACE_SINCE: u32 = 5;
+/// The first version in which a full prefix has an overdraft.
+pub const OVERDRAFT_SINCE: u32 = 5;
 /// The first version in which members repair each other.
 pub const REPAIRS_SINCE: u32 = 3;

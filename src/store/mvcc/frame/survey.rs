@@ -1,4 +1,4 @@
-//! The messages with which members find the best place for the lead (rule R92).
+//! The messages with which members find the best place for leadership (rule R92).
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub struct SurveyReport {
     /// How many writes they have made.
     #[prost(uint64, tag = "4")]
     pub writes: u64,
-    /// Whether it would take the lead.
+    /// Whether it would take leadership.
     #[prost(bool, tag = "5")]
     pub offers_to_lead: bool,
 }
@@ -42,6 +42,6 @@ pub enum SurveyStep {
     },
     /// A voter has timed all its links.
     Report(SurveyReport),
-    /// The sender's clients are worse off since the lead has moved.
+    /// The sender's clients are worse off since leadership has moved.
     Objection,
 }

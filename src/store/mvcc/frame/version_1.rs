@@ -6,7 +6,7 @@ use prost::Message;
 use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::body::{Answer, Ask, Frame};
+use super::body::{Answer, Frame, ReadIndexRequest};
 use super::encoding::{ALIVE, ANSWER, ASK, FORWARD, Fields, SNAPSHOT};
 
 #[derive(Clone, PartialEq, Message)]
@@ -23,7 +23,7 @@ struct Envelope {
     #[prost(bytes = "bytes", repeated, tag = "5")]
     commands: Vec<Bytes>,
     #[prost(message, optional, tag = "6")]
-    ask: Option<Ask>,
+    ask: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "7")]
     answer: Option<Answer>,
     #[prost(bool, tag = "8")]

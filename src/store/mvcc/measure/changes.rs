@@ -115,10 +115,10 @@ impl LeaderEvidence {
         self.failed_wait = self.failed_wait.max(waited);
     }
 
-    /// This leader starts a transfer because its disk has stalled, and tries for `patience`. The
+    /// This leader starts a transfer because its disk has stalled, and tries for `timeout`. The
     /// disk may have recovered when the transfer succeeds.
-    pub fn on_stall_handover(&mut self, now: Micros, patience: Micros) {
-        self.stall_handover_until = Some(now + patience + AFTER_PAUSE);
+    pub fn on_stall_handover(&mut self, now: Micros, timeout: Micros) {
+        self.stall_handover_until = Some(now + timeout + AFTER_PAUSE);
     }
 
     /// The connection to `member` has closed.

@@ -44,7 +44,7 @@ impl Purpose {
     pub fn of(body: &Body) -> Purpose {
         match body {
             Body::Forward(_) => Purpose::Forward,
-            Body::Ask(_) | Body::Answer(_) => Purpose::Ask,
+            Body::ReadIndexRequest(_) | Body::Answer(_) => Purpose::Ask,
             Body::Snapshot | Body::State => Purpose::CatchUp,
             Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => Purpose::CatchUp,
             Body::Alive | Body::Paused(_) => Purpose::Heartbeat,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::ApplyJob;
 use crate::command::RequestId;
-use crate::control::{BudgetNews, Delays, Plan, RequestKind};
+use crate::control::{BudgetEvent, Delays, Plan, RequestKind};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
 use crate::frame::{Gain, ReadResult};
@@ -50,18 +50,18 @@ pub enum Action {
     /// Tell the operator what the controller has changed.
     Adjusted(Adjustment),
     /// Tell the operator about the budget.
-    Budget(Box<BudgetNews>),
-    /// Tell the operator why the lead moves, or what the move has brought.
-    Placement(PlacementNews),
+    Budget(Box<BudgetEvent>),
+    /// Tell the operator why leadership moves, or what the move has brought.
+    Placement(PlacementEvent),
     /// Tell the operator about a change of leader.
     LeaderChanged(LeaderChange),
     /// Tell the operator about damage to this member's files.
     Damage(DamageEvent),
 }
 
-/// A move of the lead to a member that serves the clients faster (rule R92).
+/// A move of leadership to a member that serves the clients faster (rule R92).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PlacementNews {
+pub enum PlacementEvent {
     /// This leader begins the transfer.
     Moving {
         /// Its successor.
@@ -78,7 +78,7 @@ pub enum PlacementNews {
         /// Their usual time now.
         after: Micros,
     },
-    /// This leader gives the lead back.
+    /// This leader gives leadership back.
     Undoing {
         /// Its predecessor.
         to: Member,

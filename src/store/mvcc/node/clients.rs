@@ -167,7 +167,7 @@ impl Node {
         if dispatch.is_local {
             self.enqueue(leader, outgoing.commands);
             for ask in outgoing.asks {
-                self.on_ask(leader, dispatch.term, ask);
+                self.on_read_index_request(leader, dispatch.term, ask);
             }
             return;
         }
@@ -176,7 +176,7 @@ impl Node {
             self.send(leader, Body::Forward(outgoing.commands));
         }
         for ask in outgoing.asks {
-            self.send(leader, Body::Ask(ask));
+            self.send(leader, Body::ReadIndexRequest(ask));
         }
     }
 
@@ -212,7 +212,7 @@ impl Node {
         let is_own = answer.ask.incarnation == self.origin.incarnation;
         // The index of another history says nothing about this state (rule R81).
         if is_own && !self.raft.has_diverged() {
-            self.requests.on_answer(self.now, &answer, self.measures.input());
+            self.requests.on_answer(self.now, &answer, self.stats.input());
         }
     }
 
@@ -249,7 +249,7 @@ impl Node {
         let ended =
             Ended { is_read: !work.is_write(), is_avoidable, progress, index, writing_since };
         let reads = self.settings.tuning.reads;
-        let timeline = self.measures.on_request_ended(self.now, &self.raft, reads, &ended);
+        let timeline = self.stats.on_request_ended(self.now, &self.raft, reads, &ended);
 
         let kind = if work.is_write() { RequestKind::Write } else { RequestKind::Read };
         let took = match ending {

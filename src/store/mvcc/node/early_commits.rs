@@ -100,7 +100,7 @@ impl Node {
         let now = self.now;
         self.drive(|raft, out| raft.commit_announced(now, index, out));
         if self.raft.commit() == index {
-            self.measures.on_notice(index);
+            self.stats.on_notice(index);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Transfers the lead to another member (rule R54).
+//! Transfers leadership to another member (rule R54).
 
 use laconic_raft::{Member, MemberSet, Micros, Successor};
 
@@ -14,7 +14,7 @@ impl Node {
         self.begin_handover(candidates, None);
     }
 
-    /// Transfers leadership to the member that an operator has named. That member keeps the lead,
+    /// Transfers leadership to the member that an operator has named. That member keeps leadership,
     /// even if another would be faster.
     pub fn move_leader(&mut self, now: Micros, to: Member) {
         self.now = now;
@@ -47,9 +47,10 @@ impl Node {
         }
     }
 
-    /// Returns the lead to `predecessor`. A narrow link may need more than an election timeout for
-    /// the entries that it still holds, so the writes wait longer than in another transfer.
-    pub(super) fn hand_back(&mut self, predecessor: Member) {
+    /// Returns leadership to `predecessor`. A low-bandwidth link may need more than an election
+    /// timeout for the entries that it still holds, so the writes wait longer than in another
+    /// transfer.
+    pub(super) fn transfer_back(&mut self, predecessor: Member) {
         self.begin_handover(MemberSet::only(predecessor), None);
         if let Some(handover) = &mut self.leadership.handover {
             handover.latest = self.now + Micros(2 * self.settings.request_timeout.0);

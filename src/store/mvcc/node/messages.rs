@@ -11,7 +11,7 @@ use super::action::Action;
 use super::parts::Leadership;
 use crate::command::Origin;
 use crate::control::Goals;
-use crate::frame::{Annex, Body, Frame};
+use crate::frame::{Body, Frame, FrameExtension};
 use crate::measure::Resignation;
 use crate::repair::DamageEvent;
 use crate::snapshot::Snapshot;
@@ -31,23 +31,23 @@ impl Node {
         if let Some(snapshot) = &snapshot {
             self.on_state_arrived(&snapshot.state);
         }
-        let Frame { number, term, body, annex } = frame;
-        if let Some(steering) = &mut self.leadership.steering {
-            steering.spending.on_frame(now, from, &body, annex.meter);
+        let Frame { number, term, body, extension } = frame;
+        if let Some(budget_controller) = &mut self.leadership.budget_controller {
+            budget_controller.spending.on_frame(now, from, &body, extension.meter);
         }
         if self.raft.leader() == Some(from) && !self.settings.goals.budget.is_empty() {
-            self.last_gap = Micros(annex.gap_us).min(Goals::MAX_FAILOVER);
+            self.last_gap = Micros(extension.gap_us).min(Goals::MAX_FAILOVER);
         }
         let (kind, why) = body.kind_and_why();
         let slot = self.outbox.reserve_receipt();
-        self.measures.on_frame(&self.raft, from);
+        self.stats.on_frame(&self.raft, from);
         // The sender may be a removed member whose rank another one has now (rule R39).
         let sender = Origin { member: from, incarnation: incarnation_of(number) };
         let is_current_member = sender.incarnation >= self.raft.counts_since(from);
         let disposition = if is_current_member {
             self.leadership.notices.on_frame(sender);
             self.extend_handover(from);
-            self.handle_body(sender, term, body, &annex, snapshot)
+            self.handle_body(sender, term, body, &extension, snapshot)
         } else {
             Disposition::Stale
         };
@@ -61,7 +61,7 @@ impl Node {
         sender: Origin,
         term: Term,
         body: Body,
-        annex: &Annex,
+        extension: &FrameExtension,
         snapshot: Option<Snapshot>,
     ) -> Disposition {
         let now = self.now;
@@ -69,12 +69,16 @@ impl Node {
         let is_leader = self.raft.is_leader();
         let is_same_term = term == self.raft.term();
         match (body, snapshot) {
-            (Body::Raft(message), _) => return self.on_raft_message(from, term, message, annex),
+            (Body::Raft(message), _) => {
+                return self.on_raft_message(from, term, message, extension);
+            }
             // The origin repeats a write after this term, so no other may accept it (rule R49).
             (Body::Forward(commands), _) if is_leader && is_same_term => {
                 self.enqueue(from, commands);
             }
-            (Body::Ask(ask), _) if is_leader => self.on_ask(from, term, ask),
+            (Body::ReadIndexRequest(ask), _) if is_leader => {
+                self.on_read_index_request(from, term, ask)
+            }
             (Body::Answer(answer), _) => self.on_answer(term, answer),
             (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
             (Body::Fetch(fetch), _) => self.repairs.on_question(from, fetch),
@@ -99,19 +103,19 @@ impl Node {
         from: Member,
         term: Term,
         message: Message,
-        annex: &Annex,
+        extension: &FrameExtension,
     ) -> Disposition {
         let now = self.now;
         self.learn_timers(from, &message);
-        self.read_annex(from, &message, annex);
+        self.read_extension(from, &message, extension);
         match &message {
             Message::Append(append) => {
                 let resignation = match append.transfer() {
-                    Some(_) if annex.has_lost_majority => Some(Resignation::LostMajority),
+                    Some(_) if extension.has_lost_majority => Some(Resignation::LostMajority),
                     Some(_) => Some(Resignation::Transfer),
                     None => None,
                 };
-                self.measures.evidence_mut().on_append(now, from, term, resignation);
+                self.stats.evidence_mut().on_append(now, from, term, resignation);
             }
             // A pre-vote can carry a question about the sender's membership or its disk.
             Message::PreVote(asked) => {
@@ -129,14 +133,14 @@ impl Node {
         let handled = self.step(Input::Message { from, message });
         if is_notice && self.raft.commit() > commit {
             // An announcement counts only once, when its own index is committed.
-            if annex.announced.is_none_or(|index| index <= self.raft.commit()) {
-                self.measures.on_notice(self.raft.commit());
+            if extension.announced.is_none_or(|index| index <= self.raft.commit()) {
+                self.stats.on_notice(self.raft.commit());
             }
             self.subscription.on_notice(now);
         }
 
         let Some(Handled::Message(disposition)) = handled else { return Disposition::Accepted };
-        if let Some(index) = annex.announced
+        if let Some(index) = extension.announced
             && matches!(disposition, Disposition::Accepted | Disposition::Duplicate)
         {
             self.on_announcement(index);
@@ -160,7 +164,7 @@ impl Node {
     /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
     pub fn on_disconnected(&mut self, now: Micros, member: Member) {
         self.now = now;
-        self.measures.evidence_mut().on_closed(member);
+        self.stats.evidence_mut().on_closed(member);
         self.drive(|raft, out| raft.on_unreachable(now, member, out));
     }
 
@@ -226,7 +230,7 @@ impl Node {
         // A leader's last appends say why it steps down, but the core reports that after them.
         for output in &outputs {
             if let Output::Event(Event::SteppedDown { reason, .. }) = output {
-                self.measures.evidence_mut().on_stepped_down(self.now, *reason);
+                self.stats.evidence_mut().on_stepped_down(self.now, *reason);
             }
         }
 
@@ -263,7 +267,7 @@ impl Node {
         self.record(Fact::State(event));
         match event {
             Event::Committed { through } => {
-                self.measures.on_commit(now, &self.raft, through, self.state.index);
+                self.stats.on_commit(now, &self.raft, through, self.state.index);
             }
             Event::TermStarted { .. } => {
                 self.requests.unconfirm_after(self.raft.commit());
@@ -271,7 +275,7 @@ impl Node {
             }
             Event::BecameLeader { term, .. } => {
                 self.leadership = Leadership {
-                    steering: self.new_steering(),
+                    budget_controller: self.new_budget_controller(),
                     search: self.new_search(),
                     ..Leadership::default()
                 };
@@ -279,7 +283,7 @@ impl Node {
             }
             Event::SteppedDown { .. } => self.leadership = Leadership::default(),
             Event::LeaderHeard { leader, term } => self.on_new_leader(leader, term),
-            Event::LeaderGivenUp { .. } => self.measures.evidence_mut().on_given_up(),
+            Event::LeaderGivenUp { .. } => self.stats.evidence_mut().on_given_up(),
             _ => {}
         }
     }
@@ -288,7 +292,7 @@ impl Node {
         let now = self.now;
         self.timers.forget_rounds(MemberSet::all(RANKS));
         let longest_wait = self.requests.oldest().map_or(Micros(0), |(_, since)| now.since(since));
-        if let Some(change) = self.measures.on_leader(now, leader, term, longest_wait) {
+        if let Some(change) = self.stats.on_leader(now, leader, term, longest_wait) {
             self.outbox.push(Action::LeaderChanged(change));
         }
         self.placement.on_leader(leader);
@@ -315,7 +319,7 @@ impl Node {
         };
         let mut frame = Frame::new(self.outbox.next_number(), term, body);
         self.charge(&mut frame);
-        self.write_annex(to, &mut frame);
+        self.write_extension(to, &mut frame);
         let encoded = frame.encode();
 
         if let Body::Raft(Message::Append(append)) = &frame.body {
@@ -327,7 +331,7 @@ impl Node {
                 self.leadership.notices.on_append(self.now, to);
             }
         }
-        self.measures.on_sent(to, &frame.body, encoded.len());
+        self.stats.on_sent(to, &frame.body, encoded.len());
         let (kind, why) = frame.body.kind_and_why();
         let (first, entries) = match &frame.body {
             Body::Raft(message) => message.first_and_entries(),

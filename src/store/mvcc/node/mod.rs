@@ -12,51 +12,52 @@
 //! write passes through these:
 //!
 //! 1. `clients` keeps it until it is answered, and passes it to the leader.
-//! 2. `proposing` appends it to the leader's log.
-//! 3. `storing` writes the log, and holds back messages until that is safe.
-//! 4. `applying` starts an [`ApplyJob`], and answers the client with its result.
-//! 5. `notifying` tells the followers of its commit. On long links, `early_commits` lets a follower
-//!    commit by itself.
+//! 2. `proposals` appends it to the leader's log.
+//! 3. `persistence` writes the log, and holds back messages until that is safe.
+//! 4. `apply` starts an [`ApplyJob`], and answers the client with its result.
+//! 5. `commit_notices` tells the followers of its commit. On long links, `early_commits` lets a
+//!    follower commit by itself.
 //!
 //! Beside that path:
 //!
-//! - `messages` receives and sends frames, and calls the core. `annexes` adds the store's fields.
-//! - `leading` has a leader's other duties: reads, leases and membership.
-//! - `handover` transfers the lead, and `placing` looks for a better leader.
+//! - `messages` receives and sends frames, and calls the core. `extensions` adds the store's
+//!   fields.
+//! - `leader` has a leader's other duties: reads, leases and membership.
+//! - `handover` transfers leadership, and `placement` looks for a better leader.
 //! - `snapshots` takes, sends and installs snapshots, and drops old entries.
-//! - `repairing` fetches copies of damaged values, and runs the scrub.
-//! - `refilling` closes a gap in a damaged log while there is no leader.
-//! - `tuning` runs the controller, and `budgeting` lets it keep a budget.
+//! - `value_repair` fetches copies of damaged values, and runs the scrub.
+//! - `log_repair` closes a gap in a damaged log while there is no leader.
+//! - `tuning` runs the controller, and `budget` lets it keep a budget.
 //! - `users` lets reads of users and roles pass entries that take long to apply.
 
 mod action;
-mod annexes;
-mod applying;
-mod budgeting;
+mod apply;
+mod budget;
 mod clients;
+mod commit_notices;
 mod early_commits;
+mod extensions;
 mod handover;
-mod leading;
+mod leader;
+mod log_repair;
 mod messages;
 mod names;
-mod notifying;
 mod parts;
-mod placing;
-mod proposing;
-mod refilling;
-mod repairing;
+mod persistence;
+mod placement;
+mod proposals;
 mod settings;
 mod snapshots;
-mod storing;
 mod tuning;
 mod users;
+mod value_repair;
 
 use laconic_raft::{Index, Input, Member, MemberSet, Micros, Raft, Term};
 use laconic_records::Fact;
 
 pub use crate::apply::{Applied, ApplyJob, replay};
 pub use crate::command::RequestId;
-pub use action::{Action, Adjustment, PlacementNews};
+pub use action::{Action, Adjustment, PlacementEvent};
 pub use settings::Settings;
 
 use crate::command::Origin;
@@ -65,8 +66,8 @@ use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announced, Applier, Leadership, Liveness, LogWriter, Measures, Outbox, Pace, Refill, Repairs,
-    Requests, Saver, Scrub, Subscription, Transfers,
+    Announced, Applier, Leadership, Liveness, LogRepair, LogWriter, NodeStats, Outbox, Pace,
+    Repairs, Requests, Scrub, SnapshotTransfers, Snapshotter, Subscription,
 };
 
 /// One member of the store.
@@ -88,10 +89,10 @@ pub struct Node {
     writer: LogWriter,
     pace: Pace,
     applier: Applier,
-    saver: Saver,
-    transfers: Transfers,
+    snapshotter: Snapshotter,
+    transfers: SnapshotTransfers,
     repairs: Repairs,
-    refill: Refill,
+    log_repair: LogRepair,
     scrub: Scrub,
     /// It is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
@@ -103,7 +104,7 @@ pub struct Node {
     announced: Option<Announced>,
     placement: Placement,
     timers: Timers,
-    measures: Measures,
+    stats: NodeStats,
 }
 
 impl Node {
@@ -130,16 +131,16 @@ impl Node {
             raft.recover_from(loss);
         }
         raft.begin_roll_call(now, recovered.is_in_doubt);
-        let mut saver = Saver::new(replayed);
+        let mut snapshotter = Snapshotter::new(replayed);
         if recovered.lacks_parity {
-            saver.request_soon(&state.keys);
+            snapshotter.request_soon(&state.keys);
         }
         let mut outbox = Outbox::new(origin);
         let term = raft.term();
         outbox.record(now, Fact::Began { life: incarnation, term, last: raft.log().last_index() });
         let scrub = Scrub::new(now, settings.scrub_period, &state.keys, seed);
-        let refill =
-            Refill::new(now + settings.tuning.election_timeout_min(), raft.loss().is_some());
+        let log_repair =
+            LogRepair::new(now + settings.tuning.election_timeout_min(), raft.loss().is_some());
         // The disk does not show what the last promise was for.
         let leased_until = raft.status().promise_until;
         Node {
@@ -155,10 +156,10 @@ impl Node {
             writer: LogWriter::new(term),
             pace: Pace::default(),
             applier: Applier::default(),
-            saver,
-            transfers: Transfers::new(now),
+            snapshotter,
+            transfers: SnapshotTransfers::new(now),
             repairs: Repairs::new(seed),
-            refill,
+            log_repair,
             scrub,
             leadership: Leadership::default(),
             last_gap: Micros(0),
@@ -167,7 +168,7 @@ impl Node {
             announced: None,
             placement: Placement::default(),
             timers: Timers::default(),
-            measures: Measures::default(),
+            stats: NodeStats::default(),
         }
     }
 
@@ -188,7 +189,7 @@ impl Node {
 
     /// What this member has spent since its start.
     pub const fn costs(&self) -> &Costs {
-        self.measures.costs()
+        self.stats.costs()
     }
 
     /// Does all work that is due, and returns the actions since the last turn.
@@ -198,7 +199,7 @@ impl Node {
         self.expire_requests();
         self.check_own_write();
         self.tune();
-        self.measures.count_idle_time(now, &self.raft, &self.settings);
+        self.stats.count_idle_time(now, &self.raft, &self.settings);
         // The first wake can make this member the leader. The second pass then proposes the waiting
         // writes, and its wake sends them. Anything further has a deadline, and gets the next turn.
         for _ in 0..2 {
@@ -210,9 +211,9 @@ impl Node {
         }
         self.announce_topics();
         self.send_notices();
-        self.keep_budget();
+        self.enforce_budget();
         self.repair();
-        self.refill();
+        self.repair_log();
         self.commit_early();
         self.report_divergence();
         // A snapshot is taken before the next job starts, and before the decision to sync.
@@ -236,9 +237,9 @@ impl Node {
             self.writer.deadline(),
             self.stall_deadline(),
             self.applier.deadline(),
-            self.saver.deadline(self.now),
+            self.snapshotter.deadline(self.now),
             self.repair_deadline(),
-            self.refill_deadline(),
+            self.log_repair_deadline(),
         ];
         deadlines.into_iter().fold(self.raft.deadline(), Micros::min)
     }

@@ -8,7 +8,7 @@ use crate::control::{Goals, Timers};
 /// A member's timers and limits.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The core's knobs, before the controller changes any.
+    /// The core's settings, before the controller changes any.
     pub tuning: Tuning,
     /// The controller's goals.
     pub goals: Goals,
@@ -31,7 +31,7 @@ pub struct Settings {
     pub usual_silence: Micros,
     /// The time in which the scrub reads all that the member has stored.
     pub scrub_period: Micros,
-    /// Whether this member gives or takes the lead to serve the clients faster.
+    /// Whether this member gives or takes leadership to serve the clients faster.
     pub places_leader: bool,
     /// Whether a leader lets its followers commit before it does (rule R93). Only the simulator
     /// turns this off, to compare.
@@ -108,7 +108,7 @@ impl Settings {
         self.tuning.heartbeat_interval_us <= self.tuning.election_timeout_min_us * 65 / 100
     }
 
-    /// The core's knobs at a start.
+    /// The core's settings at a start.
     pub(super) fn first_tuning(&self) -> Tuning {
         if self.goals.failover.is_none() {
             return self.tuning.clone();
@@ -120,7 +120,7 @@ impl Settings {
 
     /// How long a request waits before its member checks on the leader. A client needs about as
     /// long to find a new one.
-    pub(super) fn patience(&self) -> Micros {
+    pub(super) fn leader_check_delay(&self) -> Micros {
         Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
     }
 
@@ -129,8 +129,8 @@ impl Settings {
         Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
     }
 
-    /// How long a member that owes an answer stays silent. Then it gives some other sign of life,
-    /// long before an election timeout has passed.
+    /// How long a member that owes an answer stays silent. Then it gives a keepalive, long before
+    /// an election timeout has passed.
     pub(super) const fn longest_silence(&self) -> Micros {
         Micros(self.tuning.election_timeout_min_us / 10)
     }

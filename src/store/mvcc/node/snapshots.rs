@@ -3,7 +3,7 @@
 //! Taking a snapshot only clones the state, which takes constant time. A member takes one for
 //! three reasons:
 //!
-//! - **To save it** on its own disk. `parts/saver.rs` decides when, and has the stages.
+//! - **To save it** on its own disk. `parts/snapshotter.rs` decides when, and has the stages.
 //! - **To send it** to a follower that needs entries which this leader has dropped. It is taken
 //!   when the transfer begins, and is not the one on disk. Any member also sends one to a member
 //!   that asks for it, because of damage.
@@ -40,12 +40,12 @@ impl Node {
 
     /// Frees the disk space of all that is compacted by now. This is etcd's defragmentation.
     pub fn defragment(&mut self) {
-        self.saver.request_defragmentation(&self.state.keys);
+        self.snapshotter.request_defragmentation(&self.state.keys);
     }
 
     /// How the last [`Node::defragment`] has ended; `None` while it goes on.
     pub fn defragmented(&self) -> Option<Result<(), Error>> {
-        self.saver.defragmented()
+        self.snapshotter.defragmented()
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
@@ -54,18 +54,18 @@ impl Node {
         if self.raft.loss().is_some() || self.writer.has_lost_folder() {
             return;
         }
-        self.saver.check_folder(&self.state);
+        self.snapshotter.check_folder(&self.state);
         // A running job may be giving values their places.
         if self.applier.is_busy() {
             return;
         }
-        if let Some(purpose) = self.saver.due_for(self.now, &self.state, &self.settings) {
-            self.saver.on_taken(self.snapshot(), purpose);
+        if let Some(purpose) = self.snapshotter.due_for(self.now, &self.state, &self.settings) {
+            self.snapshotter.on_taken(self.snapshot(), purpose);
         }
     }
 
     pub(super) fn save_snapshot_if_synced(&mut self) {
-        if let Some(job) = self.saver.begin_save(self.raft.synced_through()) {
+        if let Some(job) = self.snapshotter.begin_save(self.raft.synced_through()) {
             self.outbox.push(Action::Save(job));
         }
     }
@@ -73,7 +73,7 @@ impl Node {
     /// The last [`Action::Save`] has ended, and this `removal` has followed it.
     pub fn on_saved(&mut self, now: Micros, result: SaveResult, removal: Removal) {
         self.now = now;
-        self.saver.end_save(now, &self.state, result, removal);
+        self.snapshotter.end_save(now, &self.state, result, removal);
     }
 
     /// The followers that need a snapshot, and to which none is on its way.
@@ -130,7 +130,7 @@ impl Node {
     /// Another member's state has `arrived`, and its values are in new files. This member may yet
     /// decline it.
     pub(super) fn on_state_arrived(&mut self, arrived: &State) {
-        self.saver.on_files_added();
+        self.snapshotter.on_files_added();
         let damage = arrived.keys.damage().expect("a received state has files");
         let lacks_values = damage.backlog().has_background;
         if lacks_values {
@@ -156,7 +156,7 @@ impl Node {
     /// Handles the state that `from` has sent in `term`, because of damage here.
     pub(super) fn take_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
         // A log that lacks only announced entries is not damaged (rule R93).
-        let is_repair = self.raft.loss().is_none() || self.refill.is_reported();
+        let is_repair = self.raft.loss().is_none() || self.log_repair.is_reported();
 
         let mut state = snapshot.state.clone();
         let is_from_leader = term == self.raft.term() && self.raft.leader() == Some(from);
@@ -176,7 +176,7 @@ impl Node {
         let lease_ids = Vec::from_iter(leases.map(|lease| lease.id));
         self.replace_state(state);
         // The old state and the log stay valid on disk until then.
-        self.saver.request_soon(&self.state.keys);
+        self.snapshotter.request_soon(&self.state.keys);
         self.leadership.leases.on_applied(self.now, &self.state, &lease_ids);
         if is_repair {
             self.outbox.push(Action::Damage(DamageEvent::TookState { from: from.0 }));
@@ -187,7 +187,7 @@ impl Node {
         assert!(state.index > self.state.index, "a snapshot takes the state back");
         self.state = state;
         self.applier.on_install();
-        self.saver.on_install(&self.state.keys);
+        self.snapshotter.on_install(&self.state.keys);
         self.repairs.on_install();
         // The snapshot may contain these writes, so they must not be repeated (rule R49).
         for id in self.requests.sent_writes() {

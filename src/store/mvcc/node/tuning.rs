@@ -6,7 +6,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::{Action, Adjustment};
-use crate::control::{Delays, Goals, Plan, Steering, Timers};
+use crate::control::{BudgetController, Delays, Goals, Plan, Timers};
 use crate::frame::Body;
 use crate::measure::Surplus;
 
@@ -25,7 +25,7 @@ impl Node {
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
         self.timers.on_pause(now, length);
         self.placement.on_delay(now, length);
-        self.measures.evidence_mut().on_pause(now, length);
+        self.stats.evidence_mut().on_pause(now, length);
         // Any member may lead next, and any may grow impatient. A short pause matters to none.
         let matters = length.0 >= self.settings.tuning.election_timeout_min_us / 4;
         if matters && self.settings.goals.failover.is_some() {
@@ -46,7 +46,7 @@ impl Node {
     /// What a leader with a failover goal has measured, and the timers that it aims at.
     pub fn plan(&self) -> Option<(Delays, Plan)> {
         let (delays, plan) = self.plan_for_goal()?;
-        let speedup = self.steering().map_or(1, Steering::speedup);
+        let speedup = self.budget_controller().map_or(1, BudgetController::speedup);
         Some((delays, plan.sped_up(speedup, delays.shortest_timeout(&self.settings.tuning))))
     }
 
@@ -114,7 +114,8 @@ impl Node {
     /// double the spending, unless they `are_asked` already.
     pub(super) fn can_afford_followers(&self, are_asked: bool) -> bool {
         let factor = if are_asked { 1.0 } else { 2.0 };
-        self.steering().is_none_or(|steering| steering.has_room_for(factor))
+        self.budget_controller()
+            .is_none_or(|budget_controller| budget_controller.has_room_for(factor))
     }
 
     /// An `append` that wants an answer leaves for `to`.
@@ -132,14 +133,14 @@ impl Node {
             _ => return,
         };
         let place = spares.count_request(self.now, to, append.round, surplus);
-        self.measures.on_fan_out(&self.raft, surplus, place);
+        self.stats.on_fan_out(&self.raft, surplus, place);
     }
 
     fn time_answer(&mut self, from: Member, round: Round) {
         let spares = &mut self.leadership.spares;
         self.timers.on_answer(self.now, from, round);
         if let Some((surplus, place)) = spares.count_answer(round) {
-            self.measures.on_fan_out(&self.raft, surplus, place);
+            self.stats.on_fan_out(&self.raft, surplus, place);
         }
 
         // No client waits for a learner, or for a follower that is too slow for the quorums.
@@ -171,7 +172,8 @@ impl Node {
             return;
         }
         let next = Timers::with_timeout(self.raft.tuning(), timeout, &self.settings.goals);
-        // The leader may have other goals, and its timeout may not fit this member's other knobs.
+        // The leader may have other goals, and its timeout may not fit this member's other
+        // settings.
         if next.check().is_ok() {
             self.step(Input::Retune(next));
         }

@@ -1,10 +1,10 @@
 //! The members that the operator has asked for. The leader changes the core's configuration, one
 //! step at a time, until it matches them.
 
-use laconic_raft::Member as Rank;
+use laconic_raft::Member;
 use prost::Message;
 
-use crate::api::Member;
+use crate::api::MemberInfo;
 use crate::error::Error;
 
 /// The number of ranks in the core. A removed member's rank is reused only when all were used.
@@ -19,7 +19,7 @@ const INCARNATIONS_PER_SLOT: u32 = 1 << 22;
 pub struct Slot {
     /// The member as clients see it.
     #[prost(message, required, tag = "1")]
-    pub member: Member,
+    pub member: MemberInfo,
     /// Its first incarnation; 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
     pub since: u32,
@@ -35,7 +35,7 @@ impl Slot {
     }
 }
 
-impl Member {
+impl MemberInfo {
     /// Whether it has ever started. As in etcd, a member announces its name when it does.
     pub fn has_started(&self) -> bool {
         !self.name.is_empty()
@@ -52,18 +52,18 @@ pub struct Members {
 
 impl Members {
     /// The members of a new cluster, in the order of their ranks.
-    pub fn initial(members: impl IntoIterator<Item = Member>) -> Members {
+    pub fn initial(members: impl IntoIterator<Item = MemberInfo>) -> Members {
         let slots = members.into_iter().map(|member| Slot { member, ..Slot::default() });
         Members { slots: slots.collect() }
     }
 
     /// All slots, including those of removed members.
-    pub fn ranked(&self) -> impl Iterator<Item = (Rank, &Slot)> {
-        (0..).map(Rank).zip(&self.slots)
+    pub fn ranked(&self) -> impl Iterator<Item = (Member, &Slot)> {
+        (0..).map(Member).zip(&self.slots)
     }
 
     /// The current members.
-    pub fn current(&self) -> impl Iterator<Item = (Rank, &Member)> {
+    pub fn current(&self) -> impl Iterator<Item = (Member, &MemberInfo)> {
         self.ranked()
             .filter(|(_, slot)| !slot.is_removed())
             .map(|(rank, slot)| (rank, &slot.member))
@@ -73,7 +73,7 @@ impl Members {
     ///
     /// # Errors
     /// If there is none.
-    pub fn find(&self, id: u64) -> Result<(Rank, &Member), Error> {
+    pub fn find(&self, id: u64) -> Result<(Member, &MemberInfo), Error> {
         self.current().find(|(_, member)| member.id == id).ok_or(Error::MemberNotFound)
     }
 
@@ -82,13 +82,13 @@ impl Members {
         Ok(&mut self.slots[rank.rank()])
     }
 
-    fn check_urls(&self, new: &Member) -> Result<(), Error> {
+    fn check_urls(&self, new: &MemberInfo) -> Result<(), Error> {
         let others = self.current().filter(|(_, member)| member.id != new.id);
         let mut used = others.flat_map(|(_, member)| &member.peer_urls);
         if used.any(|url| new.peer_urls.contains(url)) { Err(Error::PeerUrlExists) } else { Ok(()) }
     }
 
-    pub(super) fn add(&mut self, member: Member) -> Result<(), Error> {
+    pub(super) fn add(&mut self, member: MemberInfo) -> Result<(), Error> {
         self.check_urls(&member)?;
         // Every new member starts as the core's only learner.
         if self.current().any(|(_, other)| other.is_learner) {
@@ -113,7 +113,7 @@ impl Members {
         Ok(())
     }
 
-    pub(super) fn update(&mut self, new: Member) -> Result<(), Error> {
+    pub(super) fn update(&mut self, new: MemberInfo) -> Result<(), Error> {
         self.find(new.id)?;
         self.check_urls(&new)?;
         let member = &mut self.slot(new.id)?.member;
@@ -129,7 +129,7 @@ impl Members {
 
     pub(super) fn remove(&mut self, id: u64, index: u64) -> Result<(), Error> {
         // Without a voter that runs, the cluster could never commit again.
-        let is_running_voter = |member: &Member| !member.is_learner && member.has_started();
+        let is_running_voter = |member: &MemberInfo| !member.is_learner && member.has_started();
         if !self.current().any(|(_, other)| other.id != id && is_running_voter(other)) {
             return Err(Error::NotEnoughStarted);
         }

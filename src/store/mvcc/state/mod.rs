@@ -229,7 +229,7 @@ impl State {
                 self.alarms.check_corruption()?;
                 Arc::make_mut(&mut self.limits).set(&self.keys, limit)?;
             }
-            Write::BeginGrace(()) => Arc::make_mut(&mut self.limits).begin_grace(),
+            Write::BeginOverdraft(()) => Arc::make_mut(&mut self.limits).begin_overdraft(),
             Write::Grant(request) => {
                 self.grant(Lease { id: request.id, ttl: request.ttl, granted: self.index })?;
             }

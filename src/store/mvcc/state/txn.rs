@@ -63,7 +63,7 @@ pub(super) struct Txn<'a> {
     deferred: Vec<Deferred>,
     /// How many puts, ranges and deletions have run, and how many of them were needless puts.
     operations: usize,
-    needless_puts: usize,
+    no_op_puts: usize,
 }
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
@@ -105,7 +105,7 @@ impl<'a> Txn<'a> {
             ranges: 0,
             deferred: Vec::new(),
             operations: 0,
-            needless_puts: 0,
+            no_op_puts: 0,
         }
     }
 
@@ -116,7 +116,7 @@ impl<'a> Txn<'a> {
         Ok(match self.responding {
             Responding::Within(loader) => {
                 let mut draft = Draft::new(response, self.keys, loader, self.deferred);
-                draft.is_needless = self.operations > 0 && self.needless_puts == self.operations;
+                draft.is_no_op = self.operations > 0 && self.no_op_puts == self.operations;
                 Answer::Built(draft)
             }
             Responding::Unwanted => Answer::Unwanted,
@@ -244,7 +244,7 @@ impl<'a> Txn<'a> {
             // Only the client's member counts these, so the others need not hash the value.
             let is_asked = matches!(self.responding, Responding::Within(_));
             if is_asked && numbers.lease == new.lease && old.has_value(&put.value) {
-                self.needless_puts += 1;
+                self.no_op_puts += 1;
             }
         } else if put.ignore_value || put.ignore_lease {
             return Err(Error::KeyNotFound.into());

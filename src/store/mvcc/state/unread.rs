@@ -20,7 +20,7 @@ pub(super) struct Deferred {
 }
 
 #[derive(Clone, Debug)]
-struct Unread {
+struct UnloadedValues {
     missing: Missing,
     /// It keeps the files of those values. It is `None` only if none is missing.
     storage: Option<Storage>,
@@ -33,8 +33,8 @@ struct Unread {
 #[derive(Clone, Debug)]
 pub struct Draft {
     response: Response,
-    unread: Option<Box<Unread>>,
-    pub(super) is_needless: bool,
+    unread: Option<Box<UnloadedValues>>,
+    pub(super) is_no_op: bool,
 }
 
 /// The versions in `response`, in the order in which they were loaded.
@@ -64,7 +64,7 @@ fn collect_ranges<'a>(response: &'a mut Response, found: &mut Vec<&'a mut RangeR
     }
 }
 
-impl Unread {
+impl UnloadedValues {
     /// Its position and its value, if a single value is all that the response lacks, and the
     /// operating system has that in memory.
     fn only_value_if_cached(&self) -> Option<(usize, Bytes)> {
@@ -94,7 +94,7 @@ impl Unread {
         Ok(())
     }
 
-    /// This adds versions to the response, so it must follow [`Unread::read_values`].
+    /// This adds versions to the response, so it must follow [`UnloadedValues::read_values`].
     fn run_ranges(&mut self, response: &mut Response) -> Result<(), Error> {
         let mut all = Vec::new();
         collect_ranges(response, &mut all);
@@ -121,13 +121,13 @@ impl Draft {
             return response.into();
         }
         let storage = keys.values().storage().cloned();
-        let unread = Unread { missing, storage, deferred, limit: loader.limit };
-        Draft { response, unread: Some(Box::new(unread)), is_needless: false }
+        let unread = UnloadedValues { missing, storage, deferred, limit: loader.limit };
+        Draft { response, unread: Some(Box::new(unread)), is_no_op: false }
     }
 
     /// Whether the request has only put the values and leases that its keys had already.
-    pub const fn is_needless(&self) -> bool {
-        self.is_needless
+    pub const fn is_no_op(&self) -> bool {
+        self.is_no_op
     }
 
     /// The size of the values in its response to a range, also of those that it lacks.
@@ -176,7 +176,7 @@ impl Draft {
 
 impl From<Response> for Draft {
     fn from(response: Response) -> Draft {
-        Draft { response, unread: None, is_needless: false }
+        Draft { response, unread: None, is_no_op: false }
     }
 }
 

@@ -36,7 +36,7 @@ fn name_of(version: &Version) -> Name {
 
 /// Each damaged value is in exactly one of the four maps.
 #[derive(Debug, Default)]
-struct Cases {
+struct DamagedValues {
     awaited: BTreeMap<Name, Version>,
     background: BTreeMap<Name, Version>,
     lost: BTreeMap<Name, Version>,
@@ -46,16 +46,17 @@ struct Cases {
     /// The size of the repaired values.
     repaired_bytes: usize,
     /// The files with damage. The next save moves all values out of them.
-    condemned: BTreeSet<FileId>,
+    bad_files: BTreeSet<FileId>,
     /// Those of them whose other values are not checked yet.
     unchecked: BTreeSet<FileId>,
-    /// What was wrong with each newly condemned file, until the node has passed that on.
+    /// What was wrong with each file that was newly marked as bad, until the node has passed that
+    /// on.
     findings: Vec<String>,
 }
 
-impl Cases {
-    fn condemn(&mut self, file: FileId, finding: String) {
-        if self.condemned.insert(file) {
+impl DamagedValues {
+    fn mark_bad(&mut self, file: FileId, finding: String) {
+        if self.bad_files.insert(file) {
             self.unchecked.insert(file);
             self.findings.push(finding);
         }
@@ -63,7 +64,7 @@ impl Cases {
 
     /// A version that no state has any more is compacted, so nothing is lost with it.
     fn forget_compacted(&mut self) {
-        let Cases { lost, ever_lost, .. } = self;
+        let DamagedValues { lost, ever_lost, .. } = self;
         lost.retain(|name, version| {
             let is_stored = version.is_shared();
             if !is_stored {
@@ -81,7 +82,7 @@ impl Cases {
 
 /// The damage to the values of one lineage of states.
 #[derive(Debug, Default)]
-pub struct Damage(Mutex<Cases>);
+pub struct Damage(Mutex<DamagedValues>);
 
 impl Damage {
     /// Reports that `version` cannot be read. `finding` is the file that has failed, and why; it is
@@ -108,7 +109,7 @@ impl Damage {
         let was_awaited = cases.awaited.contains_key(&name);
         let was_known = cases.take_unrepaired(&name).is_some();
         if let Some((file, text)) = finding.filter(|_| !was_known) {
-            cases.condemn(file, text);
+            cases.mark_bad(file, text);
         }
         if was_awaited || urgency == Urgency::Awaited {
             cases.awaited.insert(name, version.clone());
@@ -119,8 +120,8 @@ impl Damage {
     }
 
     /// Reports that `file` is missing, short or damaged, as the `finding` says.
-    pub fn condemn(&self, file: FileId, finding: String) {
-        locked(&self.0).condemn(file, finding);
+    pub fn mark_bad(&self, file: FileId, finding: String) {
+        locked(&self.0).mark_bad(file, finding);
     }
 
     /// Reports a `finding` whose repair needs no save.
@@ -137,7 +138,7 @@ impl Damage {
     }
 
     /// Asks for `version` next, even if it counts as lost. Returns false if it is repaired.
-    pub fn hurry(&self, version: &Version) -> bool {
+    pub fn expedite(&self, version: &Version) -> bool {
         let name = name_of(version);
         let mut cases = locked(&self.0);
         let Some(version) = cases.take_unrepaired(&name) else { return false };
@@ -181,7 +182,7 @@ impl Damage {
         cases.awaited.contains_key(&name) || cases.background.contains_key(&name)
     }
 
-    /// Marks `version` as lost, unless it is repaired. Returns whether that is news.
+    /// Marks `version` as lost, unless it is repaired. Returns whether that is new.
     pub fn give_up(&self, version: &Version) -> bool {
         let name = name_of(version);
         let mut cases = locked(&self.0);
@@ -223,15 +224,15 @@ impl Damage {
     }
 
     /// The files that the next save must empty.
-    pub fn condemned(&self) -> BTreeSet<FileId> {
-        locked(&self.0).condemned.clone()
+    pub fn bad_files(&self) -> BTreeSet<FileId> {
+        locked(&self.0).bad_files.clone()
     }
 
-    /// Nothing more can be rescued from these condemned `files`.
+    /// Nothing more can be rescued from these bad `files`.
     pub fn on_emptied(&self, files: impl Iterator<Item = FileId>) {
         let mut cases = locked(&self.0);
         for file in files {
-            cases.condemned.remove(&file);
+            cases.bad_files.remove(&file);
         }
     }
 
@@ -253,7 +254,7 @@ impl Damage {
             has_unchecked: !cases.unchecked.is_empty(),
             has_awaited: !cases.awaited.is_empty(),
             has_background: !cases.background.is_empty(),
-            has_condemned: !cases.condemned.is_empty(),
+            has_bad_files: !cases.bad_files.is_empty(),
             repaired_bytes: cases.repaired_bytes,
         }
     }
@@ -266,6 +267,6 @@ pub struct Backlog {
     pub has_unchecked: bool,
     pub has_awaited: bool,
     pub has_background: bool,
-    pub has_condemned: bool,
+    pub has_bad_files: bool,
     pub repaired_bytes: usize,
 }

@@ -1,7 +1,7 @@
 //! Where the values are. A value is written once, as a part of its log entry, and is read from
 //! there later. Memory has only its key and its *place*: a file and an offset.
 //!
-//! # The life of a value
+//! # The lifecycle of a value
 //!
 //! 1. A put makes a [`Version`]. The value stays in memory, because a member may apply an entry
 //!    before its own log has it.
@@ -16,8 +16,8 @@
 //! # When a file is deleted
 //!
 //! Only a saved snapshot makes files unused. So a compaction frees disk space only through the
-//! snapshot that follows it, and `node/parts/saver.rs` decides when that is. A segment or a file of
-//! copies is deleted when all of this is true (rule R60):
+//! snapshot that follows it, and `node/parts/snapshotter.rs` decides when that is. A segment or a
+//! file of copies is deleted when all of this is true (rule R60):
 //!
 //! - The newest saved snapshot has no value in it.
 //! - The log does not need it: it is a file of copies, or that snapshot covers all its entries.

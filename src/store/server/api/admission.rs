@@ -1,4 +1,5 @@
-//! The gates in front of the log, the leader's confirmations and the long reads (rule R87).
+//! Backpressure: the gates in front of the log, the leader's confirmations and the long reads (rule
+//! R87).
 //!
 //! Together they admit fewer requests than the node takes, and leave it room for all renewals of
 //! leases. Those pass no gate.
@@ -17,9 +18,9 @@ use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
 use tokio::time::timeout;
 
-use crate::member::audience::Audience;
 use crate::member::gate::{Gate, Ticket};
 use crate::member::handle::Handle;
+use crate::member::subscribers::Subscribers;
 use crate::member::view::View;
 use crate::telemetry::account::{self, Account, Profiler};
 
@@ -60,7 +61,7 @@ pub fn sender() -> (Flow, u64) {
 /// Admits the calls of clients.
 pub struct Admission {
     node: Arc<Handle>,
-    audience: Arc<Audience>,
+    subscribers: Arc<Subscribers>,
     profiler: Arc<Profiler>,
     /// Counts the bytes of all large requests, wherever they are.
     requests: Gate,
@@ -73,11 +74,15 @@ pub struct Admission {
 }
 
 impl Admission {
-    pub fn new(node: Arc<Handle>, audience: Arc<Audience>, profiler: Arc<Profiler>) -> Admission {
+    pub fn new(
+        node: Arc<Handle>,
+        subscribers: Arc<Subscribers>,
+        profiler: Arc<Profiler>,
+    ) -> Admission {
         let cpus = std::thread::available_parallelism().map_or(1, usize::from) as u64;
         Admission {
             node,
-            audience,
+            subscribers,
             profiler,
             requests: Gate::new(Window::fixed(MAX_WAITING_BYTES)),
             writes: Gate::new(Window::for_writes(cpus)),
@@ -185,7 +190,7 @@ impl Admission {
     /// Waits for the turn of `ticket`. A member that cannot serve sends its client away (rule R72).
     async fn wait(&self, ticket: &mut Ticket) -> Result<(), Error> {
         let began = self.profiler.clock.now();
-        let mut changes = self.audience.subscribe_to_rare_changes();
+        let mut changes = self.subscribers.subscribe_to_rare_changes();
         let result = loop {
             if self.node.cannot_serve() {
                 break Err(Error::CutOff);

@@ -13,13 +13,13 @@ use tokio_util::sync::CancellationToken;
 use super::admission::Admission;
 use super::answers::Answers;
 use crate::flags::Flags;
-use crate::member::audience::Audience;
 use crate::member::handle::Handle;
 use crate::member::identity::Identity;
+use crate::member::subscribers::Subscribers;
 use crate::security::auth::{Passwords, Tokens};
 use crate::telemetry::Telemetry;
 use crate::telemetry::account::{self, Profiler, ScanWait};
-use crate::telemetry::sensors::holdings::Holding;
+use crate::telemetry::sensors::client_resources::ResourceGuard;
 use crate::telemetry::sensors::meters::Meters;
 
 /// How long a stopping member lets an open-ended call run. Many are short, such as a Lock call for
@@ -32,7 +32,7 @@ pub struct Api {
     pub flags: Arc<Flags>,
     pub profiler: Arc<Profiler>,
     pub meters: Arc<Meters>,
-    pub audience: Arc<Audience>,
+    pub subscribers: Arc<Subscribers>,
     pub admission: Admission,
     pub answers: Arc<Answers>,
     pub passwords: Passwords,
@@ -41,7 +41,7 @@ pub struct Api {
     pub stopping: CancellationToken,
     /// Each call that may have to withdraw its key from a lock's queue holds a receiver of this.
     pub candidates: watch::Sender<()>,
-    /// Room for watchers.
+    /// Permits for watchers.
     watchers: Semaphore,
 }
 
@@ -52,14 +52,18 @@ impl Api {
         telemetry: &Telemetry,
         tokens: Tokens,
     ) -> Arc<Api> {
-        let audience = Arc::<Audience>::default();
+        let subscribers = Arc::<Subscribers>::default();
         Arc::new(Api {
-            admission: Admission::new(node.clone(), audience.clone(), telemetry.profiler.clone()),
+            admission: Admission::new(
+                node.clone(),
+                subscribers.clone(),
+                telemetry.profiler.clone(),
+            ),
             answers: Answers::new(),
             node,
             profiler: telemetry.profiler.clone(),
             meters: telemetry.meters.clone(),
-            audience,
+            subscribers,
             passwords: Passwords::new(flags.bcrypt_cost),
             tokens,
             stopping: CancellationToken::new(),
@@ -76,8 +80,8 @@ impl Api {
     }
 
     /// Begins to count what the client of the current call holds of `stock`.
-    pub fn holding(&self, stock: Stock) -> Holding {
-        self.meters.holdings.open(stock, account::client())
+    pub fn resource_guard(&self, stock: Stock) -> ResourceGuard {
+        self.meters.client_resources.open(stock, account::client())
     }
 
     /// A place for one more watcher; `None` at `--max-watchers`.

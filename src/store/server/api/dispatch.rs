@@ -32,21 +32,21 @@ use super::{evidence, pages};
 use crate::connections::authority;
 use crate::connections::cork::Corked;
 use crate::connections::keep_alive::KeepAlive;
+use crate::connections::limit::IdleConnections;
 use crate::connections::listen::{
     Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
 };
-use crate::connections::room::IdleConnections;
 use crate::member::contact::Standing;
 use crate::member::view::View;
-use crate::security::guests::{Counted, Protocol};
+use crate::security::unauthenticated::{Counted, Protocol};
 use crate::tasks;
 use crate::telemetry::metrics::Rejection;
-use crate::telemetry::sensors::holdings::Holding;
+use crate::telemetry::sensors::client_resources::ResourceGuard;
 
 /// An idle HTTP/1 connection keeps its read buffer, which must hold the headers of a request.
 const HTTP1_BUFFER_BYTES: usize = 32 << 10;
 /// How long a client that is sent away may take to receive its last response.
-const LONGEST_FAREWELL: Duration = Duration::from_secs(5);
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member that is not ready and has no leader delays an HTTP/2 handshake.
 const LEADERLESS_DELAY: Duration = Duration::from_millis(500);
 /// h2 closes a connection whose unread small frames, at 256 bytes each, fill half of this window.
@@ -134,7 +134,7 @@ impl ClientService {
         let (input, output) = tokio::io::split(connection);
         let input = Cursor::new(first).chain(input);
         let user = info.common_name().filter(|_| self.api.flags.client_cert_auth);
-        let visit = self.api.audience.guests.admit();
+        let memory_account = self.api.subscribers.unauthenticated.admit();
         let credentials = Credentials::new(info.address, user);
         let name = Arc::from(info.name());
         let _counted = self.has_grpc().then(|| self.count_connection(&name, &info));
@@ -150,7 +150,7 @@ impl ClientService {
                 name,
                 connection: CONNECTIONS.fetch_add(1, Ordering::Relaxed),
                 credentials,
-                visit: visit.clone(),
+                memory_account: memory_account.clone(),
                 streams: info.streams.clone(),
             },
             connection: info,
@@ -162,33 +162,36 @@ impl ClientService {
         });
 
         let served = async {
-            let visit = visit.clone();
+            let memory_account = memory_account.clone();
             if is_http2 {
                 let stream = tokio::io::join(authority::replace(input), output);
-                session.serve_http2(Counted::new(stream, Protocol::Http2, visit)).await
+                session.serve_http2(Counted::new(stream, Protocol::Http2, memory_account)).await
             } else {
                 let stream = tokio::io::join(input, output);
-                let served = session.serve_http1(Counted::new(stream, Protocol::Http1, visit));
+                let served =
+                    session.serve_http1(Counted::new(stream, Protocol::Http1, memory_account));
                 close.run_until_cancelled(served).await.unwrap_or(Ok(()))
             }
         };
-        match visit.closed.run_until_cancelled(served).await {
+        match memory_account.closed.run_until_cancelled(served).await {
             Some(Ok(())) => {}
             Some(Err(error)) => tracing::debug!("a client's connection failed: {error}"),
             None => {
                 let detail = "requests without a user take too much memory";
-                reject(Rejection::Guests, session.connection.address, detail);
+                reject(Rejection::Unauthenticated, session.connection.address, detail);
             }
         }
     }
 
     /// Counts a connection for the history, until the result is dropped.
-    fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> Holding {
+    fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> ResourceGuard {
         self.api.profiler.with_usage(|usage| usage.add_action(client, Operation::Connect, &[]));
-        let holding = self.api.meters.holdings.open(Stock::Connections, client.clone());
-        holding.add(&[]);
-        holding.set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
-        holding
+        let resource_guard =
+            self.api.meters.client_resources.open(Stock::Connections, client.clone());
+        resource_guard.add(&[]);
+        resource_guard
+            .set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
+        resource_guard
     }
 
     /// A gRPC client uses its other endpoints until this one completes the HTTP/2 handshake. etcd
@@ -226,7 +229,7 @@ impl Session {
         });
         let mut builder = http1::Builder::new();
         builder.header_read_timeout(None);
-        // Otherwise hyper may copy a whole answer into a buffer that no room counts.
+        // Otherwise hyper may copy a whole answer into a buffer that no memory permit counts.
         builder.writev(true);
         builder.max_buf_size(HTTP1_BUFFER_BYTES);
 
@@ -270,14 +273,14 @@ impl Session {
         let serve = async {
             let mut served = pin!(builder.serve_connection(TokioIo::new(&corked), service));
             // The responses that are ready then leave in one write.
-            let batched = tasks::last_in_line(&mut served);
+            let batched = tasks::with_low_priority(&mut served);
             if let Some(result) = self.leave.run_until_cancelled(batched).await {
                 return result.map_err(io::Error::other);
             }
             served.as_mut().graceful_shutdown();
             served.await.map_err(io::Error::other)?;
             // The last response may still be on its way.
-            timeout(LONGEST_FAREWELL, until_closed(&corked)).await?
+            timeout(LAST_RESPONSE_TIMEOUT, until_closed(&corked)).await?
         };
         if let Some(result) = self.refuse.run_until_cancelled(corked.run(serve)).await {
             return result;
@@ -292,13 +295,16 @@ impl Session {
     }
 
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Result<Answer, Infallible> {
-        let visit = &self.client.visit;
-        let guest = visit.is_guest().then(|| visit.open_call());
+        let memory_account = &self.client.memory_account;
+        let unauthenticated_call =
+            memory_account.is_unauthenticated().then(|| memory_account.open_call());
         let mut answer = self.dispatch(request).await;
 
         // The call may just have named a user.
-        if let Some(guest) = guest.filter(|_| visit.is_guest()) {
-            answer.body_mut().count_for(guest);
+        if let Some(unauthenticated_call) =
+            unauthenticated_call.filter(|_| memory_account.is_unauthenticated())
+        {
+            answer.body_mut().count_for(unauthenticated_call);
         }
         Ok(answer)
     }
@@ -412,7 +418,7 @@ impl Session {
         match CREDENTIALS.scope(credentials, access::confirm(api, Need::Root)).await {
             Ok(()) => {
                 if api.node.is_auth_enabled() {
-                    self.client.visit.on_authenticated();
+                    self.client.memory_account.on_authenticated();
                 }
                 evidence::answer(api, request.uri()).await
             }

@@ -8,7 +8,7 @@ use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
 use laconic_history::{Detail, MemberHistory, Packed, Quorum, folder, unix_now};
 use laconic_mvcc::Error;
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_raft::Micros;
 use laconic_records::frame;
 use tonic::body::Body;
@@ -122,7 +122,7 @@ pub fn quorum(api: &Api) -> Response<Body> {
     let identity = &api.node.identity;
     // After a restart without a quorum, the identity may know more members than the state does.
     let members = if view.is_ready { &*view.state.members } else { &identity.known };
-    let peer = |member: &Member| Peer {
+    let peer = |member: &MemberInfo| Peer {
         id: member.id,
         name: member.name.clone(),
         is_learner: member.is_learner,
@@ -168,7 +168,7 @@ pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
 
 /// Saves regularly until the member stops, unless nothing has happened: an idle member writes
 /// nothing.
-pub async fn keep_saving(api: Arc<Api>) {
+pub async fn save_periodically(api: Arc<Api>) {
     if api.node.subscribe_to_views().wait_for(|view| view.is_ready).await.is_err() {
         return;
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use laconic_common::tls::der;
-use laconic_common::{Failure, Url, VISIT};
+use laconic_common::{DIAGNOSTIC_CONNECTION, Failure, Url};
 use laconic_history::RequestError;
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use super::room::Room;
+use super::limit::ConnectionLimit;
 use crate::flags::Flags;
 use crate::security::tls::Tls;
 use crate::tasks::{self, BoxFuture, locked};
@@ -29,13 +29,13 @@ use crate::telemetry::sensors::client_links::{Measured, OpenStreams};
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of a TLS handshake.
 const TLS_HANDSHAKE: u8 = 22;
-const VISIT_TIMEOUT: Duration = Duration::from_millis(100);
-const LONGEST_VISIT: Duration = Duration::from_secs(10);
+const OVER_LIMIT_TIMEOUT: Duration = Duration::from_millis(100);
+const MAX_OVER_LIMIT_TIME: Duration = Duration::from_secs(10);
 const SPARE_CONNECTIONS: usize = 16;
 const TOO_MANY: &str = "too many connections";
 /// How many pairs of reason and address are logged at most.
 const MAX_LOGGED: usize = 1_000;
-/// How many of them the history gets in a second.
+/// How many of them the history gets per second.
 const MAX_REMEMBERED: usize = 16;
 
 /// A connection, with or without TLS.
@@ -76,7 +76,7 @@ fn remember(reason: Rejection, from: IpAddr, detail: &impl Display) {
         Rejection::Tls | Rejection::Plaintext => laconic_history::ErrorKind::Tls,
         Rejection::Cluster => laconic_history::ErrorKind::Stranger,
         Rejection::Limit => laconic_history::ErrorKind::TooManyConnections,
-        Rejection::Guests => laconic_history::ErrorKind::TooManyGuests,
+        Rejection::Unauthenticated => laconic_history::ErrorKind::TooManyGuests,
     };
     let error = RequestError::new(kind, detail.to_string());
     let mut rejected = locked(&REJECTED);
@@ -120,7 +120,7 @@ pub fn tune(stream: &TcpStream) -> io::Result<()> {
 }
 
 /// The kernel would take megabytes that it cannot send yet. For that long, a client on a slow link
-/// would look as if it had stopped reading. This limit does not count the bytes that are under way.
+/// would look as if it had stopped reading. This limit does not count the bytes that are in flight.
 #[cfg(target_os = "linux")]
 fn limit_unsent_bytes(stream: &TcpStream) {
     use nix::sys::socket::setsockopt;
@@ -139,12 +139,12 @@ pub type Serve = Arc<dyn Fn(Connection, ConnectionInfo) -> BoxFuture<()> + Send 
 /// A socket that listens.
 pub struct Port {
     listener: TcpListener,
-    door: Door,
+    config: PortConfig,
 }
 
 /// What a port does with each new connection.
 #[derive(Clone)]
-struct Door {
+struct PortConfig {
     tls: Option<Arc<Tls>>,
     is_for_clients: bool,
     is_measured: bool,
@@ -212,7 +212,7 @@ pub fn open(
             let tls = tls.filter(|_| url.is_tls).cloned();
             let is_for_clients = flag.starts_with("--listen-client");
             let is_measured = is_for_clients && !flags.no_instruments;
-            ports.push(Port { listener, door: Door { tls, is_for_clients, is_measured } });
+            ports.push(Port { listener, config: PortConfig { tls, is_for_clients, is_measured } });
         }
     }
     Ok(ports)
@@ -226,18 +226,18 @@ fn resolve(url: &Url) -> io::Result<SocketAddr> {
 }
 
 impl Port {
-    /// Runs `serve` for each connection, with at most as many at a time as `room` allows. A few
-    /// more may be short visits.
-    pub async fn accept(self, room: Arc<Room>, serve: Serve) {
+    /// Runs `serve` for each connection, with at most as many at a time as `limit` allows. A few
+    /// more may be short diagnostic connections.
+    pub async fn accept(self, limit: Arc<ConnectionLimit>, serve: Serve) {
         static SPARE: Semaphore = Semaphore::const_new(SPARE_CONNECTIONS);
         loop {
             let (stream, from) = self.next().await;
-            let Some(permit) = room.enter().await else {
+            let Some(permit) = limit.enter().await else {
                 match SPARE.try_acquire() {
-                    Ok(spare) => drop(tasks::spawn(visit(
+                    Ok(spare) => drop(tasks::spawn(serve_over_limit(
                         stream,
                         from,
-                        self.door.clone(),
+                        self.config.clone(),
                         serve.clone(),
                         spare,
                     ))),
@@ -245,7 +245,7 @@ impl Port {
                 }
                 continue;
             };
-            let served = run(stream, from, self.door.clone(), serve.clone());
+            let served = run(stream, from, self.config.clone(), serve.clone());
             tasks::spawn(async move {
                 served.await;
                 drop(permit);
@@ -267,7 +267,7 @@ impl Port {
                 // This frees its file descriptor.
                 let _ = oldest.await;
             }
-            open.push_back(tasks::spawn(run(stream, from, self.door.clone(), serve.clone())));
+            open.push_back(tasks::spawn(run(stream, from, self.config.clone(), serve.clone())));
         }
     }
 
@@ -282,24 +282,28 @@ impl Port {
     }
 }
 
-/// Serves a connection beyond the limit for a short time, if it begins with [`VISIT`].
-async fn visit(
+/// Serves a connection beyond the limit for a short time, if it begins with
+/// [`DIAGNOSTIC_CONNECTION`].
+async fn serve_over_limit(
     mut stream: TcpStream,
     from: IpAddr,
-    door: Door,
+    config: PortConfig,
     serve: Serve,
     _spare: SemaphorePermit<'static>,
 ) {
-    match timeout(VISIT_TIMEOUT, stream.read_u8()).await {
-        Ok(Ok(VISIT)) => drop(timeout(LONGEST_VISIT, run(stream, from, door, serve)).await),
+    match timeout(OVER_LIMIT_TIMEOUT, stream.read_u8()).await {
+        Ok(Ok(DIAGNOSTIC_CONNECTION)) => {
+            drop(timeout(MAX_OVER_LIMIT_TIME, run(stream, from, config, serve)).await)
+        }
         _ => reject(Rejection::Limit, from, TOO_MANY),
     }
 }
 
-async fn run(stream: TcpStream, address: IpAddr, door: Door, serve: Serve) {
-    let is_tls = door.tls.is_some();
+async fn run(stream: TcpStream, address: IpAddr, config: PortConfig, serve: Serve) {
+    let is_tls = config.tls.is_some();
     let streams = OpenStreams::default();
-    let secured = timeout(HANDSHAKE_TIMEOUT, secure(stream, door, address, streams.clone())).await;
+    let secured =
+        timeout(HANDSHAKE_TIMEOUT, secure(stream, config, address, streams.clone())).await;
     if let Ok(Some((connection, certificate))) = secured {
         serve(connection, ConnectionInfo { address, is_tls, certificate, streams }).await;
     }
@@ -308,7 +312,7 @@ async fn run(stream: TcpStream, address: IpAddr, door: Door, serve: Serve) {
 /// Does the TLS handshake if the port has TLS. `None`: the connection is rejected or has closed.
 async fn secure(
     stream: TcpStream,
-    Door { tls, is_for_clients, is_measured }: Door,
+    PortConfig { tls, is_for_clients, is_measured }: PortConfig,
     from: IpAddr,
     streams: OpenStreams,
 ) -> Option<(Connection, Option<CertificateDer<'static>>)> {

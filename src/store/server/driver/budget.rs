@@ -1,8 +1,8 @@
 //! Tells the log, the history and the metrics how the cluster keeps its budget.
 
 use laconic_history::Event;
-use laconic_history::budget_words::news_words;
-use laconic_mvcc::control::{BudgetNews, Steering};
+use laconic_history::budget_words::event_words;
+use laconic_mvcc::control::{BudgetController, BudgetEvent};
 use laconic_mvcc::node::Node;
 use metrics::{counter, gauge};
 
@@ -11,16 +11,16 @@ use crate::telemetry::metrics::families::{
     BATCH_WAIT, BUDGET_DECISIONS, BUDGET_LIMIT, BUDGET_SMALLEST,
 };
 
-pub fn report(news: BudgetNews, profiler: &Profiler) {
-    let words = news_words(&news);
-    match news {
-        BudgetNews::Decision(decision) if decision.measured_saving.is_none() => {
+pub fn report(event: BudgetEvent, profiler: &Profiler) {
+    let words = event_words(&event);
+    match event {
+        BudgetEvent::Decision(decision) if decision.measured_saving.is_none() => {
             let limit = decision.reason.resource.name();
             counter!(BUDGET_DECISIONS.name, "limit" => limit).increment(1);
             tracing::info!(limit, spent = decision.reason.spent as u64, "{words}");
         }
-        BudgetNews::Decision(_) => tracing::debug!("{words}"),
-        BudgetNews::Outlook(balance) => {
+        BudgetEvent::Decision(_) => tracing::debug!("{words}"),
+        BudgetEvent::Compliance(balance) => {
             let limit = balance.resource.name();
             // A member knows only its own clients.
             match balance.shortfall.map(|it| it.smallest.ceil() as u64) {
@@ -31,14 +31,15 @@ pub fn report(news: BudgetNews, profiler: &Profiler) {
             }
         }
     }
-    profiler.record(Event::Budget { news });
+    profiler.record(Event::Budget { news: event });
 }
 
 /// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
 pub fn publish(node: &Node) {
-    gauge!(BATCH_WAIT.name).set(node.steering().map_or(0.0, |it| it.wait().as_seconds()));
+    gauge!(BATCH_WAIT.name).set(node.budget_controller().map_or(0.0, |it| it.wait().as_seconds()));
     for (resource, allowed) in node.goals().budget.limits() {
-        let mut balances = node.steering().into_iter().flat_map(Steering::balances);
+        let mut balances =
+            node.budget_controller().into_iter().flat_map(BudgetController::balances);
         let shortfall = balances.find(|it| it.resource == resource).and_then(|it| it.shortfall);
         let labels = [("limit", resource.name())];
         gauge!(BUDGET_LIMIT.name, &labels).set(allowed);

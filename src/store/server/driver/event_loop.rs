@@ -26,10 +26,10 @@ use super::waiting::Waiting;
 use super::workers::{self, FolderState, Workers};
 use super::{budget, placement};
 use crate::flags::Flags;
-use crate::member::audience::Audience;
 use crate::member::contact::Contact;
 use crate::member::events::{DriverEvent, LinkState, Waiter};
 use crate::member::handle::{DriverChannels, Handle};
+use crate::member::subscribers::Subscribers;
 use crate::peers::Peers;
 use crate::telemetry::account::name_of;
 use crate::telemetry::sensors::kernel;
@@ -67,11 +67,11 @@ pub enum Exit {
 }
 
 /// The parts that a driver works with. It gives each of its own threads only some of them.
-pub struct Wiring {
+pub struct Dependencies {
     pub handle: Arc<Handle>,
     pub flags: Arc<Flags>,
     pub telemetry: Telemetry,
-    pub audience: Arc<Audience>,
+    pub subscribers: Arc<Subscribers>,
     pub peers: Arc<Peers>,
     pub waiting: Waiting,
 }
@@ -83,7 +83,7 @@ pub struct Driver {
     handle: Arc<Handle>,
     flags: Arc<Flags>,
     telemetry: Telemetry,
-    audience: Arc<Audience>,
+    subscribers: Arc<Subscribers>,
     events: mpsc::Receiver<DriverEvent>,
     peers: Arc<Peers>,
     workers: Workers,
@@ -113,9 +113,9 @@ impl Driver {
         node: Node,
         disk: Disk<Folder>,
         channels: DriverChannels,
-        wiring: Wiring,
+        dependencies: Dependencies,
     ) -> Result<Driver, Failure> {
-        let Wiring { handle, flags, telemetry, audience, peers, waiting } = wiring;
+        let Dependencies { handle, flags, telemetry, subscribers, peers, waiting } = dependencies;
         let profiler = telemetry.profiler.clone();
         let clock = profiler.clock;
         let instruments = Instruments::open(&handle, &flags, clock);
@@ -130,7 +130,7 @@ impl Driver {
             instruments,
             publisher: Publisher::new(
                 channels.views,
-                audience.clone(),
+                subscribers.clone(),
                 profiler,
                 peers.clone(),
                 contact,
@@ -138,7 +138,7 @@ impl Driver {
             handle,
             flags,
             telemetry,
-            audience,
+            subscribers,
             peers,
             waiting,
             recent: VecDeque::with_capacity(RECENT_RECORDS),
@@ -277,7 +277,7 @@ impl Driver {
         if self.publisher.sends_clients_away() {
             self.node.send_clients_away();
         }
-        self.node.set_audience(self.audience.watch_index.audience());
+        self.node.set_watch_interest(self.subscribers.watch_index.interest());
 
         let actions = self.node.turn(self.clock.now());
         // An answered client must find its result in the view.
@@ -351,7 +351,7 @@ impl Driver {
     async fn run_until_repaired(&mut self) -> Result<FolderState, Failure> {
         let mut arrived = Vec::new();
         loop {
-            self.node.hurry_repair();
+            self.node.expedite_repair();
             let check_at = Instant::now() + REPAIR_PAUSE;
             while Instant::now() < check_at || self.node.is_repairing() {
                 self.turn();

@@ -16,4 +16,4 @@ mod tracer;
 pub mod waiting;
 mod workers;
 
-pub use event_loop::{Driver, Exit, Wiring};
+pub use event_loop::{Dependencies, Driver, Exit};

@@ -2,7 +2,7 @@
 
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::Gain;
-use laconic_mvcc::node::{Node, PlacementNews};
+use laconic_mvcc::node::{Node, PlacementEvent};
 use metrics::counter;
 
 use crate::telemetry::account::name_of;
@@ -12,9 +12,9 @@ fn shown(time_us: u64) -> String {
     format!("{:.1} ms", time_us as f64 / 1e3)
 }
 
-pub fn report(news: PlacementNews, node: &Node) {
-    match news {
-        PlacementNews::Moving { to, gain: Gain { before_us, predicted_us } } => {
+pub fn report(event: PlacementEvent, node: &Node) {
+    match event {
+        PlacementEvent::Moving { to, gain: Gain { before_us, predicted_us } } => {
             counter!(PLACEMENTS.name).increment(1);
             tracing::info!(
                 before_us,
@@ -25,7 +25,7 @@ pub fn report(news: PlacementNews, node: &Node) {
                 shown(before_us)
             );
         }
-        PlacementNews::Measured { kind, before, after } => {
+        PlacementEvent::Measured { kind, before, after } => {
             let request = match kind {
                 RequestKind::Read => "read",
                 RequestKind::Write => "write",
@@ -38,7 +38,7 @@ pub fn report(news: PlacementNews, node: &Node) {
                 shown(before.0)
             );
         }
-        PlacementNews::Undoing { to, objector } => {
+        PlacementEvent::Undoing { to, objector } => {
             let members = &node.state().members;
             tracing::warn!(
                 "giving the lead back to {}, because the clients of {} are now worse off",

@@ -12,9 +12,9 @@ use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
 use tokio::sync::watch;
 
-use crate::member::audience::Audience;
 use crate::member::contact::{Contact, Standing};
 use crate::member::events::LinkState;
+use crate::member::subscribers::Subscribers;
 use crate::member::view::View;
 use crate::peers::Peers;
 use crate::tasks;
@@ -26,45 +26,45 @@ const MANY_KEYS: usize = 1_000;
 /// The only writer of a member's view. The driver owns it.
 pub struct Publisher {
     views: watch::Sender<Arc<View>>,
-    audience: Arc<Audience>,
+    subscribers: Arc<Subscribers>,
     profiler: Arc<Profiler>,
     peers: Arc<Peers>,
     contact: Contact,
     /// Rings for the thread that runs [`wake_streams`].
-    bell: SyncSender<()>,
+    wakeup: SyncSender<()>,
 }
 
 impl Publisher {
     pub fn new(
         views: watch::Sender<Arc<View>>,
-        audience: Arc<Audience>,
+        subscribers: Arc<Subscribers>,
         profiler: Arc<Profiler>,
         peers: Arc<Peers>,
         contact: Contact,
     ) -> Publisher {
-        let (bell, rung) = sync_channel(1);
-        let own = audience.clone();
+        let (wakeup, wakeups) = sync_channel(1);
+        let own = subscribers.clone();
         let latest = views.subscribe();
         let first = views.borrow().clone();
-        audience.watch_index.advance(&first.state.keys);
-        audience.guests.set_auth_enabled(first.state.auth.is_enabled);
-        tasks::in_background(move || wake_streams(&own, &latest, first, &rung));
-        Publisher { views, audience, profiler, peers, contact, bell }
+        subscribers.watch_index.advance(&first.state.keys);
+        subscribers.unauthenticated.set_auth_enabled(first.state.auth.is_enabled);
+        tasks::in_background(move || wake_streams(&own, &latest, first, &wakeups));
+        Publisher { views, subscribers, profiler, peers, contact, wakeup }
     }
 
     fn change(&self, change: impl FnOnce(&mut View)) {
         self.views.send_modify(|view| change(Arc::make_mut(view)));
     }
 
-    fn ring(&self) {
-        // If this fails, the bell has rung already, and the thread will see the new view.
-        let _ = self.bell.try_send(());
+    fn wake(&self) {
+        // If this fails, a wakeup is pending already, and the thread will see the new view.
+        let _ = self.wakeup.try_send(());
     }
 
     pub fn set_ready(&mut self) {
         self.contact.on_written();
         self.change(|view| view.is_ready = true);
-        self.ring();
+        self.wake();
     }
 
     /// Whether this member has served clients, and now cannot.
@@ -110,12 +110,12 @@ impl Publisher {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, standing, ..old.updated(node) }));
-        self.audience.guests.set_auth_enabled(state.auth.is_enabled);
+        self.subscribers.unauthenticated.set_auth_enabled(state.auth.is_enabled);
 
-        let has_woken_watchers = self.audience.watch_index.advance_if_quick(&state.keys);
+        let has_woken_watchers = self.subscribers.watch_index.advance_if_quick(&state.keys);
         let has_same_users = Arc::ptr_eq(&old.state.auth, &state.auth);
         if !has_woken_watchers || !has_same_leader || !has_same_users {
-            self.ring();
+            self.wake();
         }
         if !Arc::ptr_eq(&old.state.members, &state.members) {
             self.peers.learn(&state.members);
@@ -138,27 +138,27 @@ impl Publisher {
     }
 }
 
-/// Wakes the streams that the latest view concerns, whenever the bell has `rung`. There may be
+/// Wakes the streams that the latest view concerns, at each of the `wakeups`. There may be
 /// thousands, so the core's thread must not do it.
 fn wake_streams(
-    audience: &Audience,
+    subscribers: &Subscribers,
     latest: &watch::Receiver<Arc<View>>,
     first: Arc<View>,
-    rung: &Receiver<()>,
+    wakeups: &Receiver<()>,
 ) {
     let service_of = |view: &View| (view.term, view.leader, view.standing, view.is_ready);
     let mut service = service_of(&first);
     // As the last owner of earlier users and roles, this thread also frees them.
     let mut auth = first.state.auth.clone();
     drop(first);
-    while rung.recv().is_ok() {
+    while wakeups.recv().is_ok() {
         let view = latest.borrow().clone();
         if service != service_of(&view) || !Arc::ptr_eq(&auth, &view.state.auth) {
             service = service_of(&view);
             auth = view.state.auth.clone();
-            audience.announce_rare_change();
+            subscribers.announce_rare_change();
         }
-        audience.watch_index.advance(&view.state.keys);
+        subscribers.watch_index.advance(&view.state.keys);
     }
 }
 

@@ -35,7 +35,7 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 /// How often the needed files, and the files that an old view keeps, are looked at again.
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 /// A save waits this long for the views that keep its unused files, and looks that often.
-const REMOVAL_PATIENCE: Duration = Duration::from_secs(3);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 const SHORT_REMOVAL_PAUSE: Duration = Duration::from_millis(10);
 /// The free space is checked after this many bytes.
 const CHECKED_BYTES: usize = 256 << 10;
@@ -165,7 +165,7 @@ fn is_lost(folder: &OwnFolder, handle: &Handle) -> bool {
 }
 
 /// Does the log's jobs, until one fails or the folder is lost.
-fn keep_log(
+fn run_log_writer(
     mut disk: Disk<Folder>,
     jobs: Receiver<LogJob>,
     handle: &Handle,
@@ -251,9 +251,9 @@ fn save(
     Ok(result)
 }
 
-/// Removes the unused files. It waits for the views that keep them, but only with this `patience`.
-fn remove_unused(values: &ValueFiles, patience: Duration) -> Option<Removal> {
-    let until = Instant::now() + patience;
+/// Removes the unused files. It waits for the views that keep them, but only for this `timeout`.
+fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<Removal> {
+    let until = Instant::now() + timeout;
     loop {
         match values.remove_unused() {
             Ok(Removal::HeldBack) if Instant::now() < until => thread::sleep(SHORT_REMOVAL_PAUSE),
@@ -331,7 +331,7 @@ fn keep_identity(folder: &OwnFolder, handle: &Handle) {
     }
 }
 
-fn keep_snapshots(
+fn run_snapshot_writer(
     jobs: &Receiver<Box<SaveJob>>,
     log: &Sender<LogJob>,
     handle: &Handle,
@@ -369,7 +369,7 @@ fn keep_snapshots(
             tracing::warn!("cannot save a snapshot: {error}");
             SaveResult::of_error(&error)
         });
-        match remove_unused(&values, REMOVAL_PATIENCE) {
+        match remove_unused(&values, REMOVAL_TIMEOUT) {
             Some(removal) => report_save(handle, result, removal),
             None => report_save(handle, SaveResult::Failed, Removal::Done),
         }
@@ -381,7 +381,7 @@ fn report_save(handle: &Handle, result: SaveResult, removal: Removal) {
     handle.inbox.blocking_send(event);
 }
 
-fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
+fn run_repairer(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     for job in jobs {
         let span = job.repair_task().map(|task| span_below!(Parent::Root, "repair", %task));
         let result = job.run();
@@ -392,7 +392,7 @@ fn keep_repairing(jobs: Receiver<Box<RepairJob>>, handle: &Handle) {
     }
 }
 
-fn keep_applying(jobs: Receiver<Box<ApplyJob>>, handle: &Handle, telemetry: &Telemetry) {
+fn run_applier(jobs: Receiver<Box<ApplyJob>>, handle: &Handle, telemetry: &Telemetry) {
     for job in jobs {
         let began = Instant::now();
         let result = timed(telemetry.profiler.clock, &telemetry.meters.applying, || job.run());
@@ -421,22 +421,22 @@ impl Workers {
         let log = spawn("log", {
             let (handle, telemetry, folder) = (handle.clone(), telemetry.clone(), folder.clone());
             move |jobs| {
-                if let Err(error) = keep_log(disk, jobs, &handle, &telemetry, &folder) {
+                if let Err(error) = run_log_writer(disk, jobs, &handle, &telemetry, &folder) {
                     on_log_failed(error, &folder, &handle);
                 }
             }
         })?;
         let save = spawn("snapshot", {
             let (handle, log, folder) = (handle.clone(), log.clone(), folder.clone());
-            move |jobs| keep_snapshots(&jobs, &log, &handle, &folder)
+            move |jobs| run_snapshot_writer(&jobs, &log, &handle, &folder)
         })?;
         let apply = spawn("apply", {
             let (handle, telemetry) = (handle.clone(), telemetry.clone());
-            move |jobs| keep_applying(jobs, &handle, &telemetry)
+            move |jobs| run_applier(jobs, &handle, &telemetry)
         })?;
         let repair = spawn("repair", {
             let handle = handle.clone();
-            move |jobs| keep_repairing(jobs, &handle)
+            move |jobs| run_repairer(jobs, &handle)
         })?;
 
         Ok(Workers { log, save, repair, apply, folder })

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU64;
 
-use laconic_basis::limits::Limits;
+use laconic_model::limits::Limits;
 use laconic_mvcc::control::Budget;
 use laconic_util::text_file;
 use serde::de::Error;

@@ -301,7 +301,7 @@ pub struct Flags {
     #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t)]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub allow_plaintext: bool,
-    /// Move the lead to a member that would serve the clients clearly faster [default: false]
+    /// Move leadership to a member that would serve the clients clearly faster [default: false]
     #[arg(long, value_name = "BOOL")]
     #[arg(value_parser = BoolishValueParser::new(), help_heading = "Laconic only")]
     pub leader_placement: Option<bool>,

@@ -17,8 +17,8 @@ use laconic_raft::Micros;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
-use super::keeper::{Done, Job, Keeper};
 use super::past::{Past, Start};
+use super::writer::{Done, HistoryWriter, Job};
 use crate::connections::listen::take_rejections;
 use crate::flags::Flags;
 use crate::member::handle::Handle;
@@ -43,7 +43,7 @@ const SHORTEST_PAUSE: Micros = Micros::from_millis(15);
 /// A reader ends the current slice, but waits until that slice is this long.
 const SHORTEST_SLICE: Micros = Micros::from_millis(50);
 /// How long a member waits for its first save, and for each of its last two.
-const SAVE_PATIENCE: Duration = Duration::from_millis(400);
+const SAVE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// What the sampler reads.
 pub struct Sources {
@@ -74,7 +74,7 @@ struct Sampler {
     compacts_within: Option<Micros>,
     history: History,
     schedule: SaveSchedule,
-    keeper: Keeper,
+    writer: HistoryWriter,
     kernel: Kernel,
     lease_ages: LeaseAges,
     /// The Unix time at which the member's clock showed 0.
@@ -98,13 +98,13 @@ struct Sampler {
 /// Starts the threads, and saves this start. They run until the member asks for its last save.
 pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result<()> {
     let meters = sources.telemetry.meters.clone();
-    let keeper = Keeper::start(sources.flags.subfolder(), meters, sources.tls.clone())?;
+    let writer = HistoryWriter::start(sources.flags.subfolder(), meters, sources.tls.clone())?;
     count_disk_writes(&mut Default::default());
 
     let (saving, saved) = channel::<()>();
     std::thread::Builder::new().name("history".into()).spawn(move || {
         let start = sources.past.start.clone();
-        let mut sampler = Sampler::new(sources, keeper);
+        let mut sampler = Sampler::new(sources, writer);
         sampler.save_start(start);
         drop(saving);
         sampler.run(&requests);
@@ -116,7 +116,7 @@ pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result
 }
 
 impl Sampler {
-    fn new(sources: Sources, keeper: Keeper) -> Sampler {
+    fn new(sources: Sources, writer: HistoryWriter) -> Sampler {
         let started = unix_now().since(sources.telemetry.profiler.clock.now());
         let Past { history, file_bytes, .. } = sources.past;
         Sampler {
@@ -124,7 +124,7 @@ impl Sampler {
             started: started.max(history.end().unwrap_or_default() + Micros(1)),
             schedule: SaveSchedule::new(file_bytes),
             history,
-            keeper,
+            writer,
             kernel: Kernel::new(),
             lease_ages: LeaseAges::default(),
             peers: sources.peers,
@@ -227,7 +227,7 @@ impl Sampler {
         }
 
         self.collect_save(Duration::ZERO);
-        if !self.keeper.is_busy()
+        if !self.writer.is_busy()
             && let Some(save) = self.schedule.due()
         {
             self.save(save);
@@ -304,11 +304,11 @@ impl Sampler {
         let flags = &self.flags;
 
         let revision = self.handle.view().state.keys.revision();
-        let census = meters.holdings.census(now, revision, flags.latency_goal());
-        gauge!(families::SLOW_WATCHERS.name).set(census.late_watchers as f64);
-        slice.late = census.late;
-        slice.locks = meters.locks.census(now, || self.handle.view().state.keys.clone());
-        slice.levels.extend(census.levels);
+        let snapshot = meters.client_resources.snapshot(now, revision, flags.latency_goal());
+        gauge!(families::SLOW_WATCHERS.name).set(snapshot.late_watchers as f64);
+        slice.late = snapshot.late;
+        slice.locks = meters.locks.snapshot(now, || self.handle.view().state.keys.clone());
+        slice.levels.extend(snapshot.levels);
 
         let limits = [
             (Stock::Watchers, flags.max_watchers.into()),
@@ -318,14 +318,15 @@ impl Sampler {
             slice.levels.entry(stock).or_default().limit = limit;
         }
 
-        let streams = census.most_streams.amount;
+        let streams = snapshot.most_streams.amount;
         let limit = flags.max_concurrent_streams.into();
         if limit > 0 && 2 * streams >= limit {
-            let level = Level { holders: vec![census.most_streams], ..Level::new(streams, limit) };
+            let level =
+                Level { holders: vec![snapshot.most_streams], ..Level::new(streams, limit) };
             slice.levels.insert(Stock::Streams, level);
         }
 
-        if let Some(level) = meters.certificate_level(census.client_certificate) {
+        if let Some(level) = meters.certificate_level(snapshot.client_certificate) {
             slice.levels.insert(Stock::Certificate, level);
         }
     }
@@ -368,13 +369,13 @@ impl Sampler {
     fn excerpt(&self, age: Micros) -> (MemberHistory, Vec<Packed>) {
         let mut state = self.state();
         let from = state.now.since(age);
-        state.suffered_before = self.history.last_suffering_before(from);
+        state.suffered_before = self.history.last_impact_before(from);
         (state, self.history.since(from).to_vec())
     }
 
     fn save(&mut self, save: Save) {
         let state = self.state();
-        self.keeper.begin(match save {
+        self.writer.begin(match save {
             Save::Append(slices) => Job::Append(file::encode(&state, &slices)),
             Save::Rewrite => Job::Replace(file::encode(&state, self.history.since(Micros(0)))),
         });
@@ -394,12 +395,12 @@ impl Sampler {
             }
         };
 
-        self.keeper.begin(job);
-        self.collect_save(SAVE_PATIENCE);
+        self.writer.begin(job);
+        self.collect_save(SAVE_TIMEOUT);
     }
 
-    fn collect_save(&mut self, patience: Duration) {
-        if let Some(Done { bytes, file_bytes }) = self.keeper.result(patience) {
+    fn collect_save(&mut self, timeout: Duration) {
+        if let Some(Done { bytes, file_bytes }) = self.writer.result(timeout) {
             self.schedule.on_saved(bytes, file_bytes);
         }
     }
@@ -407,12 +408,12 @@ impl Sampler {
     fn stop(&mut self, event: Event) {
         self.telemetry.profiler.record(event);
         self.sample();
-        self.collect_save(SAVE_PATIENCE);
+        self.collect_save(SAVE_TIMEOUT);
 
-        if !self.keeper.is_busy() {
+        if !self.writer.is_busy() {
             let save = self.schedule.last();
             self.save(save);
-            self.collect_save(SAVE_PATIENCE);
+            self.collect_save(SAVE_TIMEOUT);
         }
     }
 }

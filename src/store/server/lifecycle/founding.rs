@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use laconic_common::Failure;
 use laconic_common::failure::REPLACE;
 use laconic_common::url::sorted;
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::state::{MAX_MEMBERS, Members};
 
 use crate::flags::{ClusterState, Flags};
@@ -46,7 +46,7 @@ pub fn listed(flags: &Flags) -> Result<Members, Failure> {
     let mut members = Vec::from_iter(urls.into_iter().map(|(name, urls)| {
         let peer_urls = sorted(urls);
         let id = id_of((peer_urls.concat() + &flags.initial_cluster_token).as_bytes());
-        Member { id, name: name.to_owned(), peer_urls, ..Member::default() }
+        MemberInfo { id, name: name.to_owned(), peer_urls, ..MemberInfo::default() }
     }));
     // The cluster's ID covers the URLs but not the names, so only URLs may decide the ranks.
     members.sort_by(|one, other| one.peer_urls.cmp(&other.peer_urls));
@@ -103,12 +103,12 @@ impl<'a> NewMember<'a> {
         id_of(&Vec::from_iter(numbers.flat_map(u64::to_be_bytes)))
     }
 
-    fn others(&self) -> impl Iterator<Item = &Member> {
+    fn others(&self) -> impl Iterator<Item = &MemberInfo> {
         let all = self.listed.current().map(|(_, member)| member);
         all.filter(|member| member.peer_urls != self.own_urls)
     }
 
-    async fn ask(&self, other: &Member) -> std::io::Result<Welcome> {
+    async fn ask(&self, other: &MemberInfo) -> std::io::Result<Welcome> {
         let Dialled { welcome, .. } = dial(&other.peer_urls, self.tls, &Hello::default()).await?;
         Ok(welcome)
     }

@@ -25,7 +25,7 @@ use crate::telemetry::metrics::{DiskFigures, families};
 
 const POLL: Duration = Duration::from_millis(200);
 /// A recovery that takes this long may need the operator.
-const PATIENCE: Duration = Duration::from_secs(15);
+const WARN_AFTER: Duration = Duration::from_secs(15);
 
 const OUTDATED: &str = "another member knows a later state of this folder";
 /// Why `--force-new-cluster` is of no use.
@@ -172,7 +172,7 @@ pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
         "the log has lost entries after index {readable}. Until the other members have sent them, \
          this member does not lead, and votes for no member that may lack them"
     );
-    let mut warn_at = Some(Instant::now() + PATIENCE);
+    let mut warn_at = Some(Instant::now() + WARN_AFTER);
     loop {
         let progress = handle.with_node(|node, _| {
             let raft = node.raft();
@@ -189,7 +189,7 @@ pub async fn report_recovery(handle: Arc<Handle>, readable: Index) {
                 "the leader has not sent the lost entries after index {last} yet. If it runs an \
                  earlier version, upgrade it, or move its role to an upgraded member"
             );
-            warn_at = Some(Instant::now() + 4 * PATIENCE);
+            warn_at = Some(Instant::now() + 4 * WARN_AFTER);
         } else if is_overdue {
             tracing::error!(
                 "no running member has sent the lost entries after index {last}: start all \

@@ -11,7 +11,7 @@ use laconic_common::failure::CLOSED;
 use laconic_common::url::sorted;
 use laconic_history::{Event, folder};
 use laconic_mvcc::Error;
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::node::{Node, Settings};
 use laconic_mvcc::state::{Members, State};
@@ -28,11 +28,11 @@ use super::{data_folder, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
+use crate::connections::limit::ConnectionLimit;
 use crate::connections::listen::{self, Port};
-use crate::connections::room::Room;
 use crate::driver::compactor::Retention;
 use crate::driver::waiting::Waiting;
-use crate::driver::{Driver, Exit, Wiring};
+use crate::driver::{Dependencies, Driver, Exit};
 use crate::flags::{self, Flags, Invocation};
 use crate::history::{self, Past, Sources};
 use crate::member::events::DriverEvent;
@@ -199,15 +199,15 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let past = Past::load(&handle, &flags, &telemetry, &node);
     let peers =
         Peers::start(handle.clone(), flags.clone(), telemetry.clone(), peer_tls.clone(), &logged);
-    let wiring = Wiring {
+    let dependencies = Dependencies {
         handle: handle.clone(),
         flags: flags.clone(),
         telemetry: telemetry.clone(),
-        audience: api.audience.clone(),
+        subscribers: api.subscribers.clone(),
         peers: peers.clone(),
         waiting: Waiting::new(client_threads),
     };
-    let driver = Driver::new(node, disk, channels, wiring)?;
+    let driver = Driver::new(node, disk, channels, dependencies)?;
     for path in flags.out.iter().chain(&flags.black_box) {
         folder::restrict(path);
     }
@@ -233,13 +233,13 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         telemetry.profiler.record(Event::Damage { words: repair });
     }
 
-    let room = Room::new(OTHER_CONNECTIONS);
+    let room = ConnectionLimit::new(OTHER_CONNECTIONS);
     for port in peer_ports {
         tasks::spawn(port.accept(room.clone(), peers.service()));
     }
     token_file::start(api.clone());
     let drained = client_ports.serve(&api, max_connections, elected_by, client_threads);
-    tasks::spawn_on(client_threads, evidence::keep_saving(api.clone()));
+    tasks::spawn_on(client_threads, evidence::save_periodically(api.clone()));
     if let Some(retention) = retention {
         tasks::spawn(retention.enforce(handle.clone()));
     }
@@ -250,7 +250,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     tasks::spawn(stop::on_signal(api.clone(), drained));
     tasks::spawn(stop::on_removal(api.clone()));
     let exit = driver.run().await;
-    stop::say_farewell(&api, &peers, exit.as_ref().err()).await;
+    stop::announce_shutdown(&api, &peers, exit.as_ref().err()).await;
     exit
 }
 
@@ -283,7 +283,7 @@ fn warn_of_refusals(state: &State, flags: &Flags) {
 fn check_peer_urls(identity: &Identity, flags: &Flags, logged: &Members) {
     let id = identity.member_id;
     let found = logged.find(id).or_else(|_| identity.known.find(id));
-    let Ok((_, Member { peer_urls: stored, .. })) = found else { return };
+    let Ok((_, MemberInfo { peer_urls: stored, .. })) = found else { return };
     if let Some(given) = flags.moved_peer_urls(stored) {
         tracing::warn!(
             "the flags give the peer URLs {given}, but the other members call {}: change the flags \
@@ -321,8 +321,8 @@ impl ClientPorts {
     ) -> impl Future<Output = ()> + use<> {
         let service = |kind, idle| ClientService::for_port(api.clone(), kind, idle, elected_by);
         let own = api.node.clone();
-        tasks::spawn_on(threads, async move { own.inbox.ring_for_clients().await });
-        let room = Room::new(max);
+        tasks::spawn_on(threads, async move { own.inbox.wake_for_clients().await });
+        let room = ConnectionLimit::new(max);
         for port in self.clients {
             let accept = port.accept(room.clone(), service(PortKind::Clients, room.idle.clone()));
             let stopping = api.stopping.clone();
@@ -349,11 +349,11 @@ impl ClientPorts {
 async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
     let Flags { name, advertise_client_urls: advertised, listen_client_urls, .. } = &*flags;
     let client_urls = sorted(if advertised.is_empty() { listen_client_urls } else { advertised });
-    let member = Member {
+    let member = MemberInfo {
         id: handle.identity.member_id,
         name: name.clone(),
         client_urls,
-        ..Member::default()
+        ..MemberInfo::default()
     };
     while let Err(error) = handle.write(Write::UpdateMember(member.clone())).await {
         if matches!(error, Error::MemberNotFound | Error::Stopped) {

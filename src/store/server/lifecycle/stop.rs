@@ -13,7 +13,7 @@ use super::token_file;
 use crate::api::context::Api;
 use crate::api::evidence::{self, StorageCount};
 use crate::member::events::DriverEvent;
-use crate::peers::{Peers, last_words};
+use crate::peers::{Peers, exit_reason};
 use crate::tasks;
 use crate::telemetry::sensors::meters::HistoryRequest;
 
@@ -66,12 +66,12 @@ async fn finish_calls(api: &Api, drained: impl Future) {
 }
 
 /// Tells the history and the other members that this one ends, with this `failure` or without one.
-pub async fn say_farewell(api: &Api, peers: &Arc<Peers>, failure: Option<&Failure>) {
-    let failure = failure.map(|failure| last_words(&api.flags, failure)).unwrap_or_default();
+pub async fn announce_shutdown(api: &Api, peers: &Arc<Peers>, failure: Option<&Failure>) {
+    let failure = failure.map(|failure| exit_reason(&api.flags, failure)).unwrap_or_default();
     let event = Event::Stopped { failure };
     let saved = api.meters.ask(|done| HistoryRequest::Stop { event: event.clone(), done });
     // The history is not worth delaying the exit for.
-    let (_, ()) = tokio::join!(timeout(SAVE_TIMEOUT, saved), peers.say_farewell(&event));
+    let (_, ()) = tokio::join!(timeout(SAVE_TIMEOUT, saved), peers.announce_shutdown(&event));
 }
 
 /// Sends the clients of a removed member elsewhere before it exits.

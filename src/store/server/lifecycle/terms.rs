@@ -9,13 +9,13 @@ use laconic_mvcc::state::{Members, Slot};
 
 use crate::flags::Flags;
 use crate::member::identity::Identity;
-use crate::peers::stalemate::{self, LogEnd, Outlook, Party};
+use crate::peers::stalemate::{self, LogEnd, Party, PeerStatus};
 use crate::peers::{Dialled, Hello, dial, failed_start_news};
 use crate::security::tls::Tls;
 
 const POLL: Duration = Duration::from_millis(200);
 /// A wait of this length may need the operator. The other members are reminded this often.
-const PATIENCE: Duration = Duration::from_secs(15);
+const WARN_AFTER: Duration = Duration::from_secs(15);
 
 /// What the answers so far have shown.
 struct Answers<'a> {
@@ -23,12 +23,12 @@ struct Answers<'a> {
     /// The members that have ever run, by rank.
     slots: BTreeMap<u32, Slot>,
     /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
-    outlooks: BTreeMap<u64, Option<Outlook>>,
+    peer_statuses: BTreeMap<u64, Option<PeerStatus>>,
     all: Option<TermBound>,
 }
 
 impl Answers<'_> {
-    /// Takes what is news in `members`. They may be older or newer than those before.
+    /// Takes what is new in `members`. They may be older or newer than those before.
     fn learn(&mut self, members: &Members) {
         for (rank, slot) in members.ranked() {
             let known = self.slots.entry(rank.0.into()).or_default();
@@ -50,7 +50,7 @@ impl Answers<'_> {
     /// The names of the members that have never answered.
     fn missing(&self) -> Vec<String> {
         let members = self.others().into_iter().map(|(_, slot)| slot.member);
-        members.filter(|it| !self.outlooks.contains_key(&it.id)).map(|it| it.name).collect()
+        members.filter(|it| !self.peer_statuses.contains_key(&it.id)).map(|it| it.name).collect()
     }
 
     /// Asks each other member. Those that have answered are asked again, because they may remove a
@@ -65,7 +65,7 @@ impl Answers<'_> {
                 && self.identity.origin.conflict(welcome.origin).is_none();
             if let Some(term_bound) = welcome.term_bound.filter(|_| is_expected) {
                 self.all = Some(term_bound.joined_with(self.all.unwrap_or_default()));
-                self.outlooks.insert(member.id, welcome.outlook);
+                self.peer_statuses.insert(member.id, welcome.peer_status);
                 self.learn(&welcome.members);
             }
         }
@@ -74,19 +74,21 @@ impl Answers<'_> {
     /// What the operator must do, if each missing member waits in the same way. This member has the
     /// name `own_name`, and its log ends at `own_end`.
     fn advice(&self, own_name: &str, own_end: LogEnd) -> Option<String> {
-        let outlooks = || self.outlooks.values().flatten();
+        let peer_statuses = || self.peer_statuses.values().flatten();
         let id = self.identity.member_id;
         let mut parties = vec![Party { name: own_name.into(), id, end: own_end, is_waiting: true }];
         for (rank, Slot { member, .. }) in self.others() {
-            let (end, is_waiting) = match self.outlooks.get(&member.id) {
-                Some(outlook) => (outlook.as_ref()?.end, false),
-                None => (*outlooks().find_map(|outlook| outlook.waiting.get(&rank))?, true),
+            let (end, is_waiting) = match self.peer_statuses.get(&member.id) {
+                Some(peer_status) => (peer_status.as_ref()?.end, false),
+                None => {
+                    (*peer_statuses().find_map(|peer_status| peer_status.waiting.get(&rank))?, true)
+                }
             };
             parties.push(Party { name: member.name, id: member.id, end, is_waiting });
         }
         // All members must arrive at the same words.
         parties.sort_by(|one, other| one.name.cmp(&other.name));
-        Some(stalemate::advice(&parties, outlooks().any(|outlook| outlook.has_leader)))
+        Some(stalemate::advice(&parties, peer_statuses().any(|peer_status| peer_status.has_leader)))
     }
 }
 
@@ -100,12 +102,12 @@ pub async fn ask_all(
     end: LogEnd,
 ) -> Option<TermBound> {
     let mut answers =
-        Answers { identity, slots: BTreeMap::new(), outlooks: BTreeMap::new(), all: None };
+        Answers { identity, slots: BTreeMap::new(), peer_statuses: BTreeMap::new(), all: None };
     answers.learn(&identity.known);
     let name = flags.name.clone();
     let mut hello = Hello { rank: identity.rank, name, waits_at: Some(end), ..Hello::default() };
     let mut logged = None;
-    let mut remind_at = Instant::now() + PATIENCE;
+    let mut remind_at = Instant::now() + WARN_AFTER;
     loop {
         answers.ask(&hello, tls).await;
         hello.news.clear();
@@ -122,7 +124,7 @@ pub async fn ask_all(
             }
             hello.news = failed_start_news(&line);
             logged = Some(line);
-            remind_at = Instant::now() + PATIENCE;
+            remind_at = Instant::now() + WARN_AFTER;
         }
         tokio::time::sleep(POLL).await;
     }

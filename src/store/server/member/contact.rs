@@ -6,7 +6,7 @@ use laconic_mvcc::node::Node;
 use laconic_raft::{Member, MemberSet, Micros, Term};
 
 /// A request that has waited this long makes its member ask the leader's connection for a receipt.
-const MIN_PATIENCE: Micros = Micros::from_millis(250);
+const MIN_WAIT_BEFORE_CHECK: Micros = Micros::from_millis(250);
 /// It asks at most this long before it gives up. A missing receipt closes a connection after 3 s,
 /// and that must not come first.
 const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
@@ -16,7 +16,7 @@ const RECEIPT_GAP: Micros = Micros::from_seconds(1);
 const CHECK_INTERVAL: Micros = Micros::from_millis(250);
 const PAUSE: Micros = Micros::from_millis(450);
 
-/// A member's relation to the rest of its cluster.
+/// Whether a member can serve, judged by its contact with the rest of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Standing {
     /// It has a leader, or may get one within the failover goal.
@@ -30,14 +30,14 @@ pub enum Standing {
 
 /// What the connections with one other member have shown.
 #[derive(Default)]
-pub struct Signs {
+pub struct PeerLiveness {
     /// When bytes last arrived from it.
     heard_at: AtomicU64,
     /// When it last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
 }
 
-impl Signs {
+impl PeerLiveness {
     pub fn on_heard(&self, now: Micros) {
         self.heard_at.store(now.0, Ordering::Relaxed);
     }
@@ -49,7 +49,7 @@ impl Signs {
 
 /// This member's connections.
 pub trait Links {
-    fn signs(&self, member: Member) -> &Signs;
+    fn liveness(&self, member: Member) -> &PeerLiveness;
 
     /// Asks the connection to `member` for a receipt.
     fn check(&self, member: Member);
@@ -123,7 +123,7 @@ impl Contact {
             // A leader that is cut off steps down by itself. The time until then counts too.
             self.good_at = self.good_at.max(majority_heard_at(now, node, links));
         } else if let Some(leader) = leader.filter(|leader| connected.contains(*leader)) {
-            let mut good_at = Micros(links.signs(leader).heard_at.load(Ordering::Relaxed));
+            let mut good_at = Micros(links.liveness(leader).heard_at.load(Ordering::Relaxed));
             if !without_receipts.contains(leader) {
                 good_at = good_at.min(self.reached_at(now, node, links, leader));
             }
@@ -173,10 +173,10 @@ impl Contact {
             Some(since) => since,
             None => return now,
         };
-        if now.since(doubted_since) >= limit(node).since(RECEIPT_WAIT).max(MIN_PATIENCE) {
+        if now.since(doubted_since) >= limit(node).since(RECEIPT_WAIT).max(MIN_WAIT_BEFORE_CHECK) {
             links.check(leader);
         }
-        let receipt_at = Micros(links.signs(leader).receipt_at.load(Ordering::Relaxed));
+        let receipt_at = Micros(links.liveness(leader).receipt_at.load(Ordering::Relaxed));
         doubted_since.max(receipt_at + RECEIPT_GAP)
     }
 }
@@ -186,7 +186,7 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
     let voters = node.raft().configuration().voters;
     let heard_at = |member| {
         let is_own = member == node.raft().member();
-        if is_own { now } else { Micros(links.signs(member).heard_at.load(Ordering::Relaxed)) }
+        if is_own { now } else { Micros(links.liveness(member).heard_at.load(Ordering::Relaxed)) }
     };
     let is_of_majority = |time: &Micros| {
         2 * voters.iter().filter(|member| heard_at(*member) >= *time).count() > voters.len()

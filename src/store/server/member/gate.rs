@@ -30,10 +30,10 @@ fn wake(request: oneshot::Sender<()>) {
 pub struct Ticket {
     gate: Gate,
     cost: u64,
-    stage: Stage,
+    stage: TicketState,
 }
 
-enum Stage {
+enum TicketState {
     Waiting(QueuePosition, oneshot::Receiver<()>),
     Admitted { at: Instant },
     Ended,
@@ -53,11 +53,11 @@ impl Gate {
     pub fn arrive(&self, cost: u64, sender: impl FnOnce() -> (Flow, u64)) -> Ticket {
         let mut state = locked(&self.0);
         let stage = if state.try_admit(cost) {
-            Stage::Admitted { at: Instant::now() }
+            TicketState::Admitted { at: Instant::now() }
         } else {
             let (flow, bytes) = sender();
             let (sender, receiver) = oneshot::channel();
-            Stage::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
+            TicketState::Waiting(state.enqueue(flow, cost, bytes, sender), receiver)
         };
         Ticket { gate: self.clone(), cost, stage }
     }
@@ -75,14 +75,14 @@ impl Gate {
     }
 
     fn admitted(&self, cost: u64) -> Ticket {
-        let stage = Stage::Admitted { at: Instant::now() };
+        let stage = TicketState::Admitted { at: Instant::now() };
         Ticket { gate: self.clone(), cost, stage }
     }
 }
 
 impl Ticket {
     pub const fn must_wait(&self) -> bool {
-        matches!(self.stage, Stage::Waiting(..))
+        matches!(self.stage, TicketState::Waiting(..))
     }
 
     /// Waits for its turn.
@@ -92,19 +92,22 @@ impl Ticket {
 
     /// Whether its turn has come, or a full queue has refused it.
     pub fn poll_turn(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
-        if let Stage::Waiting(_, receiver) = &mut self.stage {
+        if let TicketState::Waiting(_, receiver) = &mut self.stage {
             self.stage = match ready!(Pin::new(receiver).poll(context)) {
-                Ok(()) => Stage::Admitted { at: Instant::now() },
-                Err(_) => Stage::Ended,
+                Ok(()) => TicketState::Admitted { at: Instant::now() },
+                Err(_) => TicketState::Ended,
             };
         }
-        let is_refused = matches!(self.stage, Stage::Ended);
+        let is_refused = matches!(self.stage, TicketState::Ended);
         Poll::Ready(if is_refused { Err(Error::TooManyRequests) } else { Ok(()) })
     }
 
     /// Replaces the estimate with which it was admitted by the real `cost`.
     pub fn set_cost(&mut self, cost: u64) {
-        assert!(matches!(self.stage, Stage::Admitted { .. }), "a waiting request has a result");
+        assert!(
+            matches!(self.stage, TicketState::Admitted { .. }),
+            "a waiting request has a result"
+        );
         let mut state = locked(&self.gate.0);
         state.charge(cost);
         state.release(std::mem::replace(&mut self.cost, cost), wake);
@@ -113,7 +116,8 @@ impl Ticket {
     /// Its write has succeeded, so the window learns how long that took, and the node's
     /// `batch_time`.
     pub fn finish(mut self, batch_time: Micros) {
-        let Stage::Admitted { at } = std::mem::replace(&mut self.stage, Stage::Ended) else {
+        let TicketState::Admitted { at } = std::mem::replace(&mut self.stage, TicketState::Ended)
+        else {
             unreachable!("a request has run before its turn")
         };
         let micros = |time: Duration| Micros(time.as_micros() as u64);
@@ -128,9 +132,9 @@ impl Ticket {
 impl Drop for Ticket {
     fn drop(&mut self) {
         match &mut self.stage {
-            Stage::Ended => {}
-            Stage::Admitted { .. } => locked(&self.gate.0).release(self.cost, wake),
-            Stage::Waiting(place, receiver) => {
+            TicketState::Ended => {}
+            TicketState::Admitted { .. } => locked(&self.gate.0).release(self.cost, wake),
+            TicketState::Waiting(place, receiver) => {
                 let mut state = locked(&self.gate.0);
                 state.withdraw(*place);
                 // Its turn may just have come.

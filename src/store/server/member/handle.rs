@@ -96,9 +96,9 @@ impl Handle {
         !self.views.borrow().state.limits.all().is_empty()
     }
 
-    /// Waits for the members that are not connected, and returns [`View::do_all_speak`].
-    pub async fn do_all_speak(&self, version: u32) -> bool {
-        self.until(View::are_all_connected).await.is_ok() && self.view().do_all_speak(version)
+    /// Waits for the members that are not connected, and returns [`View::all_peers_support`].
+    pub async fn all_peers_support(&self, version: u32) -> bool {
+        self.until(View::are_all_connected).await.is_ok() && self.view().all_peers_support(version)
     }
 
     /// Sends the driver an `event` that has a reply, and waits for the reply.

@@ -13,8 +13,8 @@ const CAPACITY: usize = 1_024;
 pub struct Inbox<E> {
     queue: mpsc::Sender<E>,
     /// Wakes the driver.
-    bell: Notify,
-    /// Wakes [`Inbox::ring_for_clients`].
+    wakeup: Notify,
+    /// Wakes [`Inbox::wake_for_clients`].
     has_requests: Notify,
 }
 
@@ -22,25 +22,25 @@ impl<E> Inbox<E> {
     /// An inbox, and the driver's end of its queue.
     pub fn new() -> (Inbox<E>, mpsc::Receiver<E>) {
         let (queue, events) = mpsc::channel(CAPACITY);
-        (Inbox { queue, bell: Notify::new(), has_requests: Notify::new() }, events)
+        (Inbox { queue, wakeup: Notify::new(), has_requests: Notify::new() }, events)
     }
 
     /// Passes an event to the driver at once.
     pub async fn send(&self, event: E) {
         let _ = self.queue.send(event).await;
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Passes an event to the driver at once, from a thread that may block.
     pub fn blocking_send(&self, event: E) {
         let _ = self.queue.blocking_send(event);
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Passes an event to the driver at once, unless the queue is full.
     pub fn try_send(&self, event: E) {
         let _ = self.queue.try_send(event);
-        self.bell.notify_one();
+        self.wakeup.notify_one();
     }
 
     /// Passes a client's request to the driver, together with the others that are at hand.
@@ -50,19 +50,19 @@ impl<E> Inbox<E> {
     }
 
     /// Wakes the driver for each batch of requests. It must run on the clients' threads.
-    pub async fn ring_for_clients(&self) {
+    pub async fn wake_for_clients(&self) {
         loop {
             self.has_requests.notified().await;
             // The tasks that are ready run first, and add their requests.
             tokio::task::yield_now().await;
-            self.bell.notify_one();
+            self.wakeup.notify_one();
         }
     }
 
     /// Waits until `events`, the driver's end, is not empty.
     pub async fn until_filled(&self, events: &mpsc::Receiver<E>) {
         while events.is_empty() {
-            self.bell.notified().await;
+            self.wakeup.notified().await;
         }
     }
 }
@@ -85,7 +85,7 @@ mod tests {
                 events.len()
             });
             let own = inbox.clone();
-            tokio::spawn(async move { own.ring_for_clients().await });
+            tokio::spawn(async move { own.wake_for_clients().await });
             // Each client starts the next one, which puts that behind a driver that was woken.
             fn start_client(inbox: Arc<Inbox<u32>>, number: u32) {
                 tokio::spawn(async move {

@@ -24,16 +24,16 @@ const MAX_DEPENDENCIES: usize = 64;
 static DEPENDENCIES: Semaphore = Semaphore::const_new(MAX_DEPENDENCIES);
 
 /// How long one request still waits for repairs.
-pub struct Patience<'a> {
+pub struct RepairWait<'a> {
     handle: &'a Handle,
     /// Set at the first failure.
     until: Option<Instant>,
     pause: Duration,
 }
 
-impl Patience<'_> {
-    pub const fn new(handle: &Handle) -> Patience<'_> {
-        Patience { handle, until: None, pause: FIRST_PAUSE }
+impl RepairWait<'_> {
+    pub const fn new(handle: &Handle) -> RepairWait<'_> {
+        RepairWait { handle, until: None, pause: FIRST_PAUSE }
     }
 
     /// The pause before the attempt with this `error` is repeated; `None` if it is not.
@@ -71,12 +71,12 @@ impl Patience<'_> {
 }
 
 /// Runs `read` on a thread of its own, until it no longer meets values that are being repaired.
-async fn patiently<T: Send + 'static>(
+async fn with_retries<T: Send + 'static>(
     handle: &Handle,
     mut work: T,
     read: fn(&mut T) -> Result<(), Error>,
 ) -> Result<T, Error> {
-    let mut patience = Patience::new(handle);
+    let mut repair_wait = RepairWait::new(handle);
     loop {
         let permit = READERS.acquire().await;
         let attempt = tasks::blocking(move || {
@@ -86,7 +86,7 @@ async fn patiently<T: Send + 'static>(
         });
         let (result, rest) = attempt.await.ok_or(Error::Stopped)?;
         work = rest;
-        if !patience.waits_after(result.err()).await {
+        if !repair_wait.waits_after(result.err()).await {
             return result.map(|()| work);
         }
     }
@@ -96,7 +96,7 @@ async fn patiently<T: Send + 'static>(
 pub async fn complete(handle: &Handle, mut draft: Draft) -> Result<Response, Error> {
     draft.read_cached();
     if !draft.is_complete() {
-        draft = Box::pin(patiently(handle, draft, Draft::read)).await?;
+        draft = Box::pin(with_retries(handle, draft, Draft::read)).await?;
     }
     Ok(draft.into_response())
 }
@@ -107,7 +107,7 @@ pub async fn load(handle: &Handle, keys: &Keys, version: &Version) -> Result<Key
         return Ok(whole);
     }
     let work = (keys.clone(), version.clone(), KeyValue::default());
-    let read = patiently(handle, work, |(keys, version, whole)| {
+    let read = with_retries(handle, work, |(keys, version, whole)| {
         *whole = keys.load(version)?;
         Ok(())
     });
@@ -134,14 +134,14 @@ async fn read_dependencies(
 ) -> Result<Option<SemaphorePermit<'static>>, Error> {
     let view = handle.view();
     let find = || view.state.values_on_disk(request);
-    let versions = if request.has_wide_read() { tasks::aside(find).await } else { find() };
+    let versions = if request.has_wide_read() { tasks::block_in_place(find).await } else { find() };
     if versions.is_empty() {
         return Ok(None);
     }
     let weight = versions.len().min(MAX_DEPENDENCIES) as u32;
     let work = (view.state.keys.clone(), versions);
     drop(view);
-    let read = patiently(handle, work, |(keys, versions)| {
+    let read = with_retries(handle, work, |(keys, versions)| {
         while let Some(version) = versions.last() {
             keys.load(version)?;
             versions.pop();

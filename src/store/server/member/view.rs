@@ -1,6 +1,6 @@
 //! What the other threads see of the node.
 
-use laconic_mvcc::frame::{GRACE_SINCE, LIMITS_SINCE, USERS_SINCE, VERSION};
+use laconic_mvcc::frame::{LIMITS_SINCE, OVERDRAFT_SINCE, USERS_SINCE, VERSION};
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{RANKS, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
@@ -56,8 +56,8 @@ impl View {
             Some("the cluster has users or roles, so every member needs a newer Laconic")
         } else if version < LIMITS_SINCE && self.state.limits.is_used() {
             Some("this cluster has had limits, so each member must be newer than 0.2")
-        } else if version < GRACE_SINCE && self.state.limits.has_grace() {
-            Some("this cluster has had limits with a grace, so each member must be newer than 0.3")
+        } else if version < OVERDRAFT_SINCE && self.state.limits.has_overdraft() {
+            Some("this cluster has had overdrafts of limits, so each member must be newer than 0.3")
         } else {
             None
         }
@@ -77,7 +77,7 @@ impl View {
     }
 
     /// Whether all those members are known to have this `version` of the peer protocol.
-    pub fn do_all_speak(&self, version: u32) -> bool {
+    pub fn all_peers_support(&self, version: u32) -> bool {
         let mut members = self.state.members.current();
         self.are_all_connected() && members.all(|(rank, _)| self.versions[rank.rank()] >= version)
     }

@@ -17,7 +17,7 @@ use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::time::timeout;
 
-use super::stalemate::{LogEnd, Outlook};
+use super::stalemate::{LogEnd, PeerStatus};
 use crate::connections::listen::{Connection, tune};
 use crate::member::identity::Origin;
 use crate::security::tls::Tls;
@@ -113,7 +113,7 @@ pub struct Welcome {
     pub term_bound: Option<TermBound>,
     /// For a caller that waits for the terms of the others.
     #[prost(message, optional, tag = "22")]
-    pub outlook: Option<Outlook>,
+    pub peer_status: Option<PeerStatus>,
     /// Whether the member that answers still waits for this callback, and will send on it.
     #[prost(bool, tag = "23")]
     pub takes_callback: bool,
@@ -148,11 +148,11 @@ pub struct Outgoing {
     pub to: Slot,
     pub stream: BufStream<Connection>,
     pub version: u32,
-    pub way: Way,
+    pub way: DialKind,
 }
 
 /// How an [`Outgoing`] connection was opened.
-pub enum Way {
+pub enum DialKind {
     /// The kernel can be asked about this socket.
     Dialled(OwnedFd),
     Callback,
@@ -160,7 +160,12 @@ pub enum Way {
 
 impl Outgoing {
     pub fn dialled(to: &Slot, Dialled { stream, welcome, socket, .. }: Dialled) -> Outgoing {
-        Outgoing { to: to.clone(), stream, version: welcome.version, way: Way::Dialled(socket) }
+        Outgoing {
+            to: to.clone(),
+            stream,
+            version: welcome.version,
+            way: DialKind::Dialled(socket),
+        }
     }
 }
 

@@ -19,12 +19,12 @@ use tokio_util::sync::CancellationToken;
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
 use super::handshake::{
-    Dialled, Hello, MAGIC, Outgoing, Traffic, Way, Welcome, read_message, write_message,
+    DialKind, Dialled, Hello, MAGIC, Outgoing, Traffic, Welcome, read_message, write_message,
 };
 use super::incoming::{Opener, Succession};
 use super::outbound::Peers;
 use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
-use super::stalemate::Outlook;
+use super::stalemate::PeerStatus;
 use super::wire::Receiver;
 use crate::connections::listen::{Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, reject};
 use crate::member::contact::Links;
@@ -83,7 +83,7 @@ impl Peers {
             Greeted::Done => Ok(()),
             Greeted::Send { waiter, to, version } => {
                 // If that task has just got a connection of its own, this one closes.
-                let _ = waiter.send(Outgoing { to, stream, version, way: Way::Callback });
+                let _ = waiter.send(Outgoing { to, stream, version, way: DialKind::Callback });
                 Ok(())
             }
             Greeted::Receive(hello, slot) => {
@@ -194,14 +194,14 @@ impl Peers {
                 Admission::Refused(reason) => welcome.refusal = reason,
             }
         } else {
-            self.on_news_of_guest(&hello, caller).await;
+            self.on_news_without_slot(&hello, caller).await;
             welcome.initial = identity.initial.clone();
             welcome.members = Members::clone(&self.handle.view().state.members);
             let rank = Member(hello.rank as u8);
             let known = self.handle.with_node(move |node, _| TermBound::of(node.raft(), rank));
             welcome.term_bound = known.await.ok();
             if hello.waits_at.is_some() {
-                welcome.outlook = self.outlook().await;
+                welcome.peer_status = self.peer_status().await;
             }
         }
 
@@ -231,10 +231,10 @@ impl Peers {
         }
     }
 
-    async fn outlook(&self) -> Option<Outlook> {
+    async fn peer_status(&self) -> Option<PeerStatus> {
         let end = self.handle.with_node(|node, _| node.raft().log().last()).await.ok()?;
         let has_leader = self.handle.view().leader.is_some();
-        Some(Outlook { end: end.into(), has_leader, waiting: self.waiting_members.ends() })
+        Some(PeerStatus { end: end.into(), has_leader, waiting: self.waiting_members.ends() })
     }
 
     /// Decides on a caller that claims to be the member in `slot`.
@@ -290,7 +290,7 @@ impl Peers {
         let received = counter!(families::PEER_BYTES_RECEIVED.name, "From" => id.clone());
         // A removed member learns of its removal when it connects again.
         while !self.handle.view().is_removed(from, slot.since) {
-            let on_heard = || self.signs(from).on_heard(self.telemetry.profiler.clock.now());
+            let on_heard = || self.liveness(from).on_heard(self.telemetry.profiler.clock.now());
             let on_bytes = || {
                 on_heard();
                 // If the driver's queue is full, the next notice will do.

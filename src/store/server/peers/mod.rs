@@ -17,5 +17,5 @@ mod wire;
 
 pub use handshake::{Dialled, Hello, Welcome, dial};
 pub use logged::Unapplied;
-pub use news::{failed_start_news, last_words, report_failed_start};
+pub use news::{exit_reason, failed_start_news, report_failed_start};
 pub use outbound::Peers;

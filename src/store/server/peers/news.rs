@@ -21,13 +21,13 @@ use crate::flags::Flags;
 use crate::security::tls::Tls;
 
 /// A member that ends waits this long for the others to take its last words.
-const FAREWELL_TIMEOUT: Duration = Duration::from_millis(300);
+const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_millis(300);
 const MAX_NEWS_BYTES: usize = 4 << 10;
 
 const MAX_FAILURE_LETTERS: usize = 400;
 
 /// The words of `failure` that the history keeps.
-pub fn last_words(flags: &Flags, failure: &Failure) -> String {
+pub fn exit_reason(flags: &Flags, failure: &Failure) -> String {
     let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_LETTERS));
     // The error is the same as for a full disk. Some file systems count no inodes.
     let lacks_inodes = Sign::of(&words) == Some(Sign::NoSpace)
@@ -41,10 +41,10 @@ pub fn failed_start_news(failure: &str) -> String {
     serde_json::to_string(&event).unwrap_or_default()
 }
 
-/// Tells the members in `--initial-cluster` why this one cannot start. It may not know its rank,
-/// so it calls as a guest, and gives its name.
+/// Tells the members in `--initial-cluster` why this one cannot start. It may not know its rank, so
+/// it calls without a slot, and gives its name.
 pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
-    let news = failed_start_news(&last_words(flags, failure));
+    let news = failed_start_news(&exit_reason(flags, failure));
     let hello = Hello { news, name: flags.name.clone(), ..Hello::default() };
     let tls = Tls::for_peers(flags).ok().flatten();
     let mut calls = JoinSet::new();
@@ -53,7 +53,7 @@ pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
         calls.spawn(async move { dial(&urls, tls.as_deref(), &hello).await.is_ok() });
     }
     // The others do without it if they are slow.
-    let _ = tokio::time::timeout(FAREWELL_TIMEOUT, calls.join_all()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
 }
 
 fn parse(news: &str) -> Option<Event> {
@@ -68,8 +68,9 @@ impl Peers {
         }
     }
 
-    /// Records the news in the `hello` of a guest, if it is from a member that is down.
-    pub(super) async fn on_news_of_guest(&self, hello: &Hello, caller: &ConnectionInfo) {
+    /// Records the news in the `hello` of a caller without a slot, if it is from a member that is
+    /// down.
+    pub(super) async fn on_news_without_slot(&self, hello: &Hello, caller: &ConnectionInfo) {
         let failure = match parse(&hello.news) {
             Some(Event::FailedToStart { failure }) => Some(failure),
             _ if hello.waits_at.is_some() => None,
@@ -95,7 +96,7 @@ impl Peers {
     }
 
     /// Tells the members that this one is connected to that it ends with this `event`.
-    pub async fn say_farewell(self: &Arc<Peers>, event: &Event) {
+    pub async fn announce_shutdown(self: &Arc<Peers>, event: &Event) {
         self.telemetry.meters.set_news(event);
         let connected = self.handle.view().connected;
         let others = connected.iter().filter(|rank| *rank != self.handle.identity.me());
@@ -104,7 +105,7 @@ impl Peers {
             calls.spawn(self.clone().greet_once(slot));
         }
         // The others do without it if they are slow.
-        let _ = tokio::time::timeout(FAREWELL_TIMEOUT, calls.join_all()).await;
+        let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
     }
 
     async fn greet_once(self: Arc<Peers>, slot: Slot) {

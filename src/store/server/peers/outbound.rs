@@ -29,10 +29,10 @@ use super::meter::LinkMeter;
 use super::stalemate::WaitingMembers;
 use super::wire::{MAX_FRAME_BYTES, translate};
 use crate::flags::Flags;
-use crate::member::contact::{Links, Signs};
+use crate::member::contact::{Links, PeerLiveness};
 use crate::member::events::DriverEvent;
 use crate::member::handle::Handle;
-use crate::member::values::Patience;
+use crate::member::values::RepairWait;
 use crate::security::tls::Tls;
 use crate::tasks;
 use crate::telemetry::Telemetry;
@@ -64,7 +64,7 @@ pub(super) struct PeerLink {
     pub doubt: Notify,
     pub incoming: Incoming,
     pub callbacks: Callbacks,
-    pub signs: Signs,
+    pub liveness: PeerLiveness,
     pub meter: LinkMeter,
 }
 
@@ -80,7 +80,7 @@ impl PeerLink {
             doubt: Notify::new(),
             incoming: Incoming::default(),
             callbacks: Callbacks::default(),
-            signs: Signs::default(),
+            liveness: PeerLiveness::default(),
             meter: LinkMeter::default(),
         };
         (link, queued)
@@ -98,8 +98,8 @@ pub struct Peers {
 }
 
 impl Links for Peers {
-    fn signs(&self, member: Member) -> &Signs {
-        &self.links[member.rank()].signs
+    fn liveness(&self, member: Member) -> &PeerLiveness {
+        &self.links[member.rank()].liveness
     }
 
     fn check(&self, member: Member) {
@@ -141,7 +141,8 @@ impl Peers {
         }
     }
 
-    /// A member has connected. Its own word counts, because this member's log may be far behind.
+    /// A member has connected. What it says about itself counts, because this member's log may be
+    /// far behind.
     pub(super) fn on_hello(&self, rank: Member, slot: &Slot) {
         let link = &self.links[rank.rank()];
         let is_newer = link.slot.borrow().as_ref().is_none_or(|known| known.since < slot.since);
@@ -348,9 +349,9 @@ impl Peers {
             write_message(&mut stream, &translate(frame, version).unwrap_or_default()).await?;
             let mut out = Blocking(stream);
             let encode = move || {
-                // All values share one patience, or the receiver would stop waiting.
-                let mut patience = Patience::new(&handle);
-                let load = |wanted: &_| match patience.load(&snapshot.state.keys, wanted) {
+                // All values share one timeout, or the receiver would stop waiting.
+                let mut repair_wait = RepairWait::new(&handle);
+                let load = |wanted: &_| match repair_wait.load(&snapshot.state.keys, wanted) {
                     Ok(whole) => Ok(Some(whole)),
                     Err(_) if version >= REPAIRS_SINCE => Ok(None),
                     Err(error) => Err(io::Error::other(error)),

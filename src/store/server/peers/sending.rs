@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-use super::handshake::{Hello, Outgoing, Traffic, Way, write_message};
+use super::handshake::{DialKind, Hello, Outgoing, Traffic, write_message};
 use super::meter::LinkMeter;
 use super::outbound::{PeerLink, Peers, Queued};
 use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
@@ -197,7 +197,7 @@ impl Peers {
         queued: &mut mpsc::Receiver<Queued>,
     ) -> Ended {
         let name = name_of(&outgoing.to);
-        let is_callback = matches!(outgoing.way, Way::Callback);
+        let is_callback = matches!(outgoing.way, DialKind::Callback);
         let finish = CancellationToken::new();
         let mut sending = pin!(self.send_on(outgoing, dialler.rank, queued, &finish));
         if !is_callback {
@@ -226,10 +226,10 @@ impl Peers {
         queued: &mut mpsc::Receiver<Queued>,
         finish: &CancellationToken,
     ) -> Ended {
-        let PeerLink { signs, meter, doubt, callbacks, .. } = self.link(rank);
+        let PeerLink { liveness, meter, doubt, callbacks, .. } = self.link(rank);
         let clock = self.telemetry.profiler.clock;
         let on_receipt = || {
-            signs.on_receipt(clock.now());
+            liveness.on_receipt(clock.now());
             meter.on_receipt(clock.now());
         };
         let ask = || {
@@ -239,7 +239,7 @@ impl Peers {
         let on_request = |traffic| callbacks.on_request(traffic);
 
         on_receipt();
-        if let Way::Dialled(socket) = way {
+        if let DialKind::Dialled(socket) = way {
             meter.on_open(clock.now(), socket, version);
         }
         self.report(rank, LinkState::Open { version }).await;

@@ -41,7 +41,7 @@ impl fmt::Display for LogEnd {
 
 /// What a running member tells one that waits.
 #[derive(Clone, PartialEq, Message)]
-pub struct Outlook {
+pub struct PeerStatus {
     /// The end of its own log.
     #[prost(message, required, tag = "1")]
     pub end: LogEnd,

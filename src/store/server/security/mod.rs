@@ -1,8 +1,8 @@
 //! Finds out who a caller is.
 //!
-//! `tls` checks certificates, and `auth` checks passwords and tokens. `guests` bounds the memory of
-//! callers that are not authenticated.
+//! `tls` checks certificates, and `auth` checks passwords and tokens. `unauthenticated` bounds the
+//! memory of callers that are not authenticated.
 
 pub mod auth;
-pub mod guests;
 pub mod tls;
+pub mod unauthenticated;

@@ -11,7 +11,7 @@ use crate::tasks::locked;
 /// Further lines are dropped while this many bytes wait.
 const MAX_QUEUED_BYTES: usize = 4 << 20;
 /// A caller waits this long for its line, so that a healthy log has it before a crash.
-const PATIENCE: Duration = Duration::from_millis(20);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
 struct Queued {
@@ -42,7 +42,7 @@ impl LogQueue {
     pub fn start(write: impl FnMut(&[u8]) + Send + 'static) -> io::Result<LogQueue> {
         let shared = Arc::<Shared>::default();
         let own = shared.clone();
-        thread::Builder::new().name("lines".into()).spawn(move || keep_writing(&own, write))?;
+        thread::Builder::new().name("lines".into()).spawn(move || run_writer(&own, write))?;
         Ok(LogQueue(shared))
     }
 
@@ -58,12 +58,12 @@ impl LogQueue {
         queued.lines.extend(line);
         changed.notify_all();
         if was_idle {
-            drop(changed.wait_timeout_while(queued, PATIENCE, |queued| !queued.is_idle()));
+            drop(changed.wait_timeout_while(queued, WRITE_TIMEOUT, |queued| !queued.is_idle()));
         }
     }
 }
 
-fn keep_writing(shared: &Shared, mut write: impl FnMut(&[u8])) {
+fn run_writer(shared: &Shared, mut write: impl FnMut(&[u8])) {
     loop {
         let waited = shared.changed.wait_while(locked(&shared.queued), |it| it.lines.is_empty());
         let mut queued = waited.unwrap_or_else(PoisonError::into_inner);

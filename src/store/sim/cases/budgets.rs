@@ -1,6 +1,6 @@
 //! A cluster under a budget.
 
-use laconic_mvcc::control::{Budget, BudgetNews, Goals, Obstacle, Resource};
+use laconic_mvcc::control::{Budget, BudgetEvent, Goals, Obstacle, Resource};
 use laconic_raft::Micros;
 
 use super::script::seconds;
@@ -27,8 +27,8 @@ fn r85_writes_wait_only_while_the_budget_needs_that() {
     let busy = cluster.settle_on(leader, Writers::Independent(80));
     assert!((51.0..=66.0).contains(&busy.spent[Resource::Syncs as usize]), "{busy:?}");
     let savings = cluster.budget_news.iter().find_map(|news| match news {
-        BudgetNews::Decision(it) => Some((it.predicted_saving, it.measured_saving?)),
-        BudgetNews::Outlook(_) => None,
+        BudgetEvent::Decision(it) => Some((it.predicted_saving, it.measured_saving?)),
+        BudgetEvent::Compliance(_) => None,
     });
     let (predicted, measured) = savings.unwrap();
     assert!((0.7..1.3).contains(&(measured / predicted)), "{predicted} and {measured}");
@@ -92,7 +92,7 @@ fn r85_a_job_that_comes_back_finds_its_gap_and_a_lone_client_between_does_not() 
     cluster.write_for(leader, Writers::Serial(1), seconds(1));
     assert!(cluster.waited.longest_queue < Micros(200));
     cluster.run_for(seconds(80));
-    assert_eq!(cluster.node(leader).steering().unwrap().wait(), Micros(0));
+    assert_eq!(cluster.node(leader).budget_controller().unwrap().wait(), Micros(0));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The numbers of messages and syncs in `docs/internals/store-design.md`.
 
-use laconic_mvcc::api::Member;
+use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::control::Goals;
 use laconic_mvcc::node::{Node, Settings};
@@ -48,7 +48,7 @@ fn an_idle_cluster_sends_three_messages_a_heartbeat_and_two_more_for_a_learner()
     let (mut cluster, [leader, _, _]) = started();
     cluster.run_for(seconds(10));
     assert_eq!(cost(&mut cluster, |cluster| cluster.run_for(seconds(13))), [30, 0]);
-    let learner = Member { id: 9, is_learner: true, ..Member::default() };
+    let learner = MemberInfo { id: 9, is_learner: true, ..MemberInfo::default() };
     cluster.call(leader, Call::Write(Write::AddMember(learner))).unwrap();
     cluster.start_new_members();
     cluster.run_for(seconds(10));

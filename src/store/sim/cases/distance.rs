@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Path};
 use crate::judge::Call;
 use crate::workload::{get, put, renewal};
 
-/// Twice a second, the next of `followers` stands still for 150 ms.
+/// Twice a second, the next of `followers` stalls for 150 ms.
 fn pause_in_turn(cluster: &mut Cluster, followers: &[usize], span: u64) {
     for (turn, &host) in (0..2 * span).zip(followers.iter().cycle()) {
         cluster.at(cluster.now + Micros::from_millis(500 * turn), move |cluster| {

@@ -1,4 +1,4 @@
-//! When the lead moves to a faster member, and when it stays (rule R92).
+//! When leadership moves to a faster member, and when it stays (rule R92).
 
 use laconic_campaign::test_seeds;
 use laconic_raft::Micros;

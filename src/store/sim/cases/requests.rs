@@ -1,7 +1,7 @@
 //! Reads and writes with slow disks, old leaders, removed members and wrong states.
 
 use laconic_mvcc::Error;
-use laconic_mvcc::api::{KeyValue, Member, alarm};
+use laconic_mvcc::api::{KeyValue, MemberInfo, alarm};
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Body, Frame, ReadResult};
 use laconic_mvcc::node::Node;
@@ -176,7 +176,7 @@ fn r51_a_member_whose_state_differs_is_noticed() {
 #[test]
 fn r40_a_member_that_loses_power_just_after_its_promotion_can_vote() {
     let (mut cluster, [founder]) = started();
-    let add = Write::AddMember(Member { id: 9, ..Member::default() });
+    let add = Write::AddMember(MemberInfo { id: 9, ..MemberInfo::default() });
     cluster.call(founder, Call::Write(add)).unwrap();
     cluster.start_new_members();
     let has_two = |cluster: &crate::cluster::Cluster| {

@@ -30,7 +30,7 @@ pub enum Incident {
     StalledDisks(Vec<usize>, Micros),
     /// The proxy in front of this host closes its connections, and refuses new ones for a moment.
     RestartedProxy(usize),
-    /// The process on this host stands still for this long.
+    /// The process on this host stalls for this long.
     Pause(usize, Micros),
     /// The process on this host is killed, and starts again.
     Kill(usize),
@@ -48,7 +48,7 @@ pub struct Environment {
     pub clients: Vec<Client>,
     /// Where a client renews its lease.
     pub lease_holder: usize,
-    /// A host that stands still for a moment now and then, as on a shared machine.
+    /// A host that stalls for a moment now and then, as on a shared machine.
     pub has_hiccups: Option<usize>,
     pub incident: Incident,
     pub has_lease_reads: bool,

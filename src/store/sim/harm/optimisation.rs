@@ -11,7 +11,7 @@ use super::environment::Environment;
 const RESEND_TIMEOUT: Micros = Micros::from_millis(60);
 const PROMPT_SLACK: Micros = Micros::from_millis(3);
 const BUDGET_WAIT: Micros = Micros::from_millis(50);
-/// A move of the lead stands if clients wait at most a quarter longer, and this much more.
+/// A move of leadership stands if clients wait at most a quarter longer, and this much more.
 const TRIAL_SLACK: Micros = Micros::from_millis(5);
 /// A rehearsal has the writes of this time, and of four round trips.
 const REHEARSED_TIME: Micros = Micros::from_millis(100);
@@ -23,7 +23,7 @@ pub enum Optimisation {
     BareQuorum,
     /// A refused connection starts an election (rule R91).
     QuickFailover,
-    /// The lead moves to the clients (rule R92).
+    /// Leadership moves to the clients (rule R92).
     Placement,
     /// A follower commits before its leader (rule R93).
     EarlyAnswer,
@@ -38,7 +38,7 @@ pub enum Measure {
     Failed(RequestKind),
     Elections,
     P99(RequestKind),
-    /// At one host, once the lead has found its place.
+    /// At one host, once leadership has found its place.
     Median(usize, RequestKind),
     /// From the incident on.
     FailedInIncident(RequestKind),

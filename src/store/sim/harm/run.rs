@@ -16,8 +16,8 @@ use crate::cluster::{Cluster, Served, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put_of, renewal};
 
-/// From the start of the load: when the lead has found its place, when the incident comes, and when
-/// the load ends.
+/// From the start of the load: when leadership has found its place, when the incident comes, and
+/// when the load ends.
 const SETTLED_AT: Micros = Micros::from_seconds(30);
 const INCIDENT_AT: Micros = Micros::from_seconds(42);
 const END: Micros = Micros::from_seconds(52);

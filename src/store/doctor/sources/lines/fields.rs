@@ -9,7 +9,7 @@ use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use super::times::parse_duration;
-use crate::roster::parse_id;
+use crate::registry::parse_id;
 
 /// Each name, and its value as it is written.
 #[derive(Default)]

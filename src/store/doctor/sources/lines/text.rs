@@ -1,7 +1,7 @@
 //! Translates the sentences of etcd 3.4's text format into the messages and fields of its JSON.
 
 use super::fields::Fields;
-use crate::roster::parse_id;
+use crate::registry::parse_id;
 
 /// The start of each sentence with its fields in braces, and its message. The first fit decides.
 const SENTENCES: &[(&str, &str)] = &[

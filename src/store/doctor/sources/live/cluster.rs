@@ -10,7 +10,7 @@ use laconic_common::{Failure, Url};
 use laconic_history::counts::member_name;
 use laconic_history::{Side, TimerFlags};
 use laconic_mvcc::api::{
-    Member, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
+    MemberInfo, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
 };
 use tokio::task::JoinSet;
 
@@ -28,7 +28,7 @@ pub struct Cluster {
     pub(super) access: Access,
     pub(super) token: Option<String>,
     pub(super) id: u64,
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<MemberInfo>,
     /// The given endpoints that answered, each with its member's ID. They work through a tunnel.
     endpoints: Vec<(u64, Url)>,
     /// The given endpoints that did not answer, and why.
@@ -76,7 +76,7 @@ async fn ask(access: Access, url: Url) -> Result<(MembersResponse, Option<String
 }
 
 /// The side of the member at `url`, which has listed these `members`.
-async fn side_at(access: &Access, url: &Url, members: &[Member]) -> Result<Side, Error> {
+async fn side_at(access: &Access, url: &Url, members: &[MemberInfo]) -> Result<Side, Error> {
     let connection = access.connect(url, None).await?;
     let status: StatusResponse = connection.call("Maintenance/Status", &()).await?;
 
@@ -170,7 +170,7 @@ impl Cluster {
 
     /// Where `member` serves clients; `None` if it has not started yet, or only advertises a URL
     /// that leads to another member.
-    pub(super) fn url_of(&self, member: &Member) -> Option<Url> {
+    pub(super) fn url_of(&self, member: &MemberInfo) -> Option<Url> {
         let given = self.endpoints.iter().find(|(id, _)| *id == member.id);
         let is_of_other = |url: &Url| self.endpoints.iter().any(|(_, known)| known == url);
         let mut advertised = member.client_urls.iter().filter_map(|url| url.parse().ok());

@@ -6,7 +6,7 @@ use laconic_history::counts::Tally;
 use laconic_history::{Act, ErrorKind, Event, Failures, Link, Operation, Slice, Use};
 
 use crate::metrics::{Metrics, label};
-use crate::roster::{Roster, parse_id};
+use crate::registry::{Registry, parse_id};
 
 /// The page at the end of a slice, and the rise of its values in that slice.
 pub struct Pages<'a> {
@@ -68,7 +68,7 @@ impl Pages<'_> {
     }
 
     /// Fills `slice`. The doctor has made `own_reads` in it.
-    pub fn fill(&self, slice: &mut Slice, own_reads: u64, roster: &mut Roster) {
+    pub fn fill(&self, slice: &mut Slice, own_reads: u64, registry: &mut Registry) {
         slice.syncs = self.rise.work("etcd_disk_wal_fsync_duration_seconds");
         slice.applying = self.rise.work("etcd_disk_backend_commit_duration_seconds");
         let micros = |name| (self.rise.get(name).unwrap_or(0.0) * 1e6) as u64;
@@ -92,7 +92,7 @@ impl Pages<'_> {
             slice.operations.push(row.clone());
             slice.sources.push(row);
         }
-        self.add_links(slice, roster);
+        self.add_links(slice, registry);
     }
 
     /// The calls by operation. Their errors go into `slice`.
@@ -183,15 +183,15 @@ impl Pages<'_> {
         if is_old { STREAMS * length_us.div_ceil(INTERVAL_US) * BYTES } else { 0 }
     }
 
-    fn add_links(&self, slice: &mut Slice, roster: &mut Roster) {
+    fn add_links(&self, slice: &mut Slice, registry: &mut Registry) {
         let length = slice.period.length().0;
         let idle_bytes = self.idle_bytes(length);
         for (rank, link) in &mut slice.links {
-            let is_peer = |labels: &str, name: &str, roster: &mut Roster| {
-                parse_id(label(labels, name)).is_some_and(|id| roster.rank_of(id) == *rank)
+            let is_peer = |labels: &str, name: &str, registry: &mut Registry| {
+                parse_id(label(labels, name)).is_some_and(|id| registry.rank_of(id) == *rank)
             };
             let mut sum = |page: &Metrics, metric: &str, name: &str| {
-                let own = page.series(metric).filter(|(labels, _)| is_peer(labels, name, roster));
+                let own = page.series(metric).filter(|(labels, _)| is_peer(labels, name, registry));
                 own.map(|(_, value)| value).sum::<f64>()
             };
             let is_active = sum(self.now, "etcd_network_active_peers", "Remote") > 0.0;

@@ -15,7 +15,7 @@ use super::links::IDLE_BYTES;
 use super::probes::{Probes, Recent};
 use crate::metrics::Metrics;
 use crate::pages::add_levels;
-use crate::roster::Roster;
+use crate::registry::Registry;
 
 /// Each new watcher is behind for a moment, so only this time of it counts.
 const LATE_WATCHERS: Micros = Micros::from_seconds(5);
@@ -109,7 +109,7 @@ impl Sampled {
         round: &Round,
         mut recent: Recent,
         page: Option<Metrics>,
-        roster: &mut Roster,
+        registry: &mut Registry,
     ) -> Option<Slice> {
         self.has_failed |= recent.has_failed;
         if !recent.has_answered {
@@ -122,7 +122,7 @@ impl Sampled {
         let from = self.history.end().filter(|_| !has_gap).unwrap_or(round.period.from);
         let mut slice = std::mem::take(&mut recent.slice);
         slice.period = Period::new(from, round.period.until);
-        self.add_statuses(&mut slice, &recent, round, roster);
+        self.add_statuses(&mut slice, &recent, round, registry);
         if has_restarted {
             let number = page.as_ref().and_then(|it| it.count(START_TIME)).unwrap_or(0) as u32;
             let started = Event::Started { after: Ending::Unknown, number, memory_kills: None };
@@ -133,7 +133,7 @@ impl Sampled {
             let others = round.ranks.iter().filter(|rank| **rank != self.rank);
             slice.links = others.map(|rank| (*rank, Default::default())).collect();
             let pages = Pages { now, rise: &now.since(&before) };
-            pages.fill(&mut slice, recent.reads, roster);
+            pages.fill(&mut slice, recent.reads, registry);
             add_slow_requests(&mut slice, &pages);
             self.add_unfinished_work(&mut slice, &pages, &before);
         }
@@ -149,7 +149,7 @@ impl Sampled {
         slice: &mut Slice,
         recent: &Recent,
         round: &Round,
-        roster: &mut Roster,
+        registry: &mut Registry,
     ) {
         let length = slice.period.length().0;
         let each = length / recent.statuses.len().max(1) as u64;
@@ -159,7 +159,7 @@ impl Sampled {
                 self.leaderless += Micros(each);
                 continue;
             }
-            let (to, term) = (roster.rank_of(status.leader), status.raft_term);
+            let (to, term) = (registry.rank_of(status.leader), status.raft_term);
             let silence = std::mem::take(&mut self.leaderless);
             if let Some((from, _)) = self.leader.replace((to, term)).filter(|(_, it)| *it < term) {
                 let at = slice.period.from + Micros(each * place - each / 2);
@@ -179,7 +179,7 @@ impl Sampled {
             }
         }
         let Some(status) = self.status() else { return };
-        slice.standing.leader = (status.leader != 0).then(|| roster.rank_of(status.leader));
+        slice.standing.leader = (status.leader != 0).then(|| registry.rank_of(status.leader));
         slice.standing.no_space_us = if has_alarm(&status, "NOSPACE") { length } else { 0 };
         slice.standing.corrupt_us = if has_alarm(&status, "CORRUPT") { length } else { 0 };
         let size = status.db_size.unsigned_abs();

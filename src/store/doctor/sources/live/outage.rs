@@ -11,7 +11,7 @@ use laconic_history::{Etcd, Evidence, Quorum, unix_now};
 
 use super::cluster::{PAGE_TIMEOUT, metrics_url, within};
 use crate::metrics::{Metrics, label};
-use crate::roster::{Roster, parse_id};
+use crate::registry::{Registry, parse_id};
 
 const PROBLEM: &str = "A member without a leader cannot check a login, so this answer has only \
                        what /metrics shows to everyone. That page has the members' IDs, but not \
@@ -24,7 +24,7 @@ fn peers<'a>(page: &'a Metrics, name: &str) -> impl Iterator<Item = (u64, f64)> 
 }
 
 /// What the member with this `page` reaches; `None` if the page is not etcd's.
-fn quorum_of(page: &Metrics, roster: &mut Roster) -> Option<Quorum> {
+fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
     let own = page.member_id()?;
     let known = peers(page, "etcd_network_known_peers").filter(|(_, value)| *value > 0.0);
     let active = || peers(page, "etcd_network_active_peers");
@@ -33,9 +33,9 @@ fn quorum_of(page: &Metrics, roster: &mut Roster) -> Option<Quorum> {
     let peer = |id| Peer { id, name: format!("{id:x}"), ..Peer::default() };
     Some(Quorum {
         cluster: String::new(),
-        rank: roster.rank_of(own),
-        members: members.into_iter().map(|id| (roster.rank_of(id), peer(id))).collect(),
-        connected: connected.map(|id| roster.rank_of(id)).collect(),
+        rank: registry.rank_of(own),
+        members: members.into_iter().map(|id| (registry.rank_of(id), peer(id))).collect(),
+        connected: connected.map(|id| registry.rank_of(id)).collect(),
         has_leader: page.count("etcd_server_has_leader")? > 0,
         lacks_folder: false,
     })
@@ -53,8 +53,8 @@ pub fn find_outage(
     let urls = metrics_urls.iter().filter_map(|text| metrics_url(text).ok()).chain(at_endpoints);
     let fetch = |url: Url| runtime.block_on(within(PAGE_TIMEOUT, access.page(&url, "/metrics")));
     let pages = urls.filter_map(|url| fetch(url).ok()).map(|page| Metrics::parse(&page));
-    let mut roster = Roster::default();
-    let mut quorums = Vec::from_iter(pages.filter_map(|page| quorum_of(&page, &mut roster)));
+    let mut registry = Registry::default();
+    let mut quorums = Vec::from_iter(pages.filter_map(|page| quorum_of(&page, &mut registry)));
     quorums.sort_by_key(|quorum| quorum.rank);
     quorums.dedup_by_key(|quorum| quorum.rank);
     let mut evidence = Evidence::of_outage(&quorums, unix_now())?;

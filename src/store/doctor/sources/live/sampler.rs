@@ -22,7 +22,7 @@ use super::probes::{Probes, Recent, Target};
 use crate::lifetime::lifetime;
 use crate::metrics::Metrics;
 use crate::pages::totals;
-use crate::roster::{Roster, member_of_alarm};
+use crate::registry::{Registry, member_of_alarm};
 
 /// The length of a slice.
 const ROUND: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub struct Sampler(Arc<Mutex<State>>);
 
 struct State {
     cluster: Cluster,
-    roster: Roster,
+    registry: Registry,
     members: Vec<Sampled>,
     comparison: Comparison,
     /// What each rank had counted before the first slice.
@@ -147,7 +147,7 @@ impl State {
             let urls = self.cluster.metrics_urls.iter().cloned().chain(url).collect();
             let (name, client_urls) = (member.name, member.client_urls);
             let peer = Peer { id, is_learner, name, client_urls, round_trip: None };
-            let mut new = Sampled::new(self.roster.rank_of(id), peer, probes, urls);
+            let mut new = Sampled::new(self.registry.rank_of(id), peer, probes, urls);
             new.history = old.map(|old| old.history).unwrap_or_default();
             self.members.push(new);
         }
@@ -210,7 +210,7 @@ impl State {
         };
         let mut slices = BTreeMap::new();
         for ((member, recent), page) in self.members.iter_mut().zip(recent).zip(pages) {
-            let slice = member.end_slice(&round, recent, page, &mut self.roster);
+            let slice = member.end_slice(&round, recent, page, &mut self.registry);
             slices.extend(slice.map(|slice| (member.rank, slice)));
         }
         links::compare(&mut slices);
@@ -381,7 +381,7 @@ impl Sampler {
     pub fn start(cluster: Cluster) -> Result<Sampler, Failure> {
         let state = Arc::new(Mutex::new(State {
             cluster,
-            roster: Roster::default(),
+            registry: Registry::default(),
             members: Vec::new(),
             comparison: Comparison::default(),
             totals: BTreeMap::new(),

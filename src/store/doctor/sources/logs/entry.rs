@@ -6,7 +6,7 @@ use laconic_history::{Act, ErrorKind, Failures, LogLevel, Operation, Setup, Sign
 use super::message::{Message, host, quote};
 use super::request::{Request, main_step, operation_of};
 use crate::lines::Line;
-use crate::roster::{member_of_alarm, parse_id};
+use crate::registry::{member_of_alarm, parse_id};
 
 /// The messages that show a member's progress, after the shortest start that no other message has.
 /// A failure is known by any part of its line, so a success must count when it is cut off too.

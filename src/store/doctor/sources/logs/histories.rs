@@ -14,7 +14,7 @@ use super::naming::names;
 use super::overview::{Proof, undo_clock_step};
 use super::replay::Replay;
 use super::stream::Stream;
-use crate::roster::parse_id;
+use crate::registry::parse_id;
 
 /// The lines of one member.
 struct Log {

@@ -10,7 +10,7 @@ use super::entry::Entry;
 use super::journal::Journal;
 use super::message::host;
 use crate::lines::Line;
-use crate::roster::{Roster, parse_id};
+use crate::registry::{Registry, parse_id};
 
 /// A client is the reader of a prefix if it gets this percentage of the bytes.
 const OWN_PERCENT: u64 = 80;
@@ -18,7 +18,7 @@ const OWN_PERCENT: u64 = 80;
 /// What all logs together say about the cluster.
 #[derive(Default)]
 pub struct Members {
-    pub roster: Roster,
+    pub registry: Registry,
     /// The members that any line names.
     pub ids: BTreeSet<u64>,
     /// Those of them that were not removed, by rank.
@@ -43,12 +43,12 @@ pub struct Members {
 }
 
 impl Members {
-    pub fn new(roster: Roster) -> Members {
-        Members { roster, ..Members::default() }
+    pub fn new(registry: Registry) -> Members {
+        Members { registry, ..Members::default() }
     }
 
     pub fn rank_of(&mut self, id: u64) -> u8 {
-        self.roster.rank_of(id)
+        self.registry.rank_of(id)
     }
 
     fn name_by_url(&self, id: u64) -> Option<&String> {

@@ -292,7 +292,7 @@ impl Replay<'_> {
         let from =
             self.leader.replace(to).filter(|from| *from != to || !self.plans.is_waiting(at))?;
         let is_near = |moved: &Micros| moved.0.abs_diff(at.0) <= TRANSFER_TIME.0;
-        let former = self.members.roster.id_of(from);
+        let former = self.members.registry.id_of(from);
         let has_handed_over = self.plans.has_handed_over(former, at) && silence < SECOND;
         let was_removed = self.plans.was_removed_before(former, at);
         let change = LeaderChange {

@@ -10,7 +10,7 @@ use super::members::Members;
 use super::message::Message;
 use super::naming::Origin;
 use crate::lines::{Decoded, Line, Prefix};
-use crate::roster::{Roster, parse_id};
+use crate::registry::{Registry, parse_id};
 
 /// So many lines after a panic show where it has happened.
 const TOP_FRAMES: u32 = 12;
@@ -177,7 +177,7 @@ impl Stream {
     fn claim(&mut self, id: u64) {
         let unclaimed = self.unclaimed.take().unwrap_or(self.current.records.len());
         let boundary = std::mem::take(&mut self.boundary);
-        if *self.current.id.get_or_insert(id) == id || self.others.len() >= Roster::MAX_MEMBERS {
+        if *self.current.id.get_or_insert(id) == id || self.others.len() >= Registry::MAX_MEMBERS {
             return;
         }
 

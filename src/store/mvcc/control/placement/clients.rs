@@ -1,4 +1,4 @@
-//! What the clients of one member ask for, and whether a move of the lead has harmed them.
+//! What the clients of one member ask for, and whether a move of leadership has harmed them.
 
 use laconic_raft::Micros;
 
@@ -68,7 +68,7 @@ impl Clients {
         std::mem::take(&mut self.groups[kind as usize].unreported)
     }
 
-    /// The lead moves. Clients that appear only later are compared with the cluster's `mean`.
+    /// Leadership moves. Clients that appear only later are compared with the cluster's `mean`.
     pub fn begin_trial(&mut self, mean: Micros) {
         for group in &mut self.groups {
             group.trial = Trial { before: group.usual.unwrap_or(mean), ..Trial::default() };

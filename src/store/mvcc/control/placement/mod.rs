@@ -25,7 +25,7 @@ use crate::frame::Succession;
 /// The pause after a move. Each further move doubles it.
 const FIRST_PAUSE: Micros = Micros::from_seconds(300);
 const LONGEST_PAUSE: Micros = Micros::from_seconds(24 * 3_600);
-/// A member whose process or disk stands still for this long does not offer to lead for a while.
+/// A member whose process or disk stalls for this long does not offer to lead for a while.
 const STALL: Micros = Micros::from_millis(200);
 const AFTER_STALL: Micros = Micros::from_seconds(300);
 
@@ -62,14 +62,14 @@ impl Survey {
     }
 }
 
-/// The last move of the lead for a gain.
+/// The last move of leadership for a gain.
 #[derive(Clone, Copy, Debug)]
 pub struct Move {
     pub from: Member,
     pub to: Member,
 }
 
-/// What each member remembers about moves of the lead.
+/// What each member remembers about moves of leadership.
 #[derive(Debug, Default)]
 pub struct Placement {
     /// The pause after the last move, and its end.
@@ -85,14 +85,14 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// This member's process or its disk has stood still for `length`.
+    /// This member's process or its disk has stalled for `length`.
     pub fn on_delay(&mut self, now: Micros, length: Micros) {
         if length >= STALL {
             self.unfit_until = now + AFTER_STALL;
         }
     }
 
-    /// Whether this member may take the lead for a gain.
+    /// Whether this member may take leadership for a gain.
     pub fn is_fit(&self, now: Micros) -> bool {
         now >= self.unfit_until && !self.is_paused(now)
     }

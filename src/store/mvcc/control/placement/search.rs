@@ -36,7 +36,7 @@ pub enum Step {
     Survey,
     /// Let this member rehearse.
     Rehearse { member: Member, padding: u64 },
-    /// Transfer the lead.
+    /// Transfer leadership.
     Move { to: Member, gain: Gain },
     /// Give up, because no member is better.
     Stay,
@@ -181,7 +181,7 @@ impl Search {
         usual >= MIN_GAIN + MIN_GAIN
     }
 
-    /// Drops all results, because the lead must not or need not move now.
+    /// Drops all results, because leadership must not or need not move now.
     pub fn postpone(&mut self, now: Micros, voters: usize) {
         let surveys = self.series.take().map_or(0, |series| series.surveys);
         let messages = u64::from(surveys) * ((2 * voters + 1) * (voters - 1)) as u64;

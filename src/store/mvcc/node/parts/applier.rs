@@ -25,7 +25,7 @@ struct Blocked {
     /// When the entry is tried again.
     until: Micros,
     /// Whether it then does without the value.
-    goes_on: bool,
+    skips_lost_value: bool,
 }
 
 /// A plan to free the history before a compacted revision.
@@ -73,7 +73,7 @@ impl Applier {
 
     /// The next entry needs the value of `version`. It waits `until` then, or for a repair.
     pub fn block(&mut self, version: Version, until: Micros) {
-        self.blocked = Some(Blocked { version, until, goes_on: false });
+        self.blocked = Some(Blocked { version, until, skips_lost_value: false });
     }
 
     pub fn is_blocked_by(&self, version: &Version) -> bool {
@@ -88,8 +88,8 @@ impl Applier {
     }
 
     /// Lets the next job apply the blocked entry without its value.
-    pub fn go_on_despite_loss(&mut self) {
-        self.blocked.as_mut().expect("an entry is blocked").goes_on = true;
+    pub fn skip_lost_values(&mut self) {
+        self.blocked.as_mut().expect("an entry is blocked").skips_lost_value = true;
         self.retry_blocked();
     }
 
@@ -107,8 +107,8 @@ impl Applier {
         let digests = std::mem::take(&mut self.digests);
         let job = ApplyJob::new(state, entries, release.map(|release| release.revision));
         let job = job.for_clients(me, digests);
-        let goes_on = self.blocked.take().is_some_and(|blocked| blocked.goes_on);
-        if goes_on { job.despite_loss() } else { job }
+        let skips_lost_value = self.blocked.take().is_some_and(|blocked| blocked.skips_lost_value);
+        if skips_lost_value { job.skipping_lost_values() } else { job }
     }
 
     /// Ends the running job. Returns its result, unless that is obsolete.

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Index, Member, Micros, Ticket};
 
-use crate::frame::Ask;
+use crate::frame::ReadIndexRequest;
 
 /// A read or a query that has reached the leader.
 #[derive(Clone, Copy, Debug)]
 pub struct Question {
     /// The member that asks, which may be the leader itself.
     pub from: Member,
-    pub ask: Ask,
+    pub ask: ReadIndexRequest,
     /// The highest announced index at its arrival. Followers may have served entries up to there.
     pub announced: Index,
 }

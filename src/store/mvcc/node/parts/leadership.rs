@@ -8,7 +8,7 @@ use super::early_commits::Announcements;
 use super::lease_timers::LeaseTimers;
 use super::notices::Notices;
 use super::proposals::Proposals;
-use crate::control::{Search, Shares, Spares, Steering};
+use crate::control::{BudgetController, Search, Shares, Spares};
 use crate::frame::Succession;
 use crate::state::RANKS;
 
@@ -21,7 +21,7 @@ pub struct Handover {
     pub until: Micros,
     /// What the others must know about it; `None` if this member only has to give up its role.
     pub succession: Option<Succession>,
-    /// Each sign of life from a candidate postpones `until`, but not beyond this time.
+    /// Each message from a candidate postpones `until`, but not beyond this time.
     pub latest: Micros,
 }
 
@@ -40,13 +40,13 @@ pub struct Leadership {
     pub syncs: [Option<Micros>; RANKS],
     pub handover: Option<Handover>,
     /// `None` if no write may wait for others.
-    pub steering: Option<Box<Steering>>,
+    pub budget_controller: Option<Box<BudgetController>>,
 }
 
 impl Leadership {
     /// When the queued writes stop waiting for others; `None` if they do not wait.
     pub fn batch_due_at(&self) -> Option<Micros> {
-        self.steering.as_ref()?.pacer.due_at()
+        self.budget_controller.as_ref()?.pacer.due_at()
     }
 
     /// Whether it has no work.

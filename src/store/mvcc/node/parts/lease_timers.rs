@@ -18,7 +18,7 @@ pub enum Timer {
 }
 
 /// The most timers that start in one turn. A million would delay the heartbeats (rule R64).
-const STARTS_IN_A_TURN: usize = 10_000;
+const STARTS_PER_TURN: usize = 10_000;
 
 /// How far a new leader has come with starting the timers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -60,7 +60,7 @@ impl LeaseTimers {
             Start::Done => unreachable!("the timers of the leases start twice in a term"),
         };
         let mut rest = leases.iter_from(first);
-        for lease in rest.by_ref().take(STARTS_IN_A_TURN) {
+        for lease in rest.by_ref().take(STARTS_PER_TURN) {
             // One that was granted meanwhile has its timer, and may have run out already.
             if self.get(lease.id).is_none() {
                 self.restart(lease, start);

@@ -15,10 +15,10 @@ const MAX_HELD: usize = 256;
 
 /// A message that waits for a sync.
 #[derive(Debug)]
-pub struct Held {
+pub struct HeldMessage {
     pub to: Member,
     pub message: Message,
-    /// When its receiver must get some other sign of life; `None` once it has.
+    /// When its receiver must get a keepalive; `None` once it has.
     late_at: Option<Micros>,
     /// Whether the write in progress has all that it reveals.
     is_covered: bool,
@@ -26,7 +26,7 @@ pub struct Held {
 
 /// How a leader has reacted to its own slow write so far (rule R54).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lateness {
+pub enum SlowWriteReaction {
     OnTime,
     /// The core knows that it is late, and commits through one more follower.
     Overdue,
@@ -40,7 +40,7 @@ pub struct WriteInProgress {
     pub after: Index,
     pub entries: u32,
     pub since: Micros,
-    pub lateness: Lateness,
+    pub slow_write_reaction: SlowWriteReaction,
     /// When a leader gives up on its disk, and hands over. It is set once the others have committed
     /// an entry of this write: only then is this disk known to be slower than theirs.
     pub hand_over_at: Option<Micros>,
@@ -53,7 +53,7 @@ pub struct LogWriter {
     /// The term on disk.
     synced_term: Term,
     /// In the order in which the core sent them.
-    held: Vec<Held>,
+    held: Vec<HeldMessage>,
     /// When to sync entries that no message waits for.
     delayed_until: Option<Micros>,
     /// A snapshot from the leader. The next write stores it first (rule R46).
@@ -120,7 +120,7 @@ impl LogWriter {
         // The newest one gives way. The oldest must stay, or a busy member would never acknowledge
         // anything.
         self.held.truncate(MAX_HELD - 1);
-        self.held.push(Held { to, message, late_at: Some(late_at), is_covered: false });
+        self.held.push(HeldMessage { to, message, late_at: Some(late_at), is_covered: false });
     }
 
     pub fn has_held_messages(&self) -> bool {
@@ -132,8 +132,8 @@ impl LogWriter {
         self.held.iter().filter_map(|held| held.late_at).any(|late_at| now >= late_at)
     }
 
-    /// The receivers of the held messages get a sign of life now. One is enough for all of them.
-    pub fn on_sign_of_life(&mut self) {
+    /// The receivers of the held messages get a keepalive now. One is enough for all of them.
+    pub fn on_keepalive(&mut self) {
         for held in &mut self.held {
             held.late_at = None;
         }
@@ -148,7 +148,7 @@ impl LogWriter {
     }
 
     /// Takes all held messages, because the core has nothing to write.
-    pub fn release_all(&mut self) -> Vec<Held> {
+    pub fn release_all(&mut self) -> Vec<HeldMessage> {
         assert!(self.in_progress.is_none(), "messages are released before their sync");
         std::mem::take(&mut self.held)
     }
@@ -180,14 +180,14 @@ impl LogWriter {
             after: unstored.after,
             entries: unstored.entries.len() as u32,
             since: now,
-            lateness: Lateness::OnTime,
+            slow_write_reaction: SlowWriteReaction::OnTime,
             hand_over_at: None,
         });
         self.installed.take()
     }
 
     /// The write in progress is synced. Returns it, and the messages that may leave now.
-    pub fn end_write(&mut self) -> (WriteInProgress, Vec<Held>) {
+    pub fn end_write(&mut self) -> (WriteInProgress, Vec<HeldMessage>) {
         let write = self.in_progress.take().expect("only a write that has begun can end");
         self.synced_term = write.term;
         let released = self.held.extract_if(.., |held| held.is_covered).collect();
@@ -206,7 +206,8 @@ impl LogWriter {
 
     /// The core now knows that the write in progress is late.
     pub fn on_overdue(&mut self) {
-        self.in_progress.as_mut().expect("a write is late").lateness = Lateness::Overdue;
+        self.in_progress.as_mut().expect("a write is late").slow_write_reaction =
+            SlowWriteReaction::Overdue;
     }
 
     /// Sets the next attempt to hand over, in case the write in progress is still late then.

@@ -85,13 +85,13 @@ impl Notices {
     }
 
     /// A client at `member` waits for the commits up to `index`.
-    pub fn hurry(&mut self, member: Member, index: Index) {
+    pub fn expedite(&mut self, member: Member, index: Index) {
         let follower = &mut self.followers[member.rank()];
         follower.urgent = follower.urgent.max(index);
     }
 
-    fn hurry_all(&mut self, index: Index) {
-        (0..RANKS as u8).for_each(|rank| self.hurry(Member(rank), index));
+    fn expedite_all(&mut self, index: Index) {
+        (0..RANKS as u8).for_each(|rank| self.expedite(Member(rank), index));
     }
 
     /// A write has arrived at this leader.
@@ -115,7 +115,7 @@ impl Notices {
         self.flow.commits = self.flow.commits.saturating_add(1);
         // The other entries are of earlier terms, or change the voters. Any member may wait there.
         if writes < entries {
-            self.hurry_all(commit);
+            self.expedite_all(commit);
         }
         for follower in self.followers.iter_mut().filter(|it| it.announced.is_none()) {
             follower.watched = commit;
@@ -129,7 +129,7 @@ impl Notices {
             && Arc::ptr_eq(&old.members, &new.members)
             && old.alarms == new.alarms;
         if !has_same_rules {
-            self.hurry_all(new.index);
+            self.expedite_all(new.index);
         }
         let first = old.keys.revision() + 1;
         let is_watched = |topics: &Topics| {

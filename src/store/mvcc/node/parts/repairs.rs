@@ -136,7 +136,7 @@ impl Repairs {
     }
 
     /// Brings the next retry forward, because a member has come back.
-    pub fn hurry_retry(&mut self, now: Micros) {
+    pub fn expedite_retry(&mut self, now: Micros) {
         self.retry_pause = FIRST_RETRY;
         if self.retry_at != Micros::NEVER {
             self.retry_at = now;

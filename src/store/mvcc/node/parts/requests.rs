@@ -10,7 +10,7 @@ use std::sync::Arc;
 use laconic_raft::{Index, Micros, Term};
 
 use crate::command::RequestId;
-use crate::frame::{Answer, Ask, Query, ReadResult};
+use crate::frame::{Answer, Query, ReadIndexRequest, ReadResult};
 use crate::measure::{Agreement, Awaited, Progress};
 use crate::node::settings::Settings;
 
@@ -18,7 +18,7 @@ use crate::node::settings::Settings;
 const MAX_PENDING: usize = 10_000;
 const MAX_PENDING_BYTES: usize = 64 << 20;
 /// This many of those places are only for renewals, so that no flood expires a lease (rule R87).
-const KEPT_FOR_RENEWALS: usize = 4_096;
+const RESERVED_FOR_RENEWALS: usize = 4_096;
 
 /// What a client asks for.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl Work {
     }
 
     /// Whether `ask` asks the leader for what this work needs.
-    fn is_asked_by(&self, ask: &Ask) -> bool {
+    fn is_asked_by(&self, ask: &ReadIndexRequest) -> bool {
         match self {
             Work::Write(_) => false,
             Work::Read | Work::CatchUp => ask.query.is_none(),
@@ -79,7 +79,7 @@ pub struct Dispatch {
 #[derive(Default)]
 pub struct Outgoing {
     pub commands: Vec<Arc<[u8]>>,
-    pub asks: Vec<Ask>,
+    pub asks: Vec<ReadIndexRequest>,
 }
 
 /// The requests that wait at this member.
@@ -149,7 +149,7 @@ impl Requests {
     }
 
     pub fn is_overloaded(&self) -> bool {
-        let kept_free = KEPT_FOR_RENEWALS.saturating_sub(self.renewals);
+        let kept_free = RESERVED_FOR_RENEWALS.saturating_sub(self.renewals);
         self.pending.len() + kept_free > MAX_PENDING || self.write_bytes > MAX_PENDING_BYTES
     }
 
@@ -176,7 +176,7 @@ impl Requests {
     pub fn dispatch(&mut self, to: &Dispatch) -> Outgoing {
         let mut outgoing = Outgoing::default();
         let mut newest_read = None;
-        let ask = |request, query| Ask { incarnation: to.incarnation, request, query };
+        let ask = |request, query| ReadIndexRequest { incarnation: to.incarnation, request, query };
         for id in std::mem::take(&mut self.unsent) {
             let Some(pending) = self.pending.get_mut(&id) else { continue };
             if to.holds_reads && matches!(pending.work, Work::Read | Work::CatchUp) {
@@ -340,7 +340,7 @@ impl Requests {
     /// When the oldest request times out, or is so slow that the leader may be gone.
     pub fn deadline(&self, settings: &Settings) -> Micros {
         let Some((_, since)) = self.oldest() else { return Micros::NEVER };
-        let repeat_at = since.max(self.repeated_at) + settings.patience();
+        let repeat_at = since.max(self.repeated_at) + settings.leader_check_delay();
         repeat_at.min(since + settings.request_timeout)
     }
 

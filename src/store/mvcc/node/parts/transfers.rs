@@ -14,7 +14,7 @@ pub enum Transfer {
 
 /// The transfers of snapshots to other members.
 #[derive(Debug)]
-pub struct Transfers {
+pub struct SnapshotTransfers {
     receivers: MemberSet,
     /// Those of them that get a [`Transfer::Repair`].
     repaired: MemberSet,
@@ -23,9 +23,13 @@ pub struct Transfers {
     paused_until: Micros,
 }
 
-impl Transfers {
-    pub const fn new(now: Micros) -> Transfers {
-        Transfers { receivers: MemberSet::EMPTY, repaired: MemberSet::EMPTY, paused_until: now }
+impl SnapshotTransfers {
+    pub const fn new(now: Micros) -> SnapshotTransfers {
+        SnapshotTransfers {
+            receivers: MemberSet::EMPTY,
+            repaired: MemberSet::EMPTY,
+            paused_until: now,
+        }
     }
 
     /// The followers to which a snapshot is on its way.

@@ -1,10 +1,10 @@
 //! The limits by prefix, and what each prefix uses (rule R86).
 //!
 //! The use depends only on the applied entries, and not on how far a member has freed compacted
-//! versions. So all members refuse the same writes. `sums` counts the use, and `grace` says what a
-//! full prefix still accepts.
+//! versions. So all members refuse the same writes. `sums` counts the use, and `overdraft` says
+//! what a full prefix still accepts.
 
-mod grace;
+mod overdraft;
 mod puts;
 mod sums;
 
@@ -13,7 +13,7 @@ use prost::Message;
 use super::keys::{Change, Keys, quota_bytes};
 use crate::api::{Bytes, Limit, LimitUse, Request};
 use crate::error::Error;
-use grace::{Grace, drawn};
+use overdraft::{Overdraft, drawn};
 use puts::{cost_of, most_of};
 use sums::Sums;
 
@@ -29,10 +29,10 @@ pub struct StoredLimits {
     #[prost(bool, tag = "2")]
     is_used: bool,
     #[prost(bool, tag = "3")]
-    has_grace: bool,
-    /// In the order of `all`; empty without `has_grace`.
+    has_overdraft: bool,
+    /// In the order of `all`; empty without `has_overdraft`.
     #[prost(message, repeated, tag = "4")]
-    graces: Vec<Grace>,
+    overdrafts: Vec<Overdraft>,
 }
 
 /// The limits by prefix.
@@ -41,9 +41,9 @@ pub struct Limits {
     /// By prefix.
     all: Vec<LimitUse>,
     /// For each of `all`, what clients do not see.
-    accounts: Vec<(Sums, Grace)>,
+    accounts: Vec<(Sums, Overdraft)>,
     is_used: bool,
-    has_grace: bool,
+    has_overdraft: bool,
 }
 
 /// What the version of `change` adds. A deletion adds nothing.
@@ -54,17 +54,23 @@ fn added_by(change: &&Change) -> u64 {
 impl Limits {
     /// The limits of a snapshot that has these `keys`.
     pub(crate) fn from_stored(stored: StoredLimits, keys: &Keys) -> Limits {
-        let StoredLimits { all, is_used, has_grace, graces } = stored;
+        let StoredLimits { all, is_used, has_overdraft, overdrafts } = stored;
         let sums = all.iter().map(|used| Sums::of(keys, &used.limit.prefix));
-        let graces = graces.into_iter().chain(std::iter::repeat(Grace::default()));
-        Limits { accounts: sums.zip(graces).collect(), all, is_used, has_grace }
+        let overdrafts = overdrafts.into_iter().chain(std::iter::repeat(Overdraft::default()));
+        Limits { accounts: sums.zip(overdrafts).collect(), all, is_used, has_overdraft }
     }
 
     /// What a snapshot stores.
     pub(crate) fn stored(&self) -> StoredLimits {
-        let Limits { is_used, has_grace, .. } = *self;
-        let graces = self.accounts.iter().filter(|_| has_grace).map(|(_, grace)| *grace);
-        StoredLimits { all: self.all.clone(), is_used, has_grace, graces: graces.collect() }
+        let Limits { is_used, has_overdraft, .. } = *self;
+        let overdrafts =
+            self.accounts.iter().filter(|_| has_overdraft).map(|(_, overdraft)| *overdraft);
+        StoredLimits {
+            all: self.all.clone(),
+            is_used,
+            has_overdraft,
+            overdrafts: overdrafts.collect(),
+        }
     }
 
     /// These `limits` on `keys`, as after a restore.
@@ -89,14 +95,15 @@ impl Limits {
         self.is_used
     }
 
-    /// Whether full prefixes have their grace. The log then has an entry that 0.3.0 cannot read.
-    pub const fn has_grace(&self) -> bool {
-        self.has_grace
+    /// Whether full prefixes have their overdraft. The log then has an entry that 0.3.0 cannot
+    /// read.
+    pub const fn has_overdraft(&self) -> bool {
+        self.has_overdraft
     }
 
-    pub(super) const fn begin_grace(&mut self) {
+    pub(super) const fn begin_overdraft(&mut self) {
         self.is_used = true;
-        self.has_grace = true;
+        self.has_overdraft = true;
     }
 
     /// The limits under which any branch of `request` puts a key.
@@ -108,13 +115,13 @@ impl Limits {
         })
     }
 
-    /// A limit whose bytes `request` could exceed, and whose grace does not cover that.
+    /// A limit whose bytes `request` could exceed, and whose overdraft does not cover that.
     pub fn exceeded_by(&self, keys: &Keys, request: &Request) -> Option<&LimitUse> {
-        let exceeded = self.all.iter().zip(&self.accounts).find(|(used, (_, grace))| {
+        let exceeded = self.all.iter().zip(&self.accounts).find(|(used, (_, overdraft))| {
             let Limit { prefix, max_bytes, .. } = &used.limit;
             let added = most_of(prefix, request, &|put| cost_of(keys, put));
             let is_full = *max_bytes > 0 && added > 0 && used.bytes + added > *max_bytes;
-            is_full && !(self.has_grace && grace.covers(keys, prefix, request))
+            is_full && !(self.has_overdraft && overdraft.covers(keys, prefix, request))
         });
         exceeded.map(|(used, _)| used)
     }
@@ -137,7 +144,7 @@ impl Limits {
             Err(place) => {
                 let sums = Sums::of(keys, &limit.prefix);
                 self.all.insert(place, LimitUse { limit, bytes: sums.bytes(), writes: 0 });
-                self.accounts.insert(place, (sums, Grace::default()));
+                self.accounts.insert(place, (sums, Overdraft::default()));
                 self.is_used = true;
             }
         }
@@ -157,7 +164,7 @@ impl Limits {
         let mut changes = Vec::from_iter(keys.history(keys.revision()));
         // The changes of one key stay in their order.
         changes.sort_by_key(|change| change.new.key());
-        for (used, (sums, grace)) in self.all.iter_mut().zip(&mut self.accounts) {
+        for (used, (sums, overdraft)) in self.all.iter_mut().zip(&mut self.accounts) {
             let prefix = &*used.limit.prefix;
             let from = &changes[changes.partition_point(|it| it.new.key() < prefix)..];
             let own = &from[..from.partition_point(|it| it.new.key().starts_with(prefix))];
@@ -170,7 +177,7 @@ impl Limits {
 
             let deletions = own.iter().filter(|change| change.new.numbers().is_deletion());
             for old in deletions.flat_map(|change| &change.old) {
-                grace.on_deleted(old);
+                overdraft.on_deleted(old);
             }
 
             let put_bytes: u64 = own.iter().map(added_by).sum();
@@ -179,21 +186,21 @@ impl Limits {
             }
             used.bytes += put_bytes;
             used.writes += 1;
-            if self.has_grace && (1..used.bytes).contains(&used.limit.max_bytes) {
+            if self.has_overdraft && (1..used.bytes).contains(&used.limit.max_bytes) {
                 let drawn = own.iter().map(|it| drawn(added_by(it), it.old.as_ref()));
-                grace.on_used(keys.revision(), drawn.sum());
+                overdraft.on_used(keys.revision(), drawn.sum());
             } else {
-                *grace = Grace::default();
+                *overdraft = Overdraft::default();
             }
         }
     }
 
     /// Stops counting the versions that a compaction has hidden.
     pub(super) fn on_compaction(&mut self, keys: &Keys) {
-        for (used, (sums, grace)) in self.all.iter_mut().zip(&mut self.accounts) {
+        for (used, (sums, overdraft)) in self.all.iter_mut().zip(&mut self.accounts) {
             sums.on_compaction(keys.compacted());
             used.bytes = sums.bytes();
-            grace.on_compaction();
+            overdraft.on_compaction();
         }
     }
 }

@@ -98,16 +98,16 @@ fn a_range_at_an_old_revision_has_the_current_one_in_its_header() {
 
 #[test]
 fn a_write_is_needless_only_if_all_its_operations_put_what_is_there() {
-    let is_needless = |request| match apply(&mut state(), request) {
-        Ok(Outcome::Keys(draft)) => draft.is_needless(),
+    let is_no_op = |request| match apply(&mut state(), request) {
+        Ok(Outcome::Keys(draft)) => draft.is_no_op(),
         other => panic!("{other:?}"),
     };
-    assert!(is_needless(put("b", 1)));
-    assert!(is_needless(txn([put("b", 1), put("c", 1)])));
-    assert!(!is_needless(put("b", 2)));
-    assert!(!is_needless(put("a", 1)));
-    assert!(!is_needless(txn([put("b", 1), put("c", 2)])));
-    assert!(!is_needless(txn([put("b", 1), all(0, 0)])));
+    assert!(is_no_op(put("b", 1)));
+    assert!(is_no_op(txn([put("b", 1), put("c", 1)])));
+    assert!(!is_no_op(put("b", 2)));
+    assert!(!is_no_op(put("a", 1)));
+    assert!(!is_no_op(txn([put("b", 1), put("c", 2)])));
+    assert!(!is_no_op(txn([put("b", 1), all(0, 0)])));
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use laconic_mvcc::frame::{
-    Answer, Ask, Body, Frame, Query, ReadResult, SurveyReport, SurveyStep, needs_repairs, version_1,
+    Answer, Body, Frame, Query, ReadIndexRequest, ReadResult, SurveyReport, SurveyStep,
+    needs_repairs, version_1,
 };
 use laconic_mvcc::watch::WatchIndex;
 use laconic_raft::message::*;
@@ -38,7 +39,7 @@ fn frames() -> Vec<Frame> {
     let reply = AppendReply { term, round: 3, cause, through: 62, members, refusal, repeated };
     let refusal = Some(Refusal { refused: 60, hint: Hint { term: 4, first: 0, last: 59 } });
     let answer = |granted, leader| PreVoteReply { term, campaign_term: 8, granted, cause, leader };
-    let ask = Ask { incarnation: 2, request: 9, query: Some(Query::Renew(-1)) };
+    let ask = ReadIndexRequest { incarnation: 2, request: 9, query: Some(Query::Renew(-1)) };
     let messages = [
         Message::Append(append),
         Message::AppendReply(reply),
@@ -51,7 +52,7 @@ fn frames() -> Vec<Frame> {
     ];
     let others = [
         Body::Forward(vec![Arc::from(*b"put")]),
-        Body::Ask(ask),
+        Body::ReadIndexRequest(ask),
         Body::Answer(Answer::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
         Body::Snapshot,
         Body::Alive,
@@ -73,7 +74,7 @@ fn every_frame_survives_both_versions_of_the_protocol() {
 fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
     let index = WatchIndex::default();
     let _waiter = index.subscribe(&"locks/a".into(), &Default::default(), || ());
-    for topics in [Arc::default(), index.audience().topics] {
+    for topics in [Arc::default(), index.interest().topics] {
         let frame = Frame::new(99, 7, Body::Watching(topics));
         assert!(needs_repairs(&frame.encode()));
         assert_eq!(Frame::decode(&*frame.encode()), Some(frame));

@@ -71,10 +71,10 @@ fn r86_a_prefix_far_above_its_limit_lets_each_key_be_updated_a_few_times() {
     // The entries of earlier versions replay as they were judged.
     assert_eq!(write(&mut state, put("/a/1")), Err(Error::PrefixFull));
 
-    state.apply(Write::BeginGrace(())).unwrap();
+    state.apply(Write::BeginOverdraft(())).unwrap();
     assert_eq!(write(&mut state, put_with("/a/1", 2_000, 0)), Err(Error::PrefixFull));
     assert_eq!(write(&mut state, put("/a/3")), Err(Error::PrefixFull));
-    // A hot key uses up only its own grace, and each compaction renews that.
+    // A hot key uses up only its own overdraft, and each compaction renews that.
     for _ in 0..2 {
         assert_eq!(["/a/2", "/a/1"].map(|key| accepted(&mut state, |_| put(key))), [4, 4]);
         state.apply(Write::Compact(state.keys.revision())).unwrap();
@@ -84,7 +84,7 @@ fn r86_a_prefix_far_above_its_limit_lets_each_key_be_updated_a_few_times() {
 #[test]
 fn r86_a_full_prefix_takes_a_few_small_keys_with_leases() {
     let mut state = limited(100, 0);
-    state.apply(Write::BeginGrace(())).unwrap();
+    state.apply(Write::BeginOverdraft(())).unwrap();
     state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
     assert_eq!(write(&mut state, put_with("/a/large", 2_000, 7)), Err(Error::PrefixFull));
     let lock = |number| put_with(&format!("/a/{number:05}"), 84, 7);
@@ -102,7 +102,7 @@ fn r86_a_clean_up_never_empties_the_pool_but_a_loop_does() {
         write(state, Request::DeleteRange(deletion))
     };
     let mut state = limited(1 << 20, 0);
-    state.apply(Write::BeginGrace(())).unwrap();
+    state.apply(Write::BeginOverdraft(())).unwrap();
     state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 10 })).unwrap();
     let keys = || (0..300).map(|number| format!("/a/{number}"));
     for key in keys() {

@@ -1,4 +1,4 @@
-//! Single rules of the state machine, which the campaign's seeds reach only rarely.
+//! Single rules of the state machine, which the simulator's seeds reach only rarely.
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
@@ -32,7 +32,7 @@ fn with_leased_key() -> State {
 
 #[test]
 fn each_lease_and_each_member_counts_towards_the_quota() {
-    let mut state = State::new(Members::initial(vec![Member::default(); 3]));
+    let mut state = State::new(Members::initial(vec![MemberInfo::default(); 3]));
     state.apply(Write::Grant(LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();
     assert_eq!(state.size() - State::new(Members::default()).size(), 4 * 28);
 }
@@ -49,9 +49,9 @@ fn a_closed_store_can_be_read_unless_it_is_corrupt_too() {
 
 #[test]
 fn the_last_running_voter_cannot_be_removed() {
-    let running = Member { id: 1, name: "first".into(), ..Member::default() };
-    let learner = Member { id: 2, is_learner: true, ..running.clone() };
-    let not_started = Member { id: 2, ..Member::default() };
+    let running = MemberInfo { id: 1, name: "first".into(), ..MemberInfo::default() };
+    let learner = MemberInfo { id: 2, is_learner: true, ..running.clone() };
+    let not_started = MemberInfo { id: 2, ..MemberInfo::default() };
     for other in [learner, not_started] {
         let members = Members::initial([running.clone(), other]);
         let mut state = State { index: 1, ..State::new(members) };

@@ -1,4 +1,4 @@
-//! The body of an HTTP response. Its chunks tell their outlet how far the connection has sent them.
+//! The body of an HTTP response. Its chunks tell their buffer how far the connection has sent them.
 
 use std::future::poll_fn;
 use std::io::IoSlice;
@@ -12,21 +12,21 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::outlet::{Next, Outlet, Parcel, Queued};
+use super::response_buffer::{Next, Payload, Queued, ResponseBuffer};
 use crate::connections::keep_alive::Serving;
-use crate::security::guests::{GuestCall, Unsent};
+use crate::security::unauthenticated::{UnauthenticatedCall, Unsent};
 
 pub type Answer = hyper::Response<AnswerBody>;
 
 /// Makes the last frame of a body, if that body needs one, from the result of its call.
 pub type Ending = fn(Result<(), Status>) -> Option<Result<Frame<Bytes>, Status>>;
 
-/// The connection's end of an outlet. Dropping it stops the call.
-pub struct Outflow(Arc<Outlet>);
+/// The connection's end of a buffer. Dropping it stops the call.
+pub struct ResponseReceiver(Arc<ResponseBuffer>);
 
-impl Outflow {
-    pub const fn new(outlet: Arc<Outlet>) -> Outflow {
-        Outflow(outlet)
+impl ResponseReceiver {
+    pub const fn new(buffer: Arc<ResponseBuffer>) -> ResponseReceiver {
+        ResponseReceiver(buffer)
     }
 
     /// Waits for the first response, or for the error that ends the call before it has one.
@@ -40,11 +40,15 @@ impl Outflow {
     }
 
     pub const fn into_body(self, ending: Ending) -> AnswerBody {
-        AnswerBody { source: Source::Outlet(self, ending), guest: None, serving: None }
+        AnswerBody {
+            source: Source::ResponseBuffer(self, ending),
+            unauthenticated_call: None,
+            serving: None,
+        }
     }
 }
 
-impl Drop for Outflow {
+impl Drop for ResponseReceiver {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -52,19 +56,19 @@ impl Drop for Outflow {
 
 pub struct AnswerBody {
     source: Source,
-    guest: Option<Arc<GuestCall>>,
+    unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
     serving: Option<Serving>,
 }
 
 enum Source {
     /// A page, an error or a small response.
     Plain(Body),
-    Outlet(Outflow, Ending),
+    ResponseBuffer(ResponseReceiver, Ending),
 }
 
 impl From<Body> for AnswerBody {
     fn from(body: Body) -> AnswerBody {
-        AnswerBody { source: Source::Plain(body), guest: None, serving: None }
+        AnswerBody { source: Source::Plain(body), unauthenticated_call: None, serving: None }
     }
 }
 
@@ -77,8 +81,8 @@ impl Default for AnswerBody {
 
 impl AnswerBody {
     /// Keeps a call without a user open, and counts its bytes, until the client has them.
-    pub fn count_for(&mut self, guest: Arc<GuestCall>) {
-        self.guest = Some(guest);
+    pub fn count_for(&mut self, unauthenticated_call: Arc<UnauthenticatedCall>) {
+        self.unauthenticated_call = Some(unauthenticated_call);
     }
 
     /// Keeps a connection of HTTP/1 from counting as idle until it has taken this whole body.
@@ -86,9 +90,12 @@ impl AnswerBody {
         self.serving = Some(serving);
     }
 
-    fn chunk(&self, parcel: Parcel, origin: Option<Origin>) -> Chunk {
-        let _of_guest = self.guest.as_ref().map(|guest| guest.count_unsent(parcel.bytes()));
-        Chunk(Box::new(Sending { parcel, sent_of_piece: 0, origin, _of_guest }))
+    fn chunk(&self, payload: Payload, origin: Option<Origin>) -> Chunk {
+        let _unauthenticated_bytes = self
+            .unauthenticated_call
+            .as_ref()
+            .map(|unauthenticated_call| unauthenticated_call.count_unsent(payload.bytes()));
+        Chunk(Box::new(Sending { payload, sent_of_piece: 0, origin, _unauthenticated_bytes }))
     }
 }
 
@@ -102,19 +109,23 @@ impl hyper::body::Body for AnswerBody {
     ) -> Poll<Option<Result<Frame<Chunk>, Status>>> {
         let plain = match &mut self.source {
             Source::Plain(body) => ready!(Pin::new(body).poll_frame(context)),
-            Source::Outlet(Outflow(outlet), ending) => match ready!(outlet.poll_next(context)) {
-                Next::Data(Queued { parcel, is_counted }) => {
-                    let origin =
-                        Origin { outlet: outlet.clone(), is_counted, taken_at: Instant::now() };
-                    return Poll::Ready(Some(Ok(Frame::data(self.chunk(parcel, Some(origin))))));
+            Source::ResponseBuffer(ResponseReceiver(buffer), ending) => {
+                match ready!(buffer.poll_next(context)) {
+                    Next::Data(Queued { payload, is_counted }) => {
+                        let origin =
+                            Origin { buffer: buffer.clone(), is_counted, taken_at: Instant::now() };
+                        return Poll::Ready(Some(Ok(Frame::data(
+                            self.chunk(payload, Some(origin)),
+                        ))));
+                    }
+                    Next::End(result) => {
+                        let last = ending(result);
+                        self.source = Source::Plain(Body::empty());
+                        last
+                    }
+                    Next::Reset => Some(Err(Status::unavailable("the client has stopped reading"))),
                 }
-                Next::End(result) => {
-                    let last = ending(result);
-                    self.source = Source::Plain(Body::empty());
-                    last
-                }
-                Next::Reset => Some(Err(Status::unavailable("the client has stopped reading"))),
-            },
+            }
         };
 
         Poll::Ready(plain).map_ok(|frame| frame.map_data(|bytes| self.chunk(bytes.into(), None)))
@@ -127,7 +138,7 @@ impl hyper::body::Body for AnswerBody {
     fn size_hint(&self) -> SizeHint {
         match &self.source {
             Source::Plain(body) => body.size_hint(),
-            Source::Outlet(..) => SizeHint::default(),
+            Source::ResponseBuffer(..) => SizeHint::default(),
         }
     }
 }
@@ -136,32 +147,32 @@ impl hyper::body::Body for AnswerBody {
 pub struct Chunk(Box<Sending>);
 
 struct Sending {
-    parcel: Parcel,
-    /// How much of the parcel's first piece has left.
+    payload: Payload,
+    /// How much of the payload's first piece has left.
     sent_of_piece: usize,
     origin: Option<Origin>,
-    _of_guest: Option<Unsent>,
+    _unauthenticated_bytes: Option<Unsent>,
 }
 
-/// The outlet that a chunk has come from.
+/// The buffer that a chunk has come from.
 struct Origin {
-    outlet: Arc<Outlet>,
+    buffer: Arc<ResponseBuffer>,
     is_counted: bool,
     taken_at: Instant,
 }
 
 impl Sending {
     fn free_piece(&mut self) {
-        let bytes = self.parcel.take_piece().len();
+        let bytes = self.payload.take_piece().len();
         if let Some(origin) = self.origin.as_ref().filter(|origin| origin.is_counted) {
-            origin.outlet.on_freed(bytes);
+            origin.buffer.on_freed(bytes);
         }
     }
 }
 
 impl Drop for Sending {
     fn drop(&mut self) {
-        while self.parcel.bytes() > 0 {
+        while self.payload.bytes() > 0 {
             self.free_piece();
         }
     }
@@ -169,17 +180,17 @@ impl Drop for Sending {
 
 impl Buf for Chunk {
     fn remaining(&self) -> usize {
-        self.0.parcel.bytes() - self.0.sent_of_piece
+        self.0.payload.bytes() - self.0.sent_of_piece
     }
 
     fn chunk(&self) -> &[u8] {
-        &self.0.parcel.first[self.0.sent_of_piece..]
+        &self.0.payload.first[self.0.sent_of_piece..]
     }
 
     /// hyper puts the next buffer into the same write. So this fills all `slices` that it can, or
     /// the end of an HTTP chunk would follow the first piece.
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let rest = self.0.parcel.rest.iter().map(|piece| &piece[..]);
+        let rest = self.0.payload.rest.iter().map(|piece| &piece[..]);
         let pieces = std::iter::once(self.chunk()).chain(rest).filter(|piece| !piece.is_empty());
 
         let mut filled = 0;
@@ -196,18 +207,18 @@ impl Buf for Chunk {
             return;
         }
 
-        if let Some(Origin { outlet, taken_at, .. }) = &self.0.origin {
+        if let Some(Origin { buffer, taken_at, .. }) = &self.0.origin {
             let now = Instant::now();
-            outlet.on_progress(now, count);
+            buffer.on_progress(now, count);
             if count == self.remaining() {
-                outlet.reader.on_sent(now, *taken_at);
+                buffer.reader.on_sent(now, *taken_at);
             }
         }
 
         let sending = &mut self.0;
         sending.sent_of_piece += count;
-        while sending.parcel.bytes() > 0 && sending.sent_of_piece >= sending.parcel.first.len() {
-            sending.sent_of_piece -= sending.parcel.first.len();
+        while sending.payload.bytes() > 0 && sending.sent_of_piece >= sending.payload.first.len() {
+            sending.sent_of_piece -= sending.payload.first.len();
             sending.free_piece();
         }
     }

@@ -6,39 +6,39 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::outlet::{CallKind, Outlet};
+use super::permit::{COMMON, Gates, SHARES, Share};
 use super::reader::Reader;
-use super::room::{COMMON, Gates, SHARES, Share};
-use super::roster::Roster;
+use super::registry::Registry;
+use super::response_buffer::{CallKind, ResponseBuffer};
 
 /// While answers wait, the member looks for stalled streams this often.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A client may read its streams in any order. So after this stall, a stream no longer holds back
 /// the other calls of its connection.
-const STEP_ASIDE_AFTER: Duration = Duration::from_secs(1);
+const STALL_UNTIL_BYPASS: Duration = Duration::from_secs(1);
 /// A client that delays only its own calls may pause for this long.
-const OWN_PATIENCE: Duration = Duration::from_secs(30);
+const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// The unread answers of a member.
 pub struct Answers {
     pub(super) gates: Gates,
-    /// The outlets that have a room.
-    pub(super) holders: Roster<Weak<Outlet>>,
+    /// The buffers that have a permit.
+    pub(super) holders: Registry<Weak<ResponseBuffer>>,
     /// The answers that wait at those gates, each with the reader of its connection.
-    pub(super) waiters: Roster<(Share, Arc<Reader>)>,
+    pub(super) waiters: Registry<(Share, Arc<Reader>)>,
     /// Only one of the waiting answers looks for stalled streams, and that answer holds this lock.
-    looking: tokio::sync::Mutex<Looks>,
+    looking: tokio::sync::Mutex<StallChecks>,
 }
 
-struct Looks {
+struct StallChecks {
     last_at: Instant,
     warned_at: Option<Instant>,
 }
 
-/// An outlet whose client does not read.
+/// A buffer whose client does not read.
 struct Stalled {
-    outlet: Arc<Outlet>,
+    buffer: Arc<ResponseBuffer>,
     stall: Duration,
 }
 
@@ -46,25 +46,25 @@ impl Answers {
     pub fn new() -> Arc<Answers> {
         Arc::new(Answers {
             gates: Gates::for_member(),
-            holders: Roster::new(),
-            waiters: Roster::new(),
-            looking: Looks { last_at: Instant::now(), warned_at: None }.into(),
+            holders: Registry::new(),
+            waiters: Registry::new(),
+            looking: StallChecks { last_at: Instant::now(), warned_at: None }.into(),
         })
     }
 
-    /// How many answers wait for the member's room. The common share is open to all of them.
+    /// How many answers wait for the member's memory. The common share is open to all of them.
     pub fn waiting(&self) -> usize {
         self.gates.of(COMMON).waiting()
     }
 
-    /// Takes room away from stalled streams, until this future is dropped.
-    pub(super) async fn make_room(&self) -> ! {
+    /// Takes permits away from stalled streams, until this future is dropped.
+    pub(super) async fn evict_stalled(&self) -> ! {
         let mut looks = self.looking.lock().await;
         loop {
-            sleep_until(looks.last_at + LOOK_EVERY).await;
+            sleep_until(looks.last_at + CHECK_INTERVAL).await;
             let pause = std::mem::replace(&mut looks.last_at, Instant::now()).elapsed();
             // If the member itself has not run, its connections must get their turn first.
-            if pause >= STEP_ASIDE_AFTER {
+            if pause >= STALL_UNTIL_BYPASS {
                 continue;
             }
 
@@ -78,17 +78,17 @@ impl Answers {
 
     /// Returns whether it has reset a stream.
     pub(super) fn look(&self, now: Instant) -> bool {
-        let outlets = self.holders.items().into_iter().filter_map(|outlet| outlet.upgrade());
-        let all = outlets.map(|outlet| Stalled { stall: outlet.stall(now), outlet });
-        let stalled = Vec::from_iter(all.filter(|it| it.stall >= STEP_ASIDE_AFTER));
+        let outlets = self.holders.items().into_iter().filter_map(|buffer| buffer.upgrade());
+        let all = outlets.map(|buffer| Stalled { stall: buffer.stall(now), buffer });
+        let stalled = Vec::from_iter(all.filter(|it| it.stall >= STALL_UNTIL_BYPASS));
 
         // gRPC libraries read the response of a unary call without being asked, so the order in
         // which a client uses those responses cannot block its connection.
-        for stream in stalled.iter().filter(|it| it.outlet.kind == CallKind::Stream) {
-            stream.outlet.leave_connection();
+        for stream in stalled.iter().filter(|it| it.buffer.kind == CallKind::Stream) {
+            stream.buffer.leave_connection();
         }
 
-        // An answer waits for several shares, so the room in one share may be enough.
+        // An answer waits for several shares, so the memory in one share may be enough.
         SHARES.into_iter().any(|share| self.reset_in(share, &stalled))
     }
 
@@ -96,11 +96,11 @@ impl Answers {
     fn reset_in(&self, share: Share, stalled: &[Stalled]) -> bool {
         let mut waiters = self.waiters.items();
         waiters.retain(|(wanted, _)| *wanted == share);
-        let has_stopped = |Stalled { outlet, stall }: &&Stalled| {
-            let delays_others = waiters.iter().any(|(_, it)| !Arc::ptr_eq(it, &outlet.reader));
-            *stall >= if delays_others { outlet.reader.patience() } else { OWN_PATIENCE }
+        let has_stopped = |Stalled { buffer, stall }: &&Stalled| {
+            let delays_others = waiters.iter().any(|(_, it)| !Arc::ptr_eq(it, &buffer.reader));
+            *stall >= if delays_others { buffer.reader.stall_timeout() } else { OWN_STALL_TIMEOUT }
         };
-        let sized = stalled.iter().filter(has_stopped).map(|it| (it.outlet.bytes_in(share), it));
+        let sized = stalled.iter().filter(has_stopped).map(|it| (it.buffer.bytes_in(share), it));
         let mut stopped = Vec::from_iter(sized);
 
         // Large answers go first, so that few clients are harmed. Among answers of similar size,
@@ -109,12 +109,12 @@ impl Answers {
 
         let mut held: u64 = stopped.iter().map(|(bytes, _)| bytes).sum();
         let mut has_reset = false;
-        for (bytes, Stalled { outlet, .. }) in stopped {
+        for (bytes, Stalled { buffer, .. }) in stopped {
             // If most of the share is being read, a reset would hardly shorten anybody's wait.
             if held <= share.bytes / 4 || self.gates.of(share).waiting() == 0 {
                 break;
             }
-            outlet.reset();
+            buffer.reset();
             held -= bytes;
             has_reset = true;
         }

@@ -13,11 +13,11 @@ use tokio_util::sync::CancellationToken;
 use crate::tasks::locked;
 
 /// How long a stream may stall before its reader counts as stopped.
-const MIN_PATIENCE: Duration = Duration::from_secs(2);
-const MAX_PATIENCE: Duration = Duration::from_secs(20);
+const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Buffers on the way, and clients that limit their own rate, take much at once and then nothing
 /// for long. So a client also gets the time to read all that it has taken at 100 kB a second.
-const PATIENCE_PER_BYTE_US: u64 = 10;
+const STALL_TIMEOUT_PER_BYTE_US: u64 = 10;
 /// h2 has several queues, so a stream whose window is open can miss a few rounds too.
 const MISSED_ROUNDS: usize = 8;
 
@@ -78,8 +78,9 @@ impl Reader {
     }
 
     /// After a stall of this length, the reader of a stream counts as stopped.
-    pub fn patience(&self) -> Duration {
-        let earned = Duration::from_micros(locked(&self.progress).bytes * PATIENCE_PER_BYTE_US);
-        MAX_PATIENCE.min(MIN_PATIENCE + earned)
+    pub fn stall_timeout(&self) -> Duration {
+        let earned =
+            Duration::from_micros(locked(&self.progress).bytes * STALL_TIMEOUT_PER_BYTE_US);
+        MAX_STALL_TIMEOUT.min(MIN_STALL_TIMEOUT + earned)
     }
 }

@@ -1,4 +1,4 @@
-//! Gets the room for a call's next answer, before that answer is loaded.
+//! Gets the permit for a call's next answer, before that answer is loaded.
 
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -8,9 +8,9 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 
 use super::ledger::Answers;
-use super::outlet::{CallKind, Outlet, Parcel};
+use super::permit::{COMMON, Gates, MemoryPermit, SMALL_BYTES, Share, shares_for};
 use super::reader::{Reader, Transport};
-use super::room::{COMMON, Gates, Room, SMALL_BYTES, Share, shares_for};
+use super::response_buffer::{CallKind, Payload, ResponseBuffer};
 use crate::api::admission::sender;
 use crate::tasks::locked;
 
@@ -34,32 +34,33 @@ impl Backlog {
         Arc::new(Backlog { answers, gates: Gates::for_connection(), reader })
     }
 
-    fn try_take(&self, bytes: u64) -> Option<Room> {
+    fn try_take(&self, bytes: u64) -> Option<MemoryPermit> {
         shares_for(bytes).find_map(|share| {
             let in_connection = self.gates.of(share).try_pass(bytes)?;
             let in_member = self.answers.gates.of(share).try_pass(bytes)?;
-            Some(Room::new(share, bytes, in_member, in_connection))
+            Some(MemoryPermit::new(share, bytes, in_member, in_connection))
         })
     }
 
     /// Counts memory that is in use already, even if all shares are full.
-    fn take_now(&self, bytes: u64) -> Room {
+    fn take_now(&self, bytes: u64) -> MemoryPermit {
         let in_member = self.answers.gates.of(COMMON).pass(bytes);
-        Room::new(COMMON, bytes, in_member, self.gates.of(COMMON).pass(bytes))
+        MemoryPermit::new(COMMON, bytes, in_member, self.gates.of(COMMON).pass(bytes))
     }
 
-    async fn take_from(&self, share: Share, bytes: u64) -> Result<Room, Error> {
+    async fn take_from(&self, share: Share, bytes: u64) -> Result<MemoryPermit, Error> {
         let mut in_connection = self.gates.of(share).arrive(bytes, sender);
         in_connection.wait().await?;
 
         let _waiter = self.answers.waiters.add((share, self.reader.clone()));
         let mut in_member = self.answers.gates.of(share).arrive(bytes, sender);
         in_member.wait().await?;
-        Ok(Room::new(share, bytes, in_member, in_connection))
+        Ok(MemoryPermit::new(share, bytes, in_member, in_connection))
     }
 
-    /// Waits for all shares that are open to this many `bytes`, and takes the first that has room.
-    async fn take(&self, bytes: u64) -> Result<Room, Error> {
+    /// Waits for all shares that are open to this many `bytes`, and takes the first that has enough
+    /// free memory.
+    async fn take(&self, bytes: u64) -> Result<MemoryPermit, Error> {
         let waits = shares_for(bytes).map(|share| Box::pin(self.take_from(share, bytes)));
         let mut waits = Vec::from_iter(waits);
         let first = poll_fn(|context| {
@@ -69,8 +70,8 @@ impl Backlog {
 
         tokio::select! {
             biased;
-            room = first => room,
-            never = self.answers.make_room() => never,
+            permit = first => permit,
+            never = self.answers.evict_stalled() => never,
         }
     }
 }
@@ -82,19 +83,19 @@ pub enum Encoding {
     Json,
 }
 
-/// The room for the next answer of one call. A thread that loads the answer keeps a reference, so
-/// a client that leaves frees no room that is still in use.
+/// The permit for the next answer of one call. A thread that loads the answer keeps a reference, so
+/// a client that leaves frees no memory that is still in use.
 pub struct Reservation {
     backlog: Arc<Backlog>,
     kind: CallKind,
     encoding: Encoding,
-    room: Mutex<Option<Room>>,
+    permit: Mutex<Option<MemoryPermit>>,
 }
 
 impl Reservation {
-    /// A reservation that has no room yet.
+    /// A reservation that has no permit yet.
     pub fn new(backlog: Arc<Backlog>, kind: CallKind, encoding: Encoding) -> Arc<Reservation> {
-        Arc::new(Reservation { backlog, kind, encoding, room: Mutex::new(None) })
+        Arc::new(Reservation { backlog, kind, encoding, permit: Mutex::new(None) })
     }
 
     /// Runs the `handler` of this reservation's call.
@@ -107,9 +108,13 @@ impl Reservation {
         CURRENT.try_with(Arc::clone).ok()
     }
 
-    /// A new outlet for this call's answers.
-    pub fn open_outlet(&self) -> Arc<Outlet> {
-        Outlet::new(self.backlog.reader.clone(), self.kind, self.backlog.answers.holders.clone())
+    /// A new buffer for this call's answers.
+    pub fn open_buffer(&self) -> Arc<ResponseBuffer> {
+        ResponseBuffer::new(
+            self.backlog.reader.clone(),
+            self.kind,
+            self.backlog.answers.holders.clone(),
+        )
     }
 
     /// The memory of an answer that has this many `bytes` before it is encoded.
@@ -121,7 +126,7 @@ impl Reservation {
         }
     }
 
-    /// Gets room for an answer of this many `bytes`, unless that would mean waiting.
+    /// Gets a permit for an answer of this many `bytes`, unless that would mean waiting.
     pub fn try_reserve(&self, bytes: u64) -> bool {
         let needed = self.memory_of(bytes);
         if needed < SMALL_BYTES as u64 {
@@ -129,18 +134,18 @@ impl Reservation {
         }
 
         // An answer that has grown a little while it waited must not lose its turn.
-        let mut room = locked(&self.room);
-        if room.as_ref().is_some_and(|room| needed <= room.bytes() + room.bytes() / 8) {
+        let mut permit = locked(&self.permit);
+        if permit.as_ref().is_some_and(|permit| needed <= permit.bytes() + permit.bytes() / 8) {
             return true;
         }
 
         let Some(larger) = self.backlog.try_take(needed) else { return false };
-        *room = Some(larger);
+        *permit = Some(larger);
         true
     }
 
-    /// Waits until there is room for an answer of this many `bytes`. That can take as long as other
-    /// clients take to read, so the caller must hold nothing that other calls need.
+    /// Waits until there is memory for an answer of this many `bytes`. That can take as long as
+    /// other clients take to read, so the caller must hold nothing that other calls need.
     pub async fn reserve(&self, bytes: u64) -> Result<(), Error> {
         if self.try_reserve(bytes) {
             return Ok(());
@@ -151,33 +156,34 @@ impl Reservation {
 
     async fn wait_for(&self, needed: u64) -> Result<(), Error> {
         self.release();
-        let room = loop {
+        let permit = loop {
             match self.backlog.take(needed).await {
                 // A full queue must not end a stream.
                 Err(_) if self.kind == CallKind::Stream => tokio::time::sleep(RETRY_PAUSE).await,
                 taken => break taken?,
             }
         };
-        *locked(&self.room) = Some(room);
+        *locked(&self.permit) = Some(permit);
         Ok(())
     }
 
-    /// Gives back room that is not needed after all.
+    /// Gives back memory that is not needed after all.
     pub fn release(&self) {
-        *locked(&self.room) = None;
+        *locked(&self.permit) = None;
     }
 
-    /// Passes an answer to `outlet`, with a room of exactly its size. This never waits: the answer
-    /// to a write can be larger than it was when it was measured, and it cannot be built again.
-    pub fn send(&self, parcels: Vec<Parcel>, outlet: &Arc<Outlet>) {
-        let reserved = locked(&self.room).take();
-        let bytes: usize = parcels.iter().map(Parcel::bytes).sum();
+    /// Passes an answer to `buffer`, with a permit of exactly its size. This never waits: the
+    /// answer to a write can be larger than it was when it was measured, and it cannot be built
+    /// again.
+    pub fn send(&self, payloads: Vec<Payload>, buffer: &Arc<ResponseBuffer>) {
+        let reserved = locked(&self.permit).take();
+        let bytes: usize = payloads.iter().map(Payload::bytes).sum();
         if bytes < SMALL_BYTES {
-            return outlet.push(parcels, None);
+            return buffer.push(payloads, None);
         }
 
-        let mut room = reserved.unwrap_or_else(|| self.backlog.take_now(bytes as u64));
-        room.resize(bytes as u64);
-        outlet.push(parcels, Some(room));
+        let mut permit = reserved.unwrap_or_else(|| self.backlog.take_now(bytes as u64));
+        permit.resize(bytes as u64);
+        buffer.push(payloads, Some(permit));
     }
 }

@@ -7,9 +7,9 @@ use hyper::body::Body;
 use prost::bytes::{Buf, Bytes};
 use tokio::time::Instant;
 
-use super::outlet::PIECE_BYTES;
+use super::permit::COMMON;
 use super::reader::Reader;
-use super::room::COMMON;
+use super::response_buffer::PIECE_BYTES;
 use super::*;
 use crate::tasks::BoxFuture;
 
@@ -23,12 +23,12 @@ fn stream(backlog: &Arc<Backlog>) -> Arc<Reservation> {
     Reservation::new(backlog.clone(), CallKind::Stream, Encoding::Protobuf)
 }
 
-/// A stream with an unread answer, if that has room. Its zeros take no real memory.
-fn unread(backlog: &Arc<Backlog>, bytes: u64) -> Option<Arc<Outlet>> {
+/// A stream with an unread answer, if that has enough free memory. Its zeros take no real memory.
+fn unread(backlog: &Arc<Backlog>, bytes: u64) -> Option<Arc<ResponseBuffer>> {
     let reservation = stream(backlog);
-    let outlet = reservation.try_reserve(bytes).then(|| reservation.open_outlet())?;
-    reservation.send(vec![Bytes::from(vec![0; bytes as usize]).into()], &outlet);
-    Some(outlet)
+    let buffer = reservation.try_reserve(bytes).then(|| reservation.open_buffer())?;
+    reservation.send(vec![Bytes::from(vec![0; bytes as usize]).into()], &buffer);
+    Some(buffer)
 }
 
 fn is_ready(wait: &mut BoxFuture<()>) -> bool {
@@ -66,20 +66,20 @@ fn r87_room_shrinks_with_each_piece_and_http_1_gets_one_chunk() {
     let http1 = Transport::Http1 { close: Default::default() };
     for (transport, chunk_bytes) in [(http1, 3 * PIECE_BYTES), (Transport::Http2, PIECE_BYTES)] {
         let reservation = stream(&Backlog::new(Answers::new(), transport));
-        let outlet = reservation.open_outlet();
-        reservation.send(vec![Parcel::new(vec![0; 3 * PIECE_BYTES])], &outlet);
-        let mut body = Outflow::new(outlet.clone()).into_body(|_| None);
+        let buffer = reservation.open_buffer();
+        reservation.send(vec![Payload::new(vec![0; 3 * PIECE_BYTES])], &buffer);
+        let mut body = ResponseReceiver::new(buffer.clone()).into_body(|_| None);
         let polled = Pin::new(&mut body).poll_frame(&mut Context::from_waker(Waker::noop()));
         let Poll::Ready(Some(Ok(frame))) = polled else { panic!("there is no frame") };
         let mut chunk = frame.into_data().ok().unwrap();
         assert_eq!(chunk.remaining(), chunk_bytes);
 
         chunk.advance(PIECE_BYTES - 1);
-        assert_eq!(outlet.bytes_in(COMMON), 3 * PIECE_BYTES as u64);
+        assert_eq!(buffer.bytes_in(COMMON), 3 * PIECE_BYTES as u64);
         chunk.advance(1);
-        assert_eq!(outlet.bytes_in(COMMON), 2 * PIECE_BYTES as u64);
+        assert_eq!(buffer.bytes_in(COMMON), 2 * PIECE_BYTES as u64);
         drop((body, chunk));
-        assert_eq!(outlet.bytes_in(COMMON), 0);
+        assert_eq!(buffer.bytes_in(COMMON), 0);
     }
 }
 
@@ -91,7 +91,7 @@ async fn r87_only_the_streams_that_a_waiting_answer_needs_are_reset() {
 
     let mut wait = waiting(&connect(&answers), 20 * MIB);
     assert!(answers.look(after(3)) && is_ready(&mut wait));
-    assert_eq!(outlets.map(|outlet| outlet.is_closed()), [false, true, false, false]);
+    assert_eq!(outlets.map(|buffer| buffer.is_closed()), [false, true, false, false]);
 }
 
 #[tokio::test]
@@ -120,12 +120,12 @@ fn r87_a_stream_stalls_only_if_its_connection_is_silent_or_other_streams_overtak
     let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
     assert_eq!(reader.stall(at(5), start).as_secs(), 5);
-    assert_eq!(reader.patience().as_secs(), 2);
+    assert_eq!(reader.stall_timeout().as_secs(), 2);
 
     // The connection is busy, and this stream's turn comes only after one long round.
     reader.on_progress(at(60), 800_000);
     (1..50).for_each(|second| reader.on_sent(at(second), start));
-    assert_eq!(reader.patience().as_secs(), 10);
+    assert_eq!(reader.stall_timeout().as_secs(), 10);
 
     for second in 50..57 {
         assert_eq!(reader.stall(at(60), start).as_secs(), 0);

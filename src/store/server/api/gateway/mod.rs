@@ -22,7 +22,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::answers::{Answer, AnswerBody, Backlog, Ending};
-use super::grpc::{self, Arriving, Call, Codec, Reply, Route, ToJson, max_message_bytes};
+use super::grpc::{self, Call, Codec, MeteredRequestBody, Reply, Route, ToJson, max_message_bytes};
 use schema::{Method, SCHEMA};
 use streams::frame;
 
@@ -157,7 +157,7 @@ async fn translate(method: &Method, body: Incoming, call: &Call) -> Result<Body,
     let max_bytes = 2 * call.max_message_bytes();
     let mut body = Body::new(body);
     if !method.takes_stream {
-        body = Body::new(Arriving::of_json(body, call, max_bytes));
+        body = Body::new(MeteredRequestBody::of_json(body, call, max_bytes));
     }
     let mut requests = streams::requests(body, max_bytes);
     if method.takes_stream {

@@ -131,7 +131,7 @@ pub async fn check_keys(api: &Api, state: &State, need: Need<'_>) -> Result<Opti
     let caller = current_caller(api, state)?;
     match state.permit_if_quick(caller.as_ref(), need) {
         Some(verdict) => verdict?,
-        None => Box::pin(tasks::aside(|| state.permit(caller.as_ref(), need))).await?,
+        None => Box::pin(tasks::block_in_place(|| state.permit(caller.as_ref(), need))).await?,
     }
     Ok(caller)
 }

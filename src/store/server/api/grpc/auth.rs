@@ -35,7 +35,7 @@ async fn change(api: &Api, change: AuthChange) -> Changed {
             if !trial.auth.is_used() {
                 return Ok(HeaderResponse { header: api.header() });
             }
-            if !api.node.do_all_speak(USERS_SINCE).await {
+            if !api.node.all_peers_support(USERS_SINCE).await {
                 return Err(Error::NotUpgraded);
             }
         }

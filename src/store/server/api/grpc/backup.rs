@@ -22,7 +22,7 @@ use super::access;
 use super::stream::{Requests, Responses};
 use crate::api::context::Api;
 use crate::flags::ETCD_VERSION;
-use crate::member::values::Patience;
+use crate::member::values::RepairWait;
 use crate::member::view::View;
 use crate::tasks;
 use crate::telemetry::{account, damage};
@@ -169,7 +169,7 @@ impl Reader<'_> {
 
     fn load(&self, position: usize, version: &Version) -> Result<Option<KeyValue>, Error> {
         if !self.left_out.borrow().contains(&position) {
-            match Patience::new(&self.api.node).load(self.keys, version) {
+            match RepairWait::new(&self.api.node).load(self.keys, version) {
                 Err(Error::Unreadable) if self.may_leave_out.get() => {}
                 loaded => return loaded.map(Some),
             }

@@ -14,13 +14,13 @@ use tonic::{Code, Status};
 use super::access::{self, CREDENTIALS, Credentials};
 use super::errors::{status, unreadable_request};
 use super::meter::{Meter, timeout_of};
-use super::method::{Lasts, Method, Permission, WithoutQuorum};
+use super::method::{CallDuration, Method, Permission, WithoutQuorum};
 use super::retry::{GoClient, learner_code, needs_first_token, not_started};
 use crate::api::answers::CallKind;
 use crate::api::context::Api;
 use crate::member::contact::Standing;
 use crate::member::view::View;
-use crate::security::guests::{self, GuestCall, Visit};
+use crate::security::unauthenticated::{self, ConnectionAccount, UnauthenticatedCall};
 use crate::tasks::BoxFuture;
 use crate::telemetry::account::Account;
 use crate::telemetry::sensors::client_links::{OpenStream, OpenStreams};
@@ -50,7 +50,7 @@ pub struct Client {
     /// The number of its connection.
     pub connection: u64,
     pub credentials: Credentials,
-    pub visit: Arc<Visit>,
+    pub memory_account: Arc<ConnectionAccount>,
     pub streams: OpenStreams,
 }
 
@@ -59,8 +59,8 @@ pub struct Call {
     api: Arc<Api>,
     account: Arc<Account>,
     credentials: Credentials,
-    /// Its room, if it has no user and its connection has one.
-    guest: Option<Arc<GuestCall>>,
+    /// Its memory account, if it has no user and its connection has one.
+    unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
     /// It counts among its connection's open streams, if it is one.
     _stream: Option<OpenStream>,
     method: &'static Method,
@@ -79,7 +79,8 @@ impl Call {
         method: &'static Method,
         headers: &HeaderMap,
     ) -> Call {
-        let timing = if method.lasts == Lasts::Briefly { Timing::Timed } else { Timing::Untimed };
+        let timing =
+            if method.duration == CallDuration::Briefly { Timing::Timed } else { Timing::Untimed };
         let caller = api.profiler.caller(headers);
         let account = Account::open(&api.profiler, &client.name, method.operation, timing, caller);
         if let Some(name) = method.path.strip_prefix('/') {
@@ -99,7 +100,7 @@ impl Call {
             account,
             api,
             credentials: client.credentials.with(headers),
-            guest: None,
+            unauthenticated_call: None,
             _stream: method.is_open_ended().then(|| client.streams.open()),
             method,
             requires_leader: requires_leader(headers),
@@ -112,30 +113,31 @@ impl Call {
         }
         if call.api.node.is_auth_enabled() {
             // Without the box, this step would enlarge the future of every call.
-            Box::pin(call.identify(&client.visit)).await;
+            Box::pin(call.identify(&client.memory_account)).await;
         }
         call
     }
 
     /// Decides whether the call has a user, and so whether it gets a user's limits (rule R70).
-    async fn identify(&mut self, visit: &Arc<Visit>) {
+    async fn identify(&mut self, memory_account: &Arc<ConnectionAccount>) {
         let mut refusal = self.credentials.refusal_in(&self.api, &self.api.node.view().state);
-        // A guest's connection has counted this call already.
-        let guest = (refusal.is_some() && !visit.is_guest()).then(|| visit.open_call());
+        // An unauthenticated connection has counted this call already.
+        let unauthenticated_call = (refusal.is_some() && !memory_account.is_unauthenticated())
+            .then(|| memory_account.open_call());
         if refusal.is_some() && self.method.permission != Permission::Public {
             let required = access::require(&self.api, Need::User);
             refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
         }
         match refusal {
             None => {
-                visit.on_authenticated();
+                memory_account.on_authenticated();
                 if let Some(user) = self.credentials.user_of_token() {
                     self.account.served().client = user.into();
                 }
             }
             Some(error) => {
                 self.credentials.refuse(error);
-                self.guest = guest;
+                self.unauthenticated_call = unauthenticated_call;
             }
         }
     }
@@ -147,7 +149,7 @@ impl Call {
     /// The largest message that this call may send.
     pub fn max_message_bytes(&self) -> usize {
         match self.credentials.refusal() {
-            Some(_) => guests::MAX_MESSAGE_BYTES,
+            Some(_) => unauthenticated::MAX_MESSAGE_BYTES,
             None => max_message_bytes(&self.api),
         }
     }
@@ -219,8 +221,8 @@ impl Call {
 
     /// Ends if the call has no user, and must make room for others.
     pub async fn until_evicted(&self) -> Status {
-        match &self.guest {
-            Some(guest) => guest.evicted.cancelled().await,
+        match &self.unauthenticated_call {
+            Some(unauthenticated_call) => unauthenticated_call.evicted.cancelled().await,
             None => std::future::pending().await,
         }
         self.status(Error::TooManyRequests, CallKind::Unary)
@@ -265,7 +267,7 @@ impl Call {
             handler.await
         });
 
-        let is_interrupted = self.method.lasts == Lasts::UntilStopped;
+        let is_interrupted = self.method.duration == CallDuration::UntilStopped;
         tokio::select! {
             biased;
             result = self.account.run(permitted) => result,
@@ -276,7 +278,7 @@ impl Call {
     /// Waits for a leader while one may come within the failover goal. The clients of a dead leader
     /// arrive during the election, and many give up for good after "no leader".
     async fn wait_for_election(&self) -> Result<(), Error> {
-        let mut changes = self.api.audience.subscribe_to_rare_changes();
+        let mut changes = self.api.subscribers.subscribe_to_rare_changes();
         loop {
             let View { leader, standing, is_ready, .. } = *self.api.node.view();
             match standing {
@@ -300,7 +302,7 @@ impl Call {
         if !self.requires_leader && !is_resumed {
             return std::future::pending().await;
         }
-        let mut changes = self.api.audience.subscribe_to_rare_changes();
+        let mut changes = self.api.subscribers.subscribe_to_rare_changes();
         let mut deadline = None;
         while !self.api.node.cannot_serve() {
             let lacks_quorum = self.api.node.view().standing == Standing::LastSurvivor;

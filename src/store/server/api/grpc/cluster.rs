@@ -40,12 +40,12 @@ fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
 
 /// A new member counts only after it has caught up, so adding one never costs the quorum.
 pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
-    let member = Member {
+    let member = MemberInfo {
         // 0 stands for no member in etcd's API.
         id: random().max(1),
         peer_urls: checked(&request.peer_urls)?,
         is_learner: request.is_learner,
-        ..Member::default()
+        ..MemberInfo::default()
     };
     access::write(&api, Write::AddMember(member.clone())).await?;
     let MembersResponse { header, members } = members(&api);
@@ -73,8 +73,11 @@ pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse,
 }
 
 pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<MembersResponse, Error> {
-    let member =
-        Member { id: request.id, peer_urls: checked(&request.peer_urls)?, ..Member::default() };
+    let member = MemberInfo {
+        id: request.id,
+        peer_urls: checked(&request.peer_urls)?,
+        ..MemberInfo::default()
+    };
     access::write(&api, Write::UpdateMember(member)).await?;
     Ok(members(&api))
 }

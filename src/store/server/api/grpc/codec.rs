@@ -17,7 +17,7 @@ use tonic::body::Body;
 use tonic::metadata::{GRPC_CONTENT_TYPE, MetadataValue};
 
 use super::messages::{CountedBody, Messages, PREFIX_BYTES};
-use crate::api::answers::{Answer, Encoding, Outflow, Parcel};
+use crate::api::answers::{Answer, Encoding, Payload, ResponseReceiver};
 use crate::telemetry::metrics::SERIES;
 
 /// Smaller responses are encoded in less than a millisecond.
@@ -78,9 +78,9 @@ pub trait ToJson: Sync {
 
 /// The encoded responses of a call.
 pub enum Reply {
-    /// A single response that needs no room.
+    /// A single response that needs no memory permit.
     Small(Bytes),
-    Flowing(Outflow),
+    Flowing(ResponseReceiver),
 }
 
 /// How the messages of one call are compressed or translated.
@@ -149,7 +149,7 @@ impl Codec {
         self,
         responses: impl IntoIterator<Item: Encode, IntoIter: ExactSizeIterator>,
         bytes: usize,
-    ) -> Result<Vec<Parcel>, Status> {
+    ) -> Result<Vec<Payload>, Status> {
         let encode = || match self.sends {
             Form::Plain | Form::Gzip => Ok(vec![self.frame_all(responses.into_iter(), bytes)?]),
             Form::Json(method) => responses.into_iter().map(|it| translate(it, method)).collect(),
@@ -171,13 +171,13 @@ impl Codec {
         self,
         responses: impl ExactSizeIterator<Item: Encode>,
         bytes: usize,
-    ) -> Result<Parcel, Status> {
+    ) -> Result<Payload, Status> {
         let known_bytes = if self.sends_gzip() { 0 } else { bytes };
         let mut out = Vec::with_capacity(known_bytes + responses.len() * PREFIX_BYTES);
         for response in responses {
             self.append(&response, &mut out)?;
         }
-        Ok(Parcel::new(out))
+        Ok(Payload::new(out))
     }
 
     fn append(self, response: &dyn Encode, out: &mut Vec<u8>) -> Result<(), Status> {
@@ -216,14 +216,14 @@ impl Codec {
 }
 
 /// One response as JSON. Each form of the response is freed as soon as the next form exists.
-fn translate(response: impl Encode, method: &dyn ToJson) -> Result<Parcel, Status> {
+fn translate(response: impl Encode, method: &dyn ToJson) -> Result<Payload, Status> {
     let plain = response.to_vec();
     drop(response);
 
     let json = method.to_json(&plain)?;
     drop(plain);
 
-    Ok(Parcel::new(json.into_bytes()))
+    Ok(Payload::new(json.into_bytes()))
 }
 
 /// The trailers of a call that ends with this `result`.

@@ -53,7 +53,7 @@ impl Queue {
         let count = all().take(tasks::FEW_ITEMS + 1).count();
         let ranked = || all().filter_map(|version| Some((rank(version)?, version)));
         let lowest = || ranked().min_by_key(|(rank, _)| *rank).map(|(_, version)| version.clone());
-        tasks::aside_if_many(count, lowest).await
+        tasks::block_in_place_if_many(count, lowest).await
     }
 
     async fn first(
@@ -94,7 +94,7 @@ impl Queue {
             let next = keys.history_of(start, end, seen + 1..=keys.revision(), &steps).next();
             next.map(|change| change.revision())
         };
-        tasks::aside_if_many(keys.changes_since(seen + 1), search).await
+        tasks::block_in_place_if_many(keys.changes_since(seen + 1), search).await
     }
 }
 
@@ -109,7 +109,7 @@ impl Changes {
         let woken = Arc::new(Notify::new());
         let waker = woken.clone();
         let subscription =
-            api.audience.watch_index.subscribe(start, end, move || waker.notify_one());
+            api.subscribers.watch_index.subscribe(start, end, move || waker.notify_one());
         api.node.on_new_watcher();
         Changes { subscription, woken }
     }
@@ -273,7 +273,7 @@ async fn join_queue(
 async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
     let mut changes = Changes::of(api, &key, &Bytes::new());
-    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     while exists(&api.node.view().state.keys, &key, rival.create_revision()) {
         if api.node.cannot_serve() {
             // `CutOff` would tell the client that its call has not started.
@@ -291,7 +291,7 @@ pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<Campaig
     let queue = Queue::of(&request.name);
     access::require(&api, queue.need()).await?;
     let (own, withdrawal) = join_queue(&api, request).await?;
-    let waiting = api.holding(Stock::Waiters);
+    let waiting = api.resource_guard(Stock::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
@@ -348,7 +348,7 @@ pub async fn observe(
     let Some(name) = requests.next().await else { return Ok(()) };
     let queue = Queue::of(&name);
     access::require(&api, queue.need()).await?;
-    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     let mut changes = Changes::of(&api, &queue.start, &queue.end);
     let (mut seen, mut leader) = {
         let state = &api.admission.linearizable().await?.state;

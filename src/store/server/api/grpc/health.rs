@@ -32,7 +32,7 @@ pub async fn watch(
     let Some(service) = requests.next().await else { return Ok(()) };
     // Whatever else the client sends is then dropped, and not kept.
     drop(requests);
-    let mut changes = api.audience.subscribe_to_rare_changes();
+    let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut sent = None;
     loop {
         let current = if service.is_empty() { verdict(&api) } else { SERVICE_UNKNOWN };

@@ -91,9 +91,10 @@ async fn estimate(api: &Api, request: &Request, bytes: usize) -> (u64, u64) {
     let searches = if has_ranges { bytes / BYTES_PER_RANGE } else { 0 };
     let keys = &api.node.view().state.keys;
 
-    let cost = tasks::aside_if_many(searches, || cost_to_apply(request, keys)).await;
+    let cost = tasks::block_in_place_if_many(searches, || cost_to_apply(request, keys)).await;
     let looks = searches + cost as usize;
-    let value_bytes = tasks::aside_if_many(looks, || written_value_bytes(request, keys)).await;
+    let value_bytes =
+        tasks::block_in_place_if_many(looks, || written_value_bytes(request, keys)).await;
     (cost, value_bytes)
 }
 
@@ -123,8 +124,9 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
     let caller = access::require(api, Need::Keys(&request)).await?;
 
-    // A write cannot be repeated, so its response needs room before the write begins. That wait
-    // comes first, while the write holds nothing that others need, such as its prefix's token.
+    // A write cannot be repeated, so its response needs a memory permit before the write begins.
+    // That wait comes first, while the write holds nothing that others need, such as its prefix's
+    // token.
     let (request, ranges) = check_cost(api, request).await?;
     let (cost, value_bytes) = estimate(api, &request, bytes).await;
     if let Some(reservation) = Reservation::current() {
@@ -164,7 +166,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     }
 
     let Outcome::Keys(draft) = outcome else { unreachable!("a write of keys returns a response") };
-    let is_needless = draft.is_needless();
+    let is_no_op = draft.is_no_op();
     // The write has taken effect, so a full queue must not fail it.
     let turn = if is_large_sort(ranges) { api.admission.sort().await.ok() } else { None };
     let response = values::complete(&api.node, draft).await.map_err(Error::after_effect)?;
@@ -174,7 +176,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     account::update(|served| match &response {
         Response::DeleteRange(deletion) => served.keys = deletion.deleted as u64,
         Response::Txn(txn) if !txn.succeeded => served.tally.conflicts = 1,
-        _ => served.tally.unchanged = is_needless.into(),
+        _ => served.tally.unchanged = is_no_op.into(),
     });
     Ok(response)
 }

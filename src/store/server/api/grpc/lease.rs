@@ -149,7 +149,8 @@ pub async fn time_to_live(
     if request.keys {
         let own = || state.keys.of_lease(id, &[]);
         let count = own().take(tasks::FEW_ITEMS + 1).count();
-        keys = tasks::aside_if_many(count, || own().map(Bytes::copy_from_slice).collect()).await;
+        keys = tasks::block_in_place_if_many(count, || own().map(Bytes::copy_from_slice).collect())
+            .await;
     }
     Ok(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl: lease.ttl, keys })
 }
@@ -169,7 +170,7 @@ pub async fn list(api: Arc<Api>, (): ()) -> Result<LeaseLeasesResponse, Error> {
         });
         timed.extend(part.await?);
     }
-    let sorted = tasks::aside_if_many(timed.len(), || {
+    let sorted = tasks::block_in_place_if_many(timed.len(), || {
         timed.sort_by_key(|(deadline, lease)| (*deadline, lease.ttl, lease.granted));
         timed.into_iter().map(|(_, lease)| LeaseId { id: lease.id }).collect()
     });

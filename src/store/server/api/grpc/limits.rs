@@ -6,7 +6,7 @@ use laconic_history::{ErrorKind, PrefixLimit, RequestError};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse, Request};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::frame::{GRACE_SINCE, LIMITS_SINCE};
+use laconic_mvcc::frame::{LIMITS_SINCE, OVERDRAFT_SINCE};
 
 use super::access;
 use crate::api::context::Api;
@@ -26,24 +26,26 @@ pub async fn set(api: Arc<Api>, limit: Limit) -> Result<LimitsResponse, Error> {
     let mut trial = api.admission.linearizable().await?.state.clone();
     let is_first = !trial.limits.is_used();
     let has_limit =
-        tasks::aside(|| trial.apply(write.clone()).map(|_| trial.limits.is_used())).await?;
+        tasks::block_in_place(|| trial.apply(write.clone()).map(|_| trial.limits.is_used()))
+            .await?;
     drop(trial);
     if has_limit {
-        if is_first && !api.node.do_all_speak(LIMITS_SINCE).await {
+        if is_first && !api.node.all_peers_support(LIMITS_SINCE).await {
             return Err(Error::LimitsNeedUpgrade);
         }
         access::write(&api, write).await?;
-        begin_grace(&api).await?;
+        begin_overdraft(&api).await?;
     }
     list(api, ()).await
 }
 
-/// Gives full prefixes their grace, as soon as all members know that rule. This must not wait
+/// Gives full prefixes their overdraft, as soon as all members know that rule. This must not wait
 /// until a prefix is full, because a member may be down then.
-async fn begin_grace(api: &Api) -> Result<(), Error> {
-    let is_due = |view: &View| !view.state.limits.has_grace() && view.do_all_speak(GRACE_SINCE);
+async fn begin_overdraft(api: &Api) -> Result<(), Error> {
+    let is_due =
+        |view: &View| !view.state.limits.has_overdraft() && view.all_peers_support(OVERDRAFT_SINCE);
     if is_due(&api.node.view()) {
-        api.node.write(Write::BeginGrace(())).await?;
+        api.node.write(Write::BeginOverdraft(())).await?;
     }
     Ok(())
 }
@@ -89,7 +91,7 @@ fn check<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, (Error, Li
 }
 
 pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, Error> {
-    begin_grace(api).await?;
+    begin_overdraft(api).await?;
     if let Ok(admitted) = check(api, request) {
         return Ok(admitted);
     }

@@ -40,7 +40,7 @@ pub enum WithoutQuorum {
 
 /// How long a call lasts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Lasts {
+pub enum CallDuration {
     /// The client waits for the call's end, so the time of the call is a latency.
     Briefly,
     /// The call sends the whole store, at the client's pace.
@@ -58,7 +58,7 @@ pub struct Method {
     pub shape: Shape,
     pub permission: Permission,
     pub without_quorum: WithoutQuorum,
-    pub lasts: Lasts,
+    pub duration: CallDuration,
     pub counted: Counted,
     /// What the budget and the doctor call it.
     pub operation: Operation,
@@ -85,6 +85,6 @@ impl Method {
 
     /// Whether a call may never end by itself.
     pub const fn is_open_ended(&self) -> bool {
-        matches!(self.lasts, Lasts::UntilStopped | Lasts::UntilDrained)
+        matches!(self.duration, CallDuration::UntilStopped | CallDuration::UntilDrained)
     }
 }

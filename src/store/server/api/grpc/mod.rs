@@ -3,11 +3,10 @@
 //! `routes` has each `method` with its handler, which `unary` or `stream` runs for a `call`.
 //! `access` checks the client's permissions against the current `users`. `meter` enforces the
 //! deadline, `parts` limits the operations, and `errors` gives each error its status. `messages`
-//! splits the body of a request, and `codec` frames the responses. `arriving` counts the memory of
-//! large requests.
+//! splits the body of a request, and `codec` frames the responses. `request_body` counts the memory
+//! of large requests.
 
 pub mod access;
-mod arriving;
 mod auth;
 mod backup;
 mod call;
@@ -26,6 +25,7 @@ mod method;
 mod parts;
 mod range_stream;
 mod reads;
+mod request_body;
 mod retry;
 mod routes;
 mod stream;
@@ -43,11 +43,11 @@ use tonic::Status;
 use tonic::body::Body;
 
 use crate::api::answers::{Answer, Backlog, CallKind, Reservation};
-pub use arriving::Arriving;
 pub use call::{Call, Client, max_message_bytes, requires_leader};
 pub use codec::{Codec, Reply, ToJson};
 pub use meter::timeout_of;
 pub use method::Method;
+pub use request_body::MeteredRequestBody;
 pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
 use routes::Handler;
 pub use routes::Route;

@@ -1,5 +1,5 @@
-//! `KV/RangeStream`: a range in chunks, all at one revision. Each chunk is read like a range,
-//! so it has its room before it is loaded.
+//! `KV/RangeStream`: a range in chunks, all at one revision. Each chunk is read like a range, so it
+//! has its memory permit before it is loaded.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ pub async fn range_stream(
             && target != sort_target::KEY
             && !part.range_end.is_empty()
         {
-            // The sorted chunk takes the room of the unsorted one.
+            // The sorted chunk takes the memory permit of the unsorted one.
             kvs.clear();
             kvs = sorted(&api, &part, end, target).await?;
         }

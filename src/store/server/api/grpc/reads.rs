@@ -13,7 +13,7 @@ use super::access;
 use crate::api::answers::Reservation;
 use crate::api::context::Api;
 use crate::member::gate::Ticket;
-use crate::member::values::{self, Patience};
+use crate::member::values::{self, RepairWait};
 use crate::telemetry::account::{self, Account};
 
 /// Whether this member may answer the read `request` without asking the leader.
@@ -99,7 +99,7 @@ impl Scan {
             Request::Range(range) => is_large(range, &api.node.view().state.keys),
             _ => false,
         };
-        let mut patience = Patience::new(&api.node);
+        let mut repair_wait = RepairWait::new(&api.node);
         let mut next_turn = None;
 
         loop {
@@ -114,7 +114,7 @@ impl Scan {
                 Ok(Attempt::NeedsRoom(bytes)) => self.reservation.reserve(bytes).await?,
                 Err(error) => {
                     self.reservation.release();
-                    if !patience.waits_after(Some(error)).await {
+                    if !repair_wait.waits_after(Some(error)).await {
                         return Err(error);
                     }
                 }

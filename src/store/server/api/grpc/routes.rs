@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use super::meter::Counted::{self, *};
 use super::meter::Shape;
-use super::method::Lasts::{self, *};
+use super::method::CallDuration::{self, *};
 use super::method::Method;
 use super::method::Permission::{self, *};
 use super::method::WithoutQuorum::{self, *};
@@ -27,8 +27,16 @@ pub enum Handler {
 }
 
 /// The path and the handler, and then the fields of [`Method`].
-type Row =
-    (&'static str, Handler, Permission, WithoutQuorum, Lasts, Counted, Operation, Option<Act>);
+type Row = (
+    &'static str,
+    Handler,
+    Permission,
+    WithoutQuorum,
+    CallDuration,
+    Counted,
+    Operation,
+    Option<Act>,
+);
 
 #[rustfmt::skip]
 const TABLE: &[Row] = &[
@@ -169,7 +177,7 @@ impl Route {
     }
 
     fn new(row: &Row) -> Route {
-        let &(path, handler, permission, without_quorum, lasts, counted, operation, act) = row;
+        let &(path, handler, permission, without_quorum, duration, counted, operation, act) = row;
         let shape = match handler {
             Unary(_) | Unimplemented => Shape::Unary,
             ServerStream(_) => Shape::ServerStream,
@@ -182,7 +190,7 @@ impl Route {
             shape,
             permission,
             without_quorum,
-            lasts,
+            duration,
             counted,
             operation,
             act,

@@ -9,17 +9,17 @@ use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::arriving::Arriving;
 use super::call::Call;
 use super::codec::{Codec, decode};
 use super::messages::Messages;
-use crate::api::answers::{CallKind, Outflow, Outlet, Reservation};
+use super::request_body::MeteredRequestBody;
+use crate::api::answers::{CallKind, Reservation, ResponseBuffer, ResponseReceiver};
 use crate::api::context::Api;
 use crate::tasks::{self, BoxFuture};
 use crate::telemetry::metrics::SERIES;
 
 /// Starts a method's handler, and returns its stream of responses.
-pub type Start = fn(Input) -> Outflow;
+pub type Start = fn(Input) -> ResponseReceiver;
 
 /// A call whose streams are not open yet.
 pub struct Input {
@@ -33,7 +33,7 @@ type Handler<Q, R, F> = fn(Arc<Api>, Requests<Q>, Responses<R>) -> F;
 
 impl Input {
     /// Passes the streams to `handler`. It is dropped when the client leaves.
-    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> Outflow
+    pub fn pass_to<Q, R, F>(self, handler: Handler<Q, R, F>) -> ResponseReceiver
     where
         Q: Message + Default + 'static,
         R: Message + 'static,
@@ -41,20 +41,21 @@ impl Input {
     {
         let Input { call, codec, body, reservation } = self;
         let failure = ReadFailure::default();
-        let messages = codec.split(Arriving::of_grpc(body, &call), call.max_message_bytes());
+        let messages =
+            codec.split(MeteredRequestBody::of_grpc(body, &call), call.max_message_bytes());
         let requests = Requests { messages, failure: failure.clone(), request: PhantomData };
 
-        let outlet = reservation.open_outlet();
+        let buffer = reservation.open_buffer();
         let responses = Responses {
             codec,
             reservation: reservation.clone(),
-            outlet: outlet.clone(),
+            buffer: buffer.clone(),
             response: PhantomData,
         };
 
         let handler = Box::pin(handler(call.api().clone(), requests, responses));
-        tasks::spawn(reservation.scope(supervise(call, handler, outlet.clone(), failure)));
-        Outflow::new(outlet)
+        tasks::spawn(reservation.scope(supervise(call, handler, buffer.clone(), failure)));
+        ResponseReceiver::new(buffer)
     }
 }
 
@@ -63,7 +64,7 @@ type ReadFailure = Arc<OnceLock<Status>>;
 
 /// The requests of a stream.
 pub struct Requests<Q> {
-    messages: Messages<Arriving>,
+    messages: Messages<MeteredRequestBody>,
     failure: ReadFailure,
     request: PhantomData<fn() -> Q>,
 }
@@ -99,12 +100,13 @@ impl<Q: Message + Default> Requests<Q> {
 pub struct Responses<R> {
     codec: Codec,
     reservation: Arc<Reservation>,
-    outlet: Arc<Outlet>,
+    buffer: Arc<ResponseBuffer>,
     response: PhantomData<fn(R)>,
 }
 
 impl<R: Message> Responses<R> {
-    /// The room for the next responses. A handler reserves that room before it loads large values.
+    /// The memory for the next responses. A handler reserves that memory before it loads large
+    /// values.
     pub fn reservation(&self) -> &Reservation {
         &self.reservation
     }
@@ -122,15 +124,15 @@ impl<R: Message> Responses<R> {
         self.reservation.reserve(bytes as u64).await?;
 
         match self.codec.encode(responses, bytes).await {
-            Ok(parcels) => self.reservation.send(parcels, &self.outlet),
+            Ok(payloads) => self.reservation.send(payloads, &self.buffer),
             Err(status) => {
-                self.outlet.end(Err(status));
+                self.buffer.end(Err(status));
                 return Err(Error::Stopped);
             }
         }
 
-        self.outlet.until_drained().await;
-        if self.outlet.is_closed() { Err(Error::Stopped) } else { Ok(()) }
+        self.buffer.until_drained().await;
+        if self.buffer.is_closed() { Err(Error::Stopped) } else { Ok(()) }
     }
 }
 
@@ -138,13 +140,13 @@ impl<R: Message> Responses<R> {
 async fn supervise(
     call: Call,
     handler: BoxFuture<Result<(), Error>>,
-    outlet: Arc<Outlet>,
+    buffer: Arc<ResponseBuffer>,
     failure: ReadFailure,
 ) {
     let served = async {
         let result = tokio::select! {
             biased;
-            () = outlet.until_closed() => return Err(Status::cancelled("")),
+            () = buffer.until_closed() => return Err(Status::cancelled("")),
             result = call.serve(handler) => result,
             error = call.until_leaderless() => Err(error),
             status = call.until_evicted() => return Err(status),
@@ -154,5 +156,5 @@ async fn supervise(
             None => result.map_err(|error| call.status(error, CallKind::Stream)),
         }
     };
-    outlet.end(call.meter(CallKind::Stream).run(served).await);
+    buffer.end(call.meter(CallKind::Stream).run(served).await);
 }

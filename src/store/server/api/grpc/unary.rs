@@ -12,12 +12,12 @@ use prost::bytes::Bytes;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::arriving::Arriving;
 use super::call::Call;
 use super::codec::{AnyResponse, Codec, Reply, decode};
 use super::meter::Meter;
 use super::parts;
-use crate::api::answers::{CallKind, Outflow, Reservation, SMALL_BYTES};
+use super::request_body::MeteredRequestBody;
+use crate::api::answers::{CallKind, Reservation, ResponseReceiver, SMALL_BYTES};
 use crate::api::context::Api;
 use crate::tasks::BoxFuture;
 use crate::telemetry::metrics::SERIES;
@@ -74,7 +74,8 @@ impl Input<'_> {
     }
 
     /// Passes the request to a `handler` that only reads, and that does not know the size of its
-    /// response in advance. A response that has no room is dropped, and built again when it has.
+    /// response in advance. A response without a memory permit is dropped, and built again when it
+    /// has one.
     pub fn repeat_until_it_fits<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
     where
         Q: Message + Default + Clone + 'static,
@@ -124,18 +125,18 @@ impl Unary<'_> {
         SERIES.client_bytes_sent.increment(output.bytes as u64);
         self.call.account().on_answered(output.bytes);
 
-        let mut parcels = self.codec.encode([output.response], output.bytes).await?;
-        if let [only] = &mut parcels[..]
+        let mut payloads = self.codec.encode([output.response], output.bytes).await?;
+        if let [only] = &mut payloads[..]
             && only.bytes() < SMALL_BYTES
         {
             return Ok(Reply::Small(only.take_piece()));
         }
 
-        let outlet = self.reservation.open_outlet();
-        outlet.keep_open(self.call.account().clone());
-        self.reservation.send(parcels, &outlet);
-        outlet.end(Ok(()));
-        Ok(Reply::Flowing(Outflow::new(outlet)))
+        let buffer = self.reservation.open_buffer();
+        buffer.keep_open(self.call.account().clone());
+        self.reservation.send(payloads, &buffer);
+        buffer.end(Ok(()));
+        Ok(Reply::Flowing(ResponseReceiver::new(buffer)))
     }
 
     /// Handles the call within its deadline, and counts it in the metrics.
@@ -152,7 +153,7 @@ impl Unary<'_> {
     }
 
     async fn handle(&self, body: Body, meter: &Meter) -> Result<Output, Status> {
-        let body = Arriving::of_grpc(body, self.call);
+        let body = MeteredRequestBody::of_grpc(body, self.call);
         let mut requests = self.codec.split(body, self.call.max_message_bytes());
         let message = requests.single().await.map_err(|cause| self.call.unreadable(cause))?;
         self.call.account().set_request_bytes(message.len() as u64);

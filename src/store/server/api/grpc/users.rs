@@ -18,7 +18,7 @@ use crate::tasks;
 /// If this member has no leader, unless it is the last survivor. That one judges by its whole log,
 /// so that the operator can log in and take a backup.
 pub async fn current(api: &Api) -> Result<State, Error> {
-    let mut changes = api.audience.subscribe_to_rare_changes();
+    let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut confirmed = std::pin::pin!(api.node.confirm_users());
     loop {
         match api.node.view().standing {
@@ -52,7 +52,7 @@ async fn of_whole_log(api: &Api) -> Result<Arc<Auth>, Error> {
     let (state, log) = parts.await?;
     let end = log.last();
     // Unlike a thread of its own, this cannot be cancelled and then started again by many clients.
-    let whole = tasks::aside(|| with_whole_log(state, log)).await;
+    let whole = tasks::block_in_place(|| with_whole_log(state, log)).await;
     let auth = whole.state.auth;
     *last = Some((end.term, end.index, auth.clone()));
     Ok(auth)

@@ -17,12 +17,12 @@ use super::stream::{Requests, Responses};
 use super::watch_guard::{WatchGuard, admit};
 use super::watch_requests::WatchRequests;
 use crate::api::context::Api;
-use crate::member::values::Patience;
+use crate::member::values::RepairWait;
 use crate::tasks;
 use crate::telemetry::account;
 use crate::telemetry::metrics::{SERIES, WatchStream};
+use crate::telemetry::sensors::client_resources::ResourceGuard;
 use crate::telemetry::sensors::held_locks::lock_of;
-use crate::telemetry::sensors::holdings::Holding;
 
 /// Serves one stream. No view is held while it waits, so a client that never reads keeps no old
 /// state alive.
@@ -35,7 +35,7 @@ pub async fn watch(
     let mut requests = WatchRequests::new(api.clone(), requests);
     let woken = Arc::new(Notify::new());
     let mut stream = StreamWatchers::new(&api, &responses, woken.clone());
-    let mut rare_changes = api.audience.subscribe_to_rare_changes();
+    let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     let mut ticks = progress_ticks(api.flags.watch_progress_notify_interval);
     // A client may close its side and still want events.
     let mut is_client_sending = true;
@@ -87,9 +87,9 @@ struct StreamWatchers<'a> {
     guard: WatchGuard,
     permits: Vec<SemaphorePermit<'a>>,
     /// Shows the watchers to the history.
-    holding: Holding,
+    resource_guard: ResourceGuard,
     /// The IDs of those that wait for a lock. The first one opens their holding.
-    waiters: Option<(HashSet<i64>, Holding)>,
+    waiters: Option<(HashSet<i64>, ResourceGuard)>,
     responses: &'a Responses<WatchResponse>,
 }
 
@@ -117,15 +117,15 @@ impl<'a> StreamWatchers<'a> {
     ) -> StreamWatchers<'a> {
         let max_bytes = api.flags.max_request_bytes as usize;
         let watchers =
-            Watchers::new(&api.audience.watch_index, max_bytes, move || woken.notify_one());
+            Watchers::new(&api.subscribers.watch_index, max_bytes, move || woken.notify_one());
         let guard = WatchGuard::new(&api.node.view().state);
-        let holding = api.holding(Stock::Watchers);
+        let resource_guard = api.resource_guard(Stock::Watchers);
         StreamWatchers {
             api,
             watchers,
             guard,
             permits: Vec::new(),
-            holding,
+            resource_guard,
             waiters: None,
             responses,
         }
@@ -135,7 +135,7 @@ impl<'a> StreamWatchers<'a> {
     async fn poll(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let ready = match self.poll_if_quick() {
             Some(ready) => Ok(ready),
-            None => Box::pin(self.poll_patiently()).await,
+            None => Box::pin(self.poll_until_readable()).await,
         };
         if ready.as_ref().is_ok_and(Vec::is_empty) {
             // The stream may now be idle for long.
@@ -144,11 +144,11 @@ impl<'a> StreamWatchers<'a> {
 
         if self.permits.len() > self.watchers.count() {
             self.permits.truncate(self.watchers.count());
-            self.holding.reduce_to(self.watchers.count());
+            self.resource_guard.reduce_to(self.watchers.count());
             self.show_latest_start();
         }
         if self.watchers.behind() == 0 && ready.as_ref().is_ok_and(Vec::is_empty) {
-            self.holding.set_up_to_date();
+            self.resource_guard.set_up_to_date();
         }
         ready
     }
@@ -157,7 +157,7 @@ impl<'a> StreamWatchers<'a> {
     fn show_latest_start(&self) {
         let revision = self.api.node.view().state.keys.revision();
         let now = self.api.profiler.clock.now();
-        self.holding.set_skipped(now, self.watchers.before_latest_start(), revision);
+        self.resource_guard.set_skipped(now, self.watchers.before_latest_start(), revision);
     }
 
     /// Sends `ready` when the client has room, and shows the history how far behind it is.
@@ -172,16 +172,16 @@ impl<'a> StreamWatchers<'a> {
             return self.responses.send_all(ready).await;
         };
         let clock = self.api.profiler.clock;
-        self.holding.begin_send(clock.now(), revision, self.watchers.behind());
+        self.resource_guard.begin_send(clock.now(), revision, self.watchers.behind());
         self.responses.send_all(ready).await?;
-        self.holding.end_send(clock.now(), self.watchers.behind() > 0);
+        self.resource_guard.end_send(clock.now(), self.watchers.behind() > 0);
         Ok(())
     }
 
     fn on_canceled(&mut self, response: &WatchResponse) {
-        if let Some((ids, holding)) = &mut self.waiters {
+        if let Some((ids, resource_guard)) = &mut self.waiters {
             ids.remove(&response.watch_id);
-            holding.reduce_to(ids.len());
+            resource_guard.reduce_to(ids.len());
         }
         if response.compact_revision != 0 {
             self.count_error(Error::Compacted.into());
@@ -195,22 +195,22 @@ impl<'a> StreamWatchers<'a> {
     }
 
     fn count_error(&self, error: RequestError) {
-        let prefix = self.holding.prefix();
+        let prefix = self.resource_guard.prefix();
         self.api.profiler.count_error(&account::client(), Operation::Watch, &prefix, error);
     }
 
     /// Polls until the next events have room, and their values can be read.
-    async fn poll_patiently(&mut self) -> Result<Vec<WatchResponse>, Error> {
-        let mut patience = Patience::new(&self.api.node);
+    async fn poll_until_readable(&mut self) -> Result<Vec<WatchResponse>, Error> {
+        let mut repair_wait = RepairWait::new(&self.api.node);
         loop {
-            match tasks::aside_for_disk(|| self.poll_slowly()).await {
+            match tasks::block_in_place_for_disk(|| self.poll_slowly()).await {
                 Ok(ready) => return Ok(ready),
                 Err(PollError::NeedsRoom(bytes)) => {
                     self.responses.reservation().reserve(bytes).await?;
                 }
                 Err(PollError::Failed(error)) => {
                     self.responses.reservation().release();
-                    if !patience.waits_after(Some(error)).await {
+                    if !repair_wait.waits_after(Some(error)).await {
                         return Err(error);
                     }
                 }
@@ -275,7 +275,7 @@ impl<'a> StreamWatchers<'a> {
         };
 
         self.permits.push(permit);
-        self.holding.add(&request.key);
+        self.resource_guard.add(&request.key);
         let client = account::client();
         self.api
             .profiler
@@ -286,10 +286,10 @@ impl<'a> StreamWatchers<'a> {
         self.api.node.on_new_watcher();
         self.show_latest_start();
         if let Some(key) = lock.filter(|_| !response.canceled) {
-            let open = || (HashSet::new(), self.api.holding(Stock::Waiters));
-            let (ids, holding) = self.waiters.get_or_insert_with(open);
+            let open = || (HashSet::new(), self.api.resource_guard(Stock::Waiters));
+            let (ids, resource_guard) = self.waiters.get_or_insert_with(open);
             ids.insert(response.watch_id);
-            holding.add(&key);
+            resource_guard.add(&key);
         }
         response
     }
@@ -298,7 +298,7 @@ impl<'a> StreamWatchers<'a> {
 impl Drop for StreamWatchers<'_> {
     fn drop(&mut self) {
         if self.watchers.count() > tasks::FEW_ITEMS {
-            let none = Watchers::new(&self.api.audience.watch_index, 0, || ());
+            let none = Watchers::new(&self.api.subscribers.watch_index, 0, || ());
             let many = std::mem::replace(&mut self.watchers, none);
             tasks::in_background(move || drop(many));
         }

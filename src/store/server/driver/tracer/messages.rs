@@ -1,6 +1,6 @@
 //! The spans of messages: of those that carry a traced write, and of a sample of each type.
 
-use laconic_basis::message_times::Side;
+use laconic_model::message_times::Side;
 use laconic_mvcc::frame::TracedWrite;
 use laconic_mvcc::node::Node;
 use laconic_raft::{Cause, Form, Kind, Member, Micros, Why};
@@ -15,7 +15,7 @@ const LONGEST_PAUSE: Micros = Micros::from_seconds(1);
 
 /// A message that this member sends or receives.
 #[derive(Clone, Copy)]
-pub struct Passage {
+pub struct TracedMessage {
     pub side: Side,
     pub kind: Kind,
     pub why: Why,
@@ -41,7 +41,7 @@ impl MessageSampler {
         MessageSampler { every, next: Default::default() }
     }
 
-    fn takes(&mut self, now: Micros, Passage { side, kind, why, .. }: Passage) -> bool {
+    fn takes(&mut self, now: Micros, TracedMessage { side, kind, why, .. }: TracedMessage) -> bool {
         let Some(every) = self.every else { return false };
         let of_kind = &mut self.next[side as usize][kind as usize];
         let next = &mut of_kind[why.form() as usize][why.cause() as usize];
@@ -58,25 +58,25 @@ impl MessageSampler {
         &mut self,
         node: &Node,
         now: Micros,
-        passage: Passage,
+        message: TracedMessage,
         traced: &[TracedWrite],
     ) -> Span {
-        let is_sampled = self.takes(now, passage);
+        let is_sampled = self.takes(now, message);
         if !is_sampled && traced.is_empty() {
             return Span::none();
         }
         let parent = traced.iter().find_map(|write| Parent::parse(&write.parent));
         let parent = parent.unwrap_or(Parent::Local);
-        let kind = type_name(passage.kind, passage.why);
-        let cause = passage.why.cause().name();
-        let peer = name_of(&node.state().members, passage.peer);
-        let span = match passage.side {
+        let kind = type_name(message.kind, message.why);
+        let cause = message.why.cause().name();
+        let peer = name_of(&node.state().members, message.peer);
+        let span = match message.side {
             Side::Send => span_below!(parent, "send", %kind, %cause, %peer),
             Side::Receive => span_below!(parent, "receive", %kind, %cause, %peer),
         };
         // A large batch has a traced write more often than a small one, so those would mislead.
         if is_sampled {
-            time_message(&span, kind, passage.side);
+            time_message(&span, kind, message.side);
         }
         span
     }

@@ -4,14 +4,14 @@
 //! - `entries` follows sampled writes through the log, on the leader and on its followers.
 //! - `messages` samples each type of message.
 //!
-//! A frame names its traced writes in its annex, so one trace covers all members.
+//! A frame names its traced writes in its extension, so one trace covers all members.
 
 mod entries;
 mod messages;
 mod requests;
 
-use laconic_basis::message_times::Side;
-use laconic_mvcc::frame::{Annex, Frame, TracedWrite};
+use laconic_model::message_times::Side;
+use laconic_mvcc::frame::{Frame, FrameExtension, TracedWrite};
 use laconic_mvcc::node::{Node, RequestId};
 use laconic_mvcc::state::Revision;
 use laconic_raft::{Event, Index, Kind, Member, Micros, To};
@@ -25,7 +25,7 @@ use crate::flags::Flags;
 use crate::telemetry::account::name_of;
 use crate::telemetry::spans::{Backlog, Parent, span_below, unix_time};
 use entries::Entries;
-use messages::{MessageSampler, Passage};
+use messages::{MessageSampler, TracedMessage};
 use requests::Requests;
 
 /// The open spans of one node. The driver owns it.
@@ -97,7 +97,7 @@ impl Tracer {
 
     /// A `frame` has arrived. Returns the span in which the node must handle it.
     pub fn on_frame(&mut self, node: &Node, now: Micros, from: Member, frame: &Frame) -> Span {
-        let traced = if self.has_output { &frame.annex.traced[..] } else { &[] };
+        let traced = if self.has_output { &frame.extension.traced[..] } else { &[] };
         for write in traced {
             if write.index == 0 {
                 self.entries.on_forwarded(write);
@@ -110,12 +110,12 @@ impl Tracer {
         self.messages.open(
             node,
             now,
-            Passage { side: Side::Receive, kind, why, peer: from },
+            TracedMessage { side: Side::Receive, kind, why, peer: from },
             traced,
         )
     }
 
-    /// Adds its annex to the `frame` that the node sends, and returns the span for writing it.
+    /// Adds its extension to the `frame` that the node sends, and returns the span for writing it.
     pub fn on_send(&mut self, node: &Node, frame: &mut Vec<u8>) -> Span {
         let Some(Record { at, fact, .. }) = self.leaving.take() else { return Span::none() };
         let Fact::Sent { to: To::Member(peer), kind, why, first, entries, .. } = fact else {
@@ -126,10 +126,14 @@ impl Tracer {
             (Kind::Append, _) => self.entries.traced(first..first + Index::from(entries)),
             _ => Vec::new(),
         };
-        let span =
-            self.messages.open(node, at, Passage { side: Side::Send, kind, why, peer }, &traced);
+        let span = self.messages.open(
+            node,
+            at,
+            TracedMessage { side: Side::Send, kind, why, peer },
+            &traced,
+        );
         if !traced.is_empty() {
-            frame.extend(Annex { traced, ..Annex::default() }.encode_to_vec());
+            frame.extend(FrameExtension { traced, ..FrameExtension::default() }.encode_to_vec());
         }
         span
     }

@@ -13,7 +13,7 @@ use crate::telemetry::spans::{Parent, stage_of};
 const MAX_REQUESTS: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum RequestPhase {
     /// A write waits for a leader, or for its batch.
     Queue,
     /// A write waits for its commit. It has this entry, if that is known here.
@@ -24,21 +24,21 @@ enum Stage {
 }
 
 struct Request {
-    stage: Stage,
+    stage: RequestPhase,
     stage_span: Span,
     span: Span,
 }
 
 impl Request {
-    fn begin(&mut self, stage: Stage) {
+    fn begin(&mut self, stage: RequestPhase) {
         self.stage = stage;
         // The old stage must end first.
         self.stage_span = Span::none();
         self.stage_span = match stage {
-            Stage::Queue => stage_of!(self.span, "queue"),
-            Stage::Commit(_) => stage_of!(self.span, "commit"),
-            Stage::Apply => stage_of!(self.span, "apply"),
-            Stage::Confirm => stage_of!(self.span, "confirm"),
+            RequestPhase::Queue => stage_of!(self.span, "queue"),
+            RequestPhase::Commit(_) => stage_of!(self.span, "commit"),
+            RequestPhase::Apply => stage_of!(self.span, "apply"),
+            RequestPhase::Confirm => stage_of!(self.span, "confirm"),
         };
     }
 }
@@ -50,7 +50,11 @@ pub struct Requests(BTreeMap<u64, Request>);
 impl Requests {
     pub fn add(&mut self, number: u64, kind: OperationKind, span: &Span) {
         if self.0.len() < MAX_REQUESTS {
-            let stage = if kind == OperationKind::Put { Stage::Queue } else { Stage::Confirm };
+            let stage = if kind == OperationKind::Put {
+                RequestPhase::Queue
+            } else {
+                RequestPhase::Confirm
+            };
             let mut request = Request { stage, stage_span: Span::none(), span: span.clone() };
             request.begin(stage);
             self.0.insert(number, request);
@@ -60,8 +64,9 @@ impl Requests {
     /// All queued writes leave for the leader. Returns what it needs to continue their traces.
     pub fn on_forwarded(&mut self) -> Vec<TracedWrite> {
         let mut traced = Vec::new();
-        for (number, request) in self.0.iter_mut().filter(|(_, it)| it.stage == Stage::Queue) {
-            request.begin(Stage::Commit(None));
+        for (number, request) in self.0.iter_mut().filter(|(_, it)| it.stage == RequestPhase::Queue)
+        {
+            request.begin(RequestPhase::Commit(None));
             let parent = Parent::of(&request.stage_span).header();
             traced.push(TracedWrite { request: *number, parent, ..TracedWrite::default() });
         }
@@ -72,17 +77,17 @@ impl Requests {
     pub fn on_appended(&mut self, number: u64, index: Index) -> Option<Parent> {
         let request = self.0.get_mut(&number)?;
         match request.stage {
-            Stage::Queue => request.begin(Stage::Commit(Some(index))),
-            Stage::Commit(_) => request.stage = Stage::Commit(Some(index)),
-            Stage::Apply | Stage::Confirm => return None,
+            RequestPhase::Queue => request.begin(RequestPhase::Commit(Some(index))),
+            RequestPhase::Commit(_) => request.stage = RequestPhase::Commit(Some(index)),
+            RequestPhase::Apply | RequestPhase::Confirm => return None,
         }
         Some(Parent::of(&request.stage_span))
     }
 
     pub fn on_committed(&mut self, through: Index) {
         for request in self.0.values_mut() {
-            if matches!(request.stage, Stage::Commit(Some(index)) if index <= through) {
-                request.begin(Stage::Apply);
+            if matches!(request.stage, RequestPhase::Commit(Some(index)) if index <= through) {
+                request.begin(RequestPhase::Apply);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Finds out who a client is: `passwords` checks a login, and `simple` or `jwt` signs its token.
-//! `guesses` slows wrong passwords down. What that user may do is decided by the state.
+//! `failed_logins` slows wrong passwords down. What that user may do is decided by the state.
 
-mod guesses;
+mod failed_logins;
 mod jwt;
 mod passwords;
 mod simple;

@@ -12,7 +12,7 @@ use laconic_mvcc::api::{Bytes, User};
 use tokio::sync::Semaphore;
 use tokio::time::sleep_until;
 
-use super::guesses::{Guesses, Refusal};
+use super::failed_logins::{FailedLogins, Refusal};
 use crate::tasks::{self, locked};
 
 /// etcd's default.
@@ -41,7 +41,7 @@ pub struct Passwords {
     cost: u32,
     /// Half of the processors, so that logins never starve the log or other clients.
     threads: Arc<Semaphore>,
-    guesses: Arc<Mutex<Guesses>>,
+    failed_logins: Arc<Mutex<FailedLogins>>,
     /// The secret key of the fingerprints, by which a wrong password is recognised.
     fingerprints: RandomState,
 }
@@ -54,7 +54,7 @@ impl Passwords {
         }
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let threads = Arc::new(Semaphore::new(processors.div_ceil(2)));
-        Passwords { cost, threads, guesses: Arc::default(), fingerprints: RandomState::new() }
+        Passwords { cost, threads, failed_logins: Arc::default(), fingerprints: RandomState::new() }
     }
 
     /// The thread keeps its permit, so a client that leaves cannot start more of them.
@@ -116,13 +116,14 @@ impl Passwords {
         // With the hash in it, a password that is wrong now can become right.
         let fingerprint = self.fingerprints.hash_one((&hash, password));
         let password = password.to_owned();
-        let guesses = self.guesses.clone();
+        let failed_logins = self.failed_logins.clone();
         let login = (from.address, user.name.clone());
         let from = from.clone();
         self.run(move || {
             // This is judged only now, or attempts that wait for a thread together would all pass.
             let now = Instant::now();
-            let refusal = locked(&guesses).refusal(&login, fingerprint, from.has_failed(), now);
+            let refusal =
+                locked(&failed_logins).refusal(&login, fingerprint, from.has_failed(), now);
             if refusal.is_some() {
                 return Ok(refusal);
             }
@@ -133,7 +134,7 @@ impl Passwords {
             }
             let name = printable(login.1.as_bytes());
             tracing::warn!("{} gave a wrong password for {name}", from.address);
-            locked(&guesses).add(login, fingerprint, Instant::now());
+            locked(&failed_logins).add(login, fingerprint, Instant::now());
             Ok(Some(Refusal::Wrong))
         })
         .await

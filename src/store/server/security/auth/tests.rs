@@ -15,7 +15,7 @@ use ring::signature::{
 };
 use serde_json::{Value, json};
 
-use super::guesses::{Guesses, Refusal};
+use super::failed_logins::{FailedLogins, Refusal};
 use super::{Jwt, Origin, Passwords, Simple, Tokens};
 use crate::testing::{Files, assert_refused, flags, new_key};
 
@@ -224,26 +224,26 @@ fn wrong_token_options_are_explained() {
 fn wrong_passwords_block_one_address_for_one_user_for_a_while() {
     let login = |last, user: &str| (Ipv4Addr::new(192, 0, 2, last).into(), user.to_owned());
     let start = Instant::now();
-    let mut guesses = Guesses::default();
+    let mut failed_logins = FailedLogins::default();
     let root = login(1, "root");
-    let waits = |guesses: &Guesses, login, has_failed, seconds| {
+    let waits = |failed_logins: &FailedLogins, login, has_failed, seconds| {
         let now = start + Duration::from_secs(seconds);
-        matches!(guesses.refusal(login, 99, has_failed, now), Some(Refusal::Wait(..)))
+        matches!(failed_logins.refusal(login, 99, has_failed, now), Some(Refusal::Wait(..)))
     };
     for number in 0..10 {
-        assert!(!waits(&guesses, &root, true, 0));
-        guesses.add(root.clone(), number, start);
+        assert!(!waits(&failed_logins, &root, true, 0));
+        failed_logins.add(root.clone(), number, start);
     }
-    assert!(waits(&guesses, &root, true, 1) && !waits(&guesses, &root, true, 2));
+    assert!(waits(&failed_logins, &root, true, 1) && !waits(&failed_logins, &root, true, 2));
     let others = [login(2, "root"), login(1, "alice")];
-    assert!(others.iter().all(|other| !waits(&guesses, other, true, 0)));
+    assert!(others.iter().all(|other| !waits(&failed_logins, other, true, 0)));
 
     // A connection that has not failed has a reserve, and no more.
     for number in 10..15 {
-        assert!(!waits(&guesses, &root, false, 0));
-        guesses.add(root.clone(), number, start);
+        assert!(!waits(&failed_logins, &root, false, 0));
+        failed_logins.add(root.clone(), number, start);
     }
-    assert!(waits(&guesses, &root, false, 1) && !waits(&guesses, &root, false, 2));
+    assert!(waits(&failed_logins, &root, false, 1) && !waits(&failed_logins, &root, false, 2));
 }
 
 #[tokio::test]

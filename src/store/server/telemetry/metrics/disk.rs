@@ -39,7 +39,7 @@ impl DiskFigures {
         figures.lost_values = lost_values;
     }
 
-    /// Returns whether that is news.
+    /// Returns whether that is new.
     pub fn set_lacks_room_for_snapshot(lacks_room: bool) -> bool {
         std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
     }

@@ -146,7 +146,7 @@ pub enum Rejection {
     /// There were too many connections.
     Limit,
     /// It had named no user, and such connections took too much memory (rule R70).
-    Guests,
+    Unauthenticated,
 }
 
 impl Rejection {
@@ -155,7 +155,7 @@ impl Rejection {
         Rejection::Plaintext,
         Rejection::Cluster,
         Rejection::Limit,
-        Rejection::Guests,
+        Rejection::Unauthenticated,
     ];
 
     pub const fn name(self) -> &'static str {
@@ -164,7 +164,7 @@ impl Rejection {
             Rejection::Plaintext => "plaintext",
             Rejection::Cluster => "cluster",
             Rejection::Limit => "limit",
-            Rejection::Guests => "without_user",
+            Rejection::Unauthenticated => "without_user",
         }
     }
 

@@ -87,7 +87,7 @@ impl Locks {
     }
 
     /// The locks for which clients have waited long. Call it once a second.
-    pub fn census(&self, now: Micros, latest: impl FnOnce() -> Keys) -> Vec<HeldLock> {
+    pub fn snapshot(&self, now: Micros, latest: impl FnOnce() -> Keys) -> Vec<HeldLock> {
         // No client waits for the searches below.
         let mut candidates = std::mem::take(&mut *locked(&self.0));
         // Keys from before that could lack a candidate, which would then be forgotten.

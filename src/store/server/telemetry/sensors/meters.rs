@@ -15,8 +15,8 @@ use laconic_mvcc::Error;
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 
+use super::client_resources::ClientResources;
 use super::held_locks::Locks;
-use super::holdings::Holdings;
 use crate::reply::{self, Reply};
 use crate::tasks::locked;
 
@@ -41,7 +41,7 @@ pub struct Meters {
     /// The writes of the log, and the jobs on the thread that applies entries.
     pub syncs: Mutex<WorkMeter>,
     pub applying: Mutex<WorkMeter>,
-    pub holdings: Arc<Holdings>,
+    pub client_resources: Arc<ClientResources>,
     pub locks: Locks,
     node: Mutex<NodeFigures>,
     /// When the oldest waiting request arrived.
@@ -67,7 +67,7 @@ impl Meters {
         let meters = Meters {
             syncs: Mutex::default(),
             applying: Mutex::default(),
-            holdings: Arc::default(),
+            client_resources: Arc::default(),
             locks: Locks::default(),
             node: Mutex::new(figures),
             oldest_request_at: AtomicU64::new(Micros::NEVER.0),

@@ -2,7 +2,7 @@
 
 use std::sync::{LazyLock, Mutex};
 
-use laconic_basis::message_times::{Side, TimeSamples};
+use laconic_model::message_times::{Side, TimeSamples};
 use laconic_raft::Micros;
 use laconic_records::MonotonicClock;
 use rustix::time::{ClockId, clock_gettime};

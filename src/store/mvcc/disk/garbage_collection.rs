@@ -1,0 +1,128 @@
+//! Chooses the files that a save empties (rule R65).
+//!
+//! A file is *sparse* when less than half of it is in use. So each copied byte frees at least two,
+//! and the bytes written do not depend on the size of the state. Defragmentation goes further.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use crate::values::{FileId, ValueFiles};
+
+/// One save copies as much as this many of the smallest segments, or four times the state file.
+const COPIED_SEGMENTS: u64 = 32;
+
+/// Why a snapshot is saved, and so how hard it tries to free space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    /// The log has grown, and probably still does.
+    ShortenLog,
+    /// The folder is too large, or has damage.
+    CleanUp,
+    /// An operator has asked for it. A file is sparse if a tenth of it is garbage.
+    Defragment,
+}
+
+/// A file that a save may empty. The most urgent sorts first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    reason: Reason,
+    /// The emptiest file frees most for its cost.
+    used_per_mille: u64,
+    used_bytes: u64,
+    file: FileId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reason {
+    Condemned,
+    Sparse,
+    /// Emptying it frees nothing. But there would be more and more of such files.
+    Tiny,
+}
+
+/// The files that one save could empty.
+#[derive(Debug)]
+pub struct Candidates(Vec<Candidate>);
+
+/// The files that one save will empty.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub files: BTreeSet<FileId>,
+    /// What it copies out of them.
+    pub bytes: u64,
+    /// Whether it leaves out a file that is bad or sparse.
+    pub is_partial: bool,
+}
+
+impl Candidates {
+    /// Finds them among the files with this `usage`.
+    pub fn find(
+        files: &ValueFiles,
+        usage: &BTreeMap<FileId, u64>,
+        bad_files: &BTreeSet<FileId>,
+        purpose: Purpose,
+    ) -> io::Result<Candidates> {
+        // The rest of the log's last segment is no garbage. While the log grows, that is also true
+        // of the segment that this state ends in.
+        let segments = match purpose {
+            Purpose::ShortenLog => usage.keys().copied().collect(),
+            Purpose::CleanUp | Purpose::Defragment => files.list()?,
+        };
+        let last_segment = segments.into_iter().rfind(|file| file.is_segment());
+        let least_per_mille = if purpose == Purpose::Defragment { 900 } else { 500 };
+        let tiny_bytes = files.segment_bytes() as u64 / 8;
+
+        let mut found = Vec::new();
+        for (&file, &used_bytes) in usage {
+            // A file that is missing has no garbage. Whoever reads its values reports the damage.
+            let size = files.volume().size(&file.name()).unwrap_or(0);
+            let used_per_mille = (used_bytes * 1_000).checked_div(size).unwrap_or(u64::MAX);
+            let reason = if bad_files.contains(&file) {
+                Reason::Condemned
+            } else if Some(file) == last_segment {
+                continue;
+            } else if used_per_mille < least_per_mille {
+                Reason::Sparse
+            } else if used_bytes <= size && size < tiny_bytes {
+                Reason::Tiny
+            } else {
+                continue;
+            };
+            found.push(Candidate { reason, used_per_mille, used_bytes, file });
+        }
+        found.sort_unstable();
+        Ok(Candidates(found))
+    }
+
+    /// The room that it takes to free anything at all.
+    pub fn least_room(&self) -> u64 {
+        self.0.first().map_or(0, |first| first.used_bytes)
+    }
+
+    /// Takes the first candidates that fit into `room`.
+    pub fn plan(&self, room: u64, segment_bytes: u64, state_file_bytes: u64) -> Plan {
+        // The limit keeps one save short. It grows with the state file, which each save writes
+        // anew.
+        let limit = (COPIED_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
+        // Clients go on writing, so they keep half of the room, unless nothing else would fit.
+        let budget = limit.min(room / 2);
+        let mut plan = Plan::default();
+        for candidate in &self.0 {
+            let allowed = if plan.files.is_empty() { room } else { budget };
+            if plan.bytes + candidate.used_bytes <= allowed {
+                plan.bytes += candidate.used_bytes;
+                plan.files.insert(candidate.file);
+            } else if candidate.reason == Reason::Tiny {
+                break;
+            } else {
+                plan.is_partial = true;
+            }
+        }
+        plan
+    }
+
+    /// Whether `file` was chosen for a better reason than being tiny.
+    pub fn is_worthwhile(&self, file: FileId) -> bool {
+        self.0.iter().any(|candidate| candidate.file == file && candidate.reason != Reason::Tiny)
+    }
+}

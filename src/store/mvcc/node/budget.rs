@@ -1,0 +1,100 @@
+//! Lets a leader batch its writes, and keep its cluster's budget within the goals (rules R59 and
+//! R85).
+
+use laconic_raft::Micros;
+use laconic_records::{Decision, Fact, Knob, Reason};
+
+use super::Node;
+use super::action::Action;
+use crate::control::{Bounds, Budget, BudgetController, Pace};
+use crate::frame::{DiskMeter, Frame};
+
+impl Node {
+    /// The state of the budget, if this member leads and has one.
+    pub fn budget_controller(&self) -> Option<&BudgetController> {
+        self.leadership
+            .budget_controller
+            .as_deref()
+            .filter(|_| !self.settings.goals.budget.is_empty())
+    }
+
+    /// How long a batch can wait for more writes, plus the usual time of a sync here.
+    pub fn batch_time(&self) -> Micros {
+        self.longest_wait(Micros(0)) + self.timers.sync()
+    }
+
+    /// The controller of a leader that is elected now; `None` if no write may wait.
+    pub(super) fn new_budget_controller(&self) -> Option<Box<BudgetController>> {
+        let goals = self.settings.goals;
+        let may_wait = goals.batch_wait > Micros(0) || !goals.budget.is_empty();
+        let pace = Pace { gap: self.last_gap, longest_wait: self.longest_wait(Micros(0)) };
+        may_wait.then(|| Box::new(BudgetController::new(self.now, goals.budget, pace)))
+    }
+
+    /// The kernel has counted this for the process. Under a budget, call it several times a second.
+    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+        self.stats.on_disk_counted(counted);
+    }
+
+    /// Counts a leader's frame, and lets it carry the gap. A follower's frame carries its figures.
+    pub(super) fn charge(&mut self, frame: &mut Frame) {
+        if let Some(budget_controller) = &mut self.leadership.budget_controller {
+            budget_controller.spending.on_message(&frame.body);
+            frame.extension.gap_us = budget_controller.pacer.pace.gap.0;
+        } else if !self.settings.goals.budget.is_empty() {
+            frame.extension.meter = Some(self.stats.disk_meter());
+        }
+    }
+
+    /// Ends a window if that is due. It needs no timer, because heartbeats wake the leader.
+    pub(super) fn enforce_budget(&mut self) {
+        let Some(mut budget_controller) = self.leadership.budget_controller.take() else { return };
+        let me = self.origin.member;
+        budget_controller.spending.on_meter(self.now, me, self.stats.disk_meter());
+        if self.leadership.proposals.is_idle() {
+            budget_controller.spending.on_idle(self.now);
+        }
+        if budget_controller.is_due(self.now, me) {
+            let before = budget_controller.wait();
+            for news in budget_controller.decide(self.now, self.bounds()) {
+                self.outbox.push(Action::Budget(Box::new(news)));
+            }
+            self.record_wait(before, budget_controller.wait());
+            self.last_gap = budget_controller.pacer.pace.gap;
+        }
+        self.leadership.budget_controller = Some(budget_controller);
+    }
+
+    fn bounds(&self) -> Bounds {
+        let delays = self.delays().unwrap_or_default();
+        let planned = self.plan_for_goal().filter(|_| self.settings.goals.heartbeat.is_none());
+        Bounds {
+            longest_wait: self.longest_wait(delays.round_trip),
+            plan: planned.map(|(_, plan)| plan),
+            shortest_timeout: delays.shortest_timeout(&self.settings.tuning),
+            followers: self.raft.followers().count(),
+        }
+    }
+
+    fn longest_wait(&self, round_trip: Micros) -> Micros {
+        if self.settings.goals.budget.is_empty() {
+            return self.settings.goals.batch_wait;
+        }
+        let goal = self.settings.latency_goal;
+        // A write at a follower takes two round trips, and may wait for the sync before its own.
+        let commit = Micros(2 * (round_trip + self.timers.sync()).0);
+        let for_latency = goal.since(commit).min(Micros(goal.0 / 2));
+        // A client that waits longer would make its member check on the leader.
+        let for_stability = Micros(self.settings.leader_check_delay().0 / 2);
+        let stated = Some(self.settings.goals.batch_wait).filter(|wait| *wait > Micros(0));
+        for_latency.min(for_stability).min(stated.unwrap_or(Budget::MAX_WAIT))
+    }
+
+    fn record_wait(&mut self, Micros(before): Micros, Micros(after): Micros) {
+        if before != after {
+            let reason = Reason::Arrivals;
+            let decision = Decision { knob: Knob::LingerUs, before, after, reason, measured: 0 };
+            self.record(Fact::Decided(decision));
+        }
+    }
+}

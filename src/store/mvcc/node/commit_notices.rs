@@ -1,0 +1,97 @@
+//! Brings commits to the followers: at once where a client or a watcher waits, and otherwise with a
+//! later message (rule R75).
+
+use laconic_raft::{Member, Micros};
+
+use super::Node;
+use super::parts::LONGEST_NOTICE_DELAY;
+use crate::frame::Body;
+use crate::state::RANKS;
+use crate::watch::WatchInterest;
+
+impl Node {
+    /// A leader sends each commit to each healthy follower within this time.
+    pub const LONGEST_NOTICE_DELAY: Micros = LONGEST_NOTICE_DELAY;
+
+    /// Tells this member about its watchers. Call this before each turn, and have a turn soon after
+    /// a watcher is created.
+    pub fn set_watch_interest(&mut self, interest: WatchInterest) {
+        self.stats.on_watchers_woken(interest.woken_at);
+        self.subscription.set_wanted(self.now, interest.topics);
+    }
+
+    /// A client asks for a progress notification. Returns whether this member hears of every change
+    /// at once. Otherwise it must [`Node::catch_up`] first.
+    pub fn on_progress_request(&mut self, now: Micros) -> bool {
+        self.now = now;
+        // The other follower may be ahead of the leader, and so of all notices (rule R93).
+        if self.announced_by_leader().is_some() {
+            return false;
+        }
+
+        self.subscription.on_progress_request(now, self.raft.commit());
+        self.subscription.gets_all(self.raft.term())
+    }
+
+    /// Sends a follower's topics to its leader, unless the leader knows them.
+    pub(super) fn announce_topics(&mut self) {
+        // A learner gets each commit anyway.
+        if self.raft.is_leader() || !self.raft.may_vote() {
+            return;
+        }
+        let Some(leader) = self.raft.trusted_leader() else { return };
+
+        if let Some(topics) = self.subscription.take_due(self.now, self.raft.term()) {
+            self.send(leader, Body::Watching(topics));
+        }
+    }
+
+    /// Notes a leader's new commits, and sends the notices that are due.
+    pub(super) fn send_notices(&mut self) {
+        if !self.raft.is_leader() {
+            return;
+        }
+
+        let now = self.now;
+        self.note_commits();
+        self.send_announcements();
+        self.note_lagging_followers();
+
+        for follower in self.raft.lacks_commit().iter() {
+            if now >= self.notice_due_at(follower) {
+                self.drive(|raft, out| raft.send_commit(now, follower, out));
+                self.time_spare_follower(follower);
+            }
+        }
+        self.note_lagging_followers();
+    }
+
+    fn note_commits(&mut self) {
+        let commit = self.raft.commit();
+        let mut writes = 0;
+        while let Some((index, write)) = self.leadership.proposals.pop_committed(commit) {
+            // The write's client waits at its origin, so that member must hear of it at once.
+            self.leadership.notices.expedite(write.origin, index);
+            self.stats.on_write_committed(self.now, &self.raft, write);
+            writes += 1;
+        }
+
+        self.leadership.search.on_writes(self.now, writes);
+        let is_idle = self.leadership.proposals.is_idle();
+        self.leadership.notices.on_commit(self.now, commit, writes, is_idle);
+    }
+
+    fn note_lagging_followers(&mut self) {
+        let behind = self.raft.lacks_commit();
+        for member in (0..RANKS as u8).map(Member) {
+            self.leadership.notices.set_behind(self.now, member, behind.contains(member));
+        }
+    }
+
+    /// When `follower`, which lacks a commit, must get a notice.
+    pub(super) fn notice_due_at(&self, follower: Member) -> Micros {
+        // After an announcement, a notice is only needed if the follower's disk is slow.
+        let known = self.raft.commit_sent_to(follower).max(self.raft.announced_to(follower));
+        self.leadership.notices.due_at(follower, known)
+    }
+}

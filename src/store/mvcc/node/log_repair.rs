@@ -1,0 +1,59 @@
+//! Fills the gap in a damaged log while there is no leader (rule R67).
+//!
+//! If all members have gaps, none of them can lead. But each has applied the entries before its own
+//! gap. That state is committed, so it can close an earlier gap of another member, whose readable
+//! entries then take it further.
+
+use laconic_raft::Micros;
+use laconic_wal::Flag;
+
+use super::Node;
+use super::action::Action;
+use crate::frame::Body;
+use crate::repair::DamageEvent;
+
+impl Node {
+    /// What the folder must remember, if another member has found it outdated. The caller must then
+    /// raise that flag, and start anew (rule R80).
+    pub fn objection(&self) -> Option<Flag> {
+        self.raft.outdated()?;
+        Some(if self.raft.has_caught_up() { Flag::Forked } else { Flag::Outdated })
+    }
+
+    /// Goes on behind the gap if it is closed, or else asks the next member for a state that does.
+    pub(super) fn repair_log(&mut self) {
+        let now = self.now;
+        self.drive(|raft, out| raft.continue_recovery(now, out));
+        let Some(loss) = self.raft.loss() else { return };
+        if self.log_repair.take_loss_report() {
+            let finding = "the log lacks entries that this member has acknowledged";
+            self.outbox.push(Action::Damage(DamageEvent::Found(finding.to_owned())));
+        }
+        let gap_end = loss.fragments.first().map_or(0, |fragment| fragment.after);
+        let wanted = gap_end.max(self.raft.commit() + 1);
+        let pause = Micros(self.settings.tuning.election_timeout_min_us / 2);
+        if !self.log_repair.take_turn(now, pause) || self.raft.live_leader(now).is_some() {
+            return;
+        }
+        // A state can be large, so only one member is asked at a time.
+        let others = Vec::from_iter(self.other_members().iter());
+        if let Some(member) = self.log_repair.choose(&others) {
+            self.send(member, Body::WantState(wanted));
+        }
+    }
+
+    /// Raises the alarm while the leader lacks entries that are committed here (rule R81).
+    pub(super) fn report_divergence(&mut self) {
+        if !self.raft.has_diverged() {
+            return;
+        }
+        if self.log_repair.take_divergence_report() {
+            self.outbox.push(Action::Damage(DamageEvent::Diverged { commit: self.raft.commit() }));
+        }
+        self.raise_corruption_alarm();
+    }
+
+    pub(super) fn log_repair_deadline(&self) -> Micros {
+        if self.raft.loss().is_some() { self.log_repair.deadline() } else { Micros::NEVER }
+    }
+}

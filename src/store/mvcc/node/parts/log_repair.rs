@@ -1,0 +1,62 @@
+//! When a member with a damaged log asks for a state, and whom.
+
+use laconic_raft::{Member, Micros};
+
+/// The requests for a state that closes the gap in the log.
+#[derive(Debug)]
+pub struct LogRepair {
+    next_at: Micros,
+    /// How many members were asked.
+    asked: usize,
+    /// Whether the operator has heard of the loss.
+    is_reported: bool,
+    /// Whether the operator has heard that the leader lacks committed entries.
+    is_divergence_reported: bool,
+}
+
+impl LogRepair {
+    /// Waits until `first_at`, because a leader would fill the gap more cheaply. A start reports
+    /// the loss that it finds.
+    pub const fn new(first_at: Micros, starts_with_loss: bool) -> LogRepair {
+        LogRepair {
+            next_at: first_at,
+            asked: 0,
+            is_reported: starts_with_loss,
+            is_divergence_reported: false,
+        }
+    }
+
+    /// Whether the operator has heard of a loss.
+    pub const fn is_reported(&self) -> bool {
+        self.is_reported
+    }
+
+    /// Whether the loss is still to be reported. It is true at most once.
+    pub const fn take_loss_report(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_reported, true)
+    }
+
+    /// Whether a divergence is still to be reported. It is true at most once.
+    pub const fn take_divergence_report(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_divergence_reported, true)
+    }
+
+    pub const fn deadline(&self) -> Micros {
+        self.next_at
+    }
+
+    /// Whether a request is due. The next one then follows after `pause`.
+    pub fn take_turn(&mut self, now: Micros, pause: Micros) -> bool {
+        let is_due = now >= self.next_at;
+        if is_due {
+            self.next_at = now + pause;
+        }
+        is_due
+    }
+
+    /// The next of `members` in turn.
+    pub fn choose(&mut self, members: &[Member]) -> Option<Member> {
+        self.asked += 1;
+        Some(members[self.asked.checked_rem(members.len())?])
+    }
+}

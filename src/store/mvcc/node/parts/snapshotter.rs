@@ -1,0 +1,343 @@
+//! Decides when a member takes a snapshot for its own disk, and follows it until it is saved.
+//!
+//! Saving writes a *state file*: all keys and the places of their values, but not the values. It
+//! shortens the next start, and it is the only thing that frees disk space ([`crate::values`]).
+//! Its cost grows with the number of keys. So a snapshot is due only when it gains about as much
+//! as it costs, and the bytes that a put causes do not depend on the size of the store.
+
+use laconic_raft::{Entry, Index, Micros};
+
+use crate::disk::{LogGrowth, Purpose, SaveJob, SaveResult};
+use crate::error::Error;
+use crate::node::settings::Settings;
+use crate::snapshot::Snapshot;
+use crate::state::{Keys, Revision, State};
+use crate::values::{Generation, Removal};
+
+/// A state file that exceeds the new entries by at most this much is still cheap.
+const CHEAP_BYTES: u64 = 1 << 20;
+/// What a lease takes in a state file.
+const LEASE_BYTES: u64 = 20;
+/// What a folder may have beyond a multiple of the store's size, in the smallest segments. The
+/// reserve and the log's last segment take up to 28 of them (rule R65).
+const SLACK_SEGMENTS: u64 = 32;
+/// The time between two clean-ups that the member decides on itself. It doubles after each that
+/// fails, up to the longest.
+const SHORTEST_PAUSE: Micros = Micros::from_seconds(1);
+const LONGEST_PAUSE: Micros = Micros::from_seconds(300);
+
+/// The lifecycle of a snapshot. It goes through these stages in order, and only one exists at a
+/// time.
+#[derive(Debug)]
+enum SaveState {
+    /// No snapshot exists. The next is taken when it is due, between two apply jobs.
+    None,
+    /// The snapshot is taken, but the log is not synced up to its index. The state file will point
+    /// to values in the log, so it must not reach the disk before they do (rule R60).
+    WaitingForSync(Box<SaveJob>),
+    /// The caller is saving the snapshot, and removing the files that it replaces.
+    Saving(Purpose),
+}
+
+/// A wish for a snapshot that frees space.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    purpose: Purpose,
+    /// The snapshot must free what was compacted up to here. Later compactions do not delay it.
+    compacted: Revision,
+}
+
+/// Tells a state from every other, as far as its files are concerned.
+type Mark = (Index, Option<Generation>);
+
+fn mark_of(state: &State) -> Mark {
+    (state.index, state.keys.generation())
+}
+
+/// This member's own snapshots.
+#[derive(Debug)]
+pub struct Snapshotter {
+    stage: SaveState,
+    /// The entries that were applied since the last snapshot was taken.
+    growth: LogGrowth,
+    /// The state's running total of values without a place, when the last snapshot was taken.
+    unplaced_bytes: u64,
+    request: Option<Request>,
+    /// Whether a repair waits for the end of a clean-up.
+    is_storing_repair: bool,
+    /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
+    cleaned: Option<Mark>,
+    /// No requested snapshot is taken before this time.
+    paused_until: Micros,
+    /// The pause after the next failure.
+    next_pause: Micros,
+    /// How the last defragmentation has ended.
+    defragmented: Result<(), Error>,
+}
+
+/// Whether the compaction at `revision` has ended, and no later one is still being swept.
+///
+/// A compaction drops versions from memory in steps (`state/keys/compaction.rs`). A snapshot keeps
+/// the file of every version that is still there, so an earlier one would not free them.
+fn is_swept(keys: &Keys, revision: Revision) -> bool {
+    keys.history_from() >= revision && !keys.needs_sweep()
+}
+
+/// Whether the folder and `kept_bytes` exceed the slack plus this `percent` of the store's size.
+fn exceeds(state: &State, percent: u64, kept_bytes: u64) -> bool {
+    let Some(files) = state.keys.files() else { return false };
+    let limit = state.size() * percent / 100 + SLACK_SEGMENTS * files.segment_bytes() as u64;
+    files.space().folder_bytes() + kept_bytes > limit
+}
+
+impl Snapshotter {
+    /// Starts after the member has `replayed` these entries behind its state file. They count
+    /// towards the next snapshot.
+    pub fn new(replayed: LogGrowth) -> Snapshotter {
+        Snapshotter {
+            stage: SaveState::None,
+            growth: replayed,
+            unplaced_bytes: 0,
+            request: None,
+            is_storing_repair: false,
+            cleaned: None,
+            paused_until: Micros(0),
+            next_pause: SHORTEST_PAUSE + SHORTEST_PAUSE,
+            defragmented: Ok(()),
+        }
+    }
+
+    /// Counts entries that were added to the state.
+    pub fn count(&mut self, entries: &[Entry]) {
+        self.growth.add(entries);
+    }
+
+    /// An operator asks for a snapshot that frees all that `keys` has compacted by now.
+    pub fn request_defragmentation(&mut self, keys: &Keys) {
+        self.request = Some(Request { purpose: Purpose::Defragment, compacted: keys.compacted() });
+        self.paused_until = Micros(0);
+    }
+
+    /// Asks for a clean-up that stores repaired values, and replaces the damaged files.
+    pub fn request_repair(&mut self, keys: &Keys) {
+        self.is_storing_repair = true;
+        self.request_clean_up(keys);
+    }
+
+    /// Whether the clean-up for a repair has not ended yet. It can take several saves.
+    pub const fn is_storing_repair(&self) -> bool {
+        self.is_storing_repair
+    }
+
+    /// Whether a save has failed, so that the next must wait longer than usual.
+    pub fn is_backing_off(&self, now: Micros) -> bool {
+        self.paused_until > now + SHORTEST_PAUSE
+    }
+
+    /// Lets a requested save begin at once, even if the last save has failed.
+    pub const fn end_pause(&mut self) {
+        self.paused_until = Micros(0);
+    }
+
+    /// Asks for a clean-up, unless one is on its way.
+    fn request_clean_up(&mut self, keys: &Keys) {
+        if self.request.is_none() && matches!(self.stage, SaveState::None) {
+            self.request = Some(Request { purpose: Purpose::CleanUp, compacted: keys.compacted() });
+        }
+    }
+
+    /// Asks for a clean-up if the folder has outgrown `state`. The size is measured, so it does not
+    /// matter how the garbage came about.
+    pub fn check_folder(&mut self, state: &State) {
+        if self.cleaned != Some(mark_of(state)) && exceeds(state, 200, 0) {
+            self.request_clean_up(&state.keys);
+        }
+    }
+
+    /// The folder has new files that the state may never use. So another clean-up can free space,
+    /// even if the state stays the same.
+    pub const fn on_files_added(&mut self) {
+        self.cleaned = None;
+    }
+
+    /// How the last defragmentation has ended; `None` while one is requested or in progress.
+    pub fn defragmented(&self) -> Option<Result<(), Error>> {
+        let purposes = [self.request.map(|request| request.purpose), self.purpose()];
+        let is_pending = purposes.contains(&Some(Purpose::Defragment));
+        if is_pending { None } else { Some(self.defragmented) }
+    }
+
+    fn purpose(&self) -> Option<Purpose> {
+        match &self.stage {
+            SaveState::None => None,
+            SaveState::WaitingForSync(job) => Some(job.purpose),
+            SaveState::Saving(purpose) => Some(*purpose),
+        }
+    }
+
+    pub const fn is_waiting_for_sync(&self) -> bool {
+        matches!(self.stage, SaveState::WaitingForSync(_))
+    }
+
+    /// When a request stops waiting for the end of a pause.
+    pub fn deadline(&self, now: Micros) -> Micros {
+        let is_paused = self.request.is_some() && now < self.paused_until;
+        if is_paused { self.paused_until } else { Micros::NEVER }
+    }
+
+    /// Why a snapshot of `state` is due, if one is. An idle member with a tidy folder takes none.
+    pub fn due_for(&self, now: Micros, state: &State, settings: &Settings) -> Option<Purpose> {
+        // A state file is named by its index, and 0 stands for none.
+        if !matches!(self.stage, SaveState::None) || state.index == 0 {
+            return None;
+        }
+
+        let keys = &state.keys;
+        if let Some(request) = self.request
+            && now >= self.paused_until
+            && is_swept(keys, request.compacted)
+        {
+            return Some(request.purpose);
+        }
+
+        let state_file_bytes = keys.state_file_bytes() + state.leases.len() as u64 * LEASE_BYTES;
+
+        // The next start would replay too many bytes. Values that wait in memory for a snapshot
+        // count too, or small puts with `ignore_value` could fill the memory.
+        let unplaced_bytes = keys.values().total_unplaced_bytes() - self.unplaced_bytes;
+        let new_bytes = self.growth.bytes + unplaced_bytes;
+        let has_large_log = new_bytes >= settings.snapshot_bytes.max(state_file_bytes);
+
+        // The next start would replay too many entries, and a snapshot is cheap.
+        let has_many_entries = self.growth.entries >= settings.snapshot_entries.max(1);
+        let is_cheap = state_file_bytes <= new_bytes + CHEAP_BYTES;
+        (has_large_log || (has_many_entries && is_cheap)).then_some(Purpose::ShortenLog)
+    }
+
+    /// Keeps a snapshot that was just taken, until the log is synced up to it.
+    pub fn on_taken(&mut self, snapshot: Snapshot, purpose: Purpose) {
+        assert!(
+            matches!(self.stage, SaveState::None),
+            "two snapshots are on their way to the disk"
+        );
+
+        self.count_from(&snapshot.state.keys);
+        if purpose != Purpose::ShortenLog {
+            self.request = None;
+            self.cleaned = Some(mark_of(&snapshot.state));
+        }
+        self.stage = SaveState::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
+    }
+
+    /// Returns the snapshot for saving, once the log is synced up to it. `synced` is the last
+    /// synced index, if the term and the vote are synced too.
+    pub fn begin_save(&mut self, synced: Option<Index>) -> Option<Box<SaveJob>> {
+        let SaveState::WaitingForSync(job) = &self.stage else { return None };
+        let is_synced = synced.is_some_and(|synced| synced >= job.snapshot.state.index);
+        if !is_synced {
+            return None;
+        }
+
+        let saving = SaveState::Saving(job.purpose);
+        match std::mem::replace(&mut self.stage, saving) {
+            SaveState::WaitingForSync(job) => Some(job),
+            SaveState::None | SaveState::Saving(_) => unreachable!("the stage was just checked"),
+        }
+    }
+
+    /// The save has ended, and so has the `removal` of its unused files. `state` is the current
+    /// one.
+    pub fn end_save(&mut self, now: Micros, state: &State, result: SaveResult, removal: Removal) {
+        let SaveState::Saving(purpose) = std::mem::replace(&mut self.stage, SaveState::None) else {
+            unreachable!("only a save that has begun can end")
+        };
+
+        // Copying more while the old files stay would only fill the disk.
+        if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
+            return self.repeat(purpose.max(Purpose::CleanUp), state.keys.history_from());
+        }
+
+        self.is_storing_repair = false;
+        if purpose == Purpose::Defragment {
+            self.defragmented = verdict(state, result, removal);
+        }
+        self.pause_after(now, purpose, result);
+    }
+
+    /// Decides how long the next requested snapshot waits, after a save with this `result`.
+    fn pause_after(&mut self, now: Micros, purpose: Purpose, result: SaveResult) {
+        let pause = if result == SaveResult::Done {
+            self.next_pause = SHORTEST_PAUSE + SHORTEST_PAUSE;
+            SHORTEST_PAUSE
+        } else {
+            self.cleaned = None;
+            let pause = self.next_pause;
+            self.next_pause = (pause + pause).min(LONGEST_PAUSE);
+            pause
+        };
+
+        if purpose == Purpose::ShortenLog && result == SaveResult::Done {
+            // Otherwise frequent snapshots would put a clean-up off for ever.
+            self.paused_until = self.paused_until.min(now + pause);
+        } else if self.defragmented().is_some() {
+            // No operator waits for an answer.
+            self.paused_until = now + pause;
+        }
+    }
+
+    /// Asks for another snapshot at once.
+    fn repeat(&mut self, purpose: Purpose, compacted: Revision) {
+        let other = self.request.filter(|other| other.purpose >= purpose);
+        self.request = Some(other.unwrap_or(Request { purpose, compacted }));
+        self.paused_until = Micros(0);
+    }
+
+    /// Another member's state with these `keys` has replaced the own. A save in progress just runs
+    /// to its end.
+    pub fn on_install(&mut self, keys: &Keys) {
+        // The log may never be synced up to a snapshot of the old state.
+        if let SaveState::WaitingForSync(job) = &self.stage {
+            if job.purpose != Purpose::ShortenLog {
+                self.repeat(job.purpose, keys.history_from());
+            }
+            self.stage = SaveState::None;
+        }
+
+        self.count_from(keys);
+    }
+
+    /// Asks for a snapshot of a state that has replaced the own, and that no write of the log
+    /// saves.
+    pub fn request_soon(&mut self, keys: &Keys) {
+        self.repeat(Purpose::CleanUp, keys.history_from());
+    }
+
+    /// Counts towards the next snapshot from one with these `keys`.
+    fn count_from(&mut self, keys: &Keys) {
+        self.growth = LogGrowth::default();
+        self.unplaced_bytes = keys.values().total_unplaced_bytes();
+    }
+}
+
+/// What an operator learns of the last save of a defragmentation.
+fn verdict(state: &State, result: SaveResult, removal: Removal) -> Result<(), Error> {
+    match (result, removal) {
+        (SaveResult::Failed, _) => Err(Error::CleanUpFailed),
+        (_, Removal::HeldBack) => Err(Error::FilesInUse),
+        (_, Removal::Pinned { bytes }) if exceeds(state, 120, bytes) => Err(Error::FilesInUse),
+        (SaveResult::NoRoom, _) => Err(Error::NoRoomToCleanUp),
+        (SaveResult::Done | SaveResult::MoreToFree, _) => Ok(()),
+    }
+}
+
+#[test]
+fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
+    let state = State { index: 1, ..State::new(Default::default()) };
+    let mut snapshotter = Snapshotter::new(LogGrowth::default());
+    snapshotter.request_clean_up(&state.keys);
+    snapshotter.stage = SaveState::Saving(Purpose::ShortenLog);
+    let now = Micros::from_seconds(5);
+    snapshotter.end_save(now, &state, SaveResult::Done, Removal::Done);
+    let settings = Settings::new(crate::control::Goals::FAILOVER);
+    assert_eq!(snapshotter.due_for(now, &state, &settings), Some(Purpose::CleanUp));
+}

@@ -1,0 +1,332 @@
+//! Keeps a member's costs, the timelines of its requests, and the evidence about its leaders. No
+//! decision of the protocol depends on any of this, except for the waits that a budget causes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Index, Member, Message, Micros, Raft, Term, Unstored};
+use laconic_wal::Written;
+
+use crate::frame::{Body, DiskMeter};
+use crate::measure::{
+    Agreement, Awaited, Costs, FirstCopies, Heavy, LeaderChange, LeaderEvidence, LeaderWrite,
+    Progress, Purpose, Rounds, Surplus, Timeline,
+};
+use crate::node::settings::Settings;
+use crate::state::{Revision, State};
+
+/// A request that ends now.
+pub struct Ended {
+    pub is_read: bool,
+    /// Whether another protocol would not have needed it.
+    pub is_avoidable: bool,
+    pub progress: Progress,
+    /// Its entry, if it is a write that was applied.
+    pub index: Option<Index>,
+    /// When the write of the log began that is in progress now, if there is one.
+    pub writing_since: Option<Micros>,
+}
+
+/// What a member measures.
+#[derive(Debug, Default)]
+pub struct NodeStats {
+    costs: Costs,
+    /// What the kernel has last counted.
+    counted: DiskMeter,
+    evidence: LeaderEvidence,
+    /// At a leader: the rounds of all requests, and those of writes alone.
+    leader_rounds: Rounds,
+    write_rounds: Rounds,
+    /// At a follower: the rounds of all requests, and those of reads alone.
+    follower_rounds: Rounds,
+    read_rounds: Rounds,
+    /// At a follower: the commit index from the latest notice, until that is applied.
+    noticed_index: Option<Index>,
+    /// The first revision that a notice has brought, until it has woken a watcher.
+    noticed_revision: Option<Revision>,
+    /// The entries that were sent to each member, and those that were written to the log.
+    sent_entries: BTreeMap<Member, FirstCopies>,
+    written_entries: FirstCopies,
+    /// The size of the new commands in the write of the log that is in progress.
+    writing_bytes: u64,
+    /// Since when a leader has needed no message.
+    quiet_since: Micros,
+    /// Where the present input came from. Whatever it completes has waited for that.
+    input: Awaited,
+    /// The commits that are not applied yet, by their last index.
+    commits: VecDeque<(Index, Agreement)>,
+    /// When the last finished write of the log began and ended.
+    last_write: (Micros, Micros),
+    /// When the last heavy write was applied, and that write.
+    heavy: Option<(Micros, Arc<Heavy>)>,
+}
+
+/// How many other members a quorum needs. The minimums call this number f.
+fn followers_for_quorum(raft: &Raft) -> u64 {
+    raft.configuration().voters.len() as u64 / 2
+}
+
+impl NodeStats {
+    pub const fn costs(&self) -> &Costs {
+        &self.costs
+    }
+
+    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+        self.counted = counted;
+    }
+
+    /// The kernel's counts. The log's own stand in where there are none, as on a disk in memory.
+    pub fn disk_meter(&self) -> DiskMeter {
+        DiskMeter {
+            syncs: self.counted.syncs.max(self.costs.syncs),
+            log_bytes: self.counted.log_bytes.max(self.costs.written),
+            other_bytes: self.counted.other_bytes,
+        }
+    }
+
+    pub const fn evidence(&self) -> &LeaderEvidence {
+        &self.evidence
+    }
+
+    pub const fn evidence_mut(&mut self) -> &mut LeaderEvidence {
+        &mut self.evidence
+    }
+
+    pub const fn input(&self) -> Awaited {
+        self.input
+    }
+
+    /// A frame has arrived from `from`.
+    pub fn on_frame(&mut self, raft: &Raft, from: Member) {
+        self.input = if raft.is_leader() { Awaited::Follower(from) } else { Awaited::Leader };
+    }
+
+    /// A frame with this `body` is sent `to` a member. It has this many `bytes`.
+    pub fn on_sent(&mut self, to: Member, body: &Body, bytes: usize) {
+        let (kind, why) = body.kind_and_why();
+        let traffic = self.costs.sent.entry((Purpose::of(body), kind, why)).or_default();
+        traffic.messages += 1;
+        traffic.bytes += bytes as u64;
+        if let Body::Raft(Message::Append(append)) = body
+            && !append.entries.is_empty()
+        {
+            let sent = self.sent_entries.entry(to).or_default();
+            self.costs.minimum.bytes_sent += sent.add(append.previous.index, &append.entries);
+        }
+    }
+
+    /// This leader has sent or got the message at `place`, counted from 1, among the requests or
+    /// the answers of one round.
+    pub fn on_fan_out(&mut self, raft: &Raft, surplus: Surplus, place: usize) {
+        let is_beyond_quorum = place > 1 && place as u64 > followers_for_quorum(raft);
+        let count = match surplus {
+            Surplus::Spares => &mut self.costs.spare_messages,
+            Surplus::ThirdCopy => &mut self.costs.third_copy_messages,
+        };
+        *count += u64::from(is_beyond_quorum);
+    }
+
+    /// A write of the log begins.
+    pub fn on_write_begun(&mut self, unstored: &Unstored) {
+        self.writing_bytes = self.written_entries.add(unstored.after, &unstored.entries);
+    }
+
+    /// The write of the log that began at `since` is synced.
+    pub fn on_synced(&mut self, now: Micros, since: Micros, written: Written) {
+        self.input = Awaited::Disk;
+        self.last_write = (since, now);
+        self.costs.syncs += 1;
+        self.costs.sync_time += written.took;
+        self.costs.written += written.bytes as u64;
+        self.costs.minimum.bytes_written += self.writing_bytes;
+    }
+
+    /// This leader lets a lease expire.
+    pub fn on_expiry(&mut self, was_renewed: bool, has_keys: bool) {
+        self.costs.expired_leases += 1;
+        self.costs.lapsed_leases += u64::from(was_renewed);
+        self.costs.lapsed_without_keys += u64::from(was_renewed && !has_keys);
+    }
+
+    /// A write has arrived at this leader while another was not committed yet.
+    pub const fn on_overlap(&mut self) {
+        self.costs.overlaps += 1;
+    }
+
+    /// The entries up to `through` are committed. Those up to `applied` are applied.
+    pub fn on_commit(&mut self, now: Micros, raft: &Raft, through: Index, applied: Index) {
+        let before = self.commits.back().map_or(applied, |(index, _)| *index);
+        // If the followers have committed without this leader, its own disk has caused the delay.
+        let is_own_sync_late = raft.is_leader() && raft.synced_through() < Some(through);
+        let awaited = if is_own_sync_late { Awaited::Disk } else { self.input };
+        let requests = through.saturating_sub(before).clamp(1, u32::MAX.into()) as u32;
+        self.commits.push_back((through, Agreement { at: now, awaited, requests }));
+    }
+
+    /// A notice has committed the entries up to `through` at this follower.
+    pub const fn on_notice(&mut self, through: Index) {
+        self.noticed_index = Some(through);
+    }
+
+    /// The state has gone from `old` to `new`. `has_answered`: that has ended a write here.
+    pub fn on_applied(&mut self, old: &State, new: &State, has_answered: bool) {
+        if new.index == old.index {
+            return;
+        }
+        // A watcher that is woken from now on may have waited for a later message.
+        self.noticed_revision = None;
+        if self.noticed_index.take_if(|index| *index <= new.index).is_none() {
+            return;
+        }
+        if has_answered {
+            self.costs.minimum.notice_messages += 1;
+        } else {
+            self.noticed_revision = Some(old.keys.revision() + 1);
+        }
+    }
+
+    /// `revision` is the latest that has woken a watcher here.
+    pub fn on_watchers_woken(&mut self, revision: Revision) {
+        if self.noticed_revision.take_if(|first| *first <= revision).is_some() {
+            self.costs.minimum.notice_messages += 1;
+        }
+    }
+
+    /// Forgets the commits up to `applied`. Their requests must have ended.
+    pub fn forget_commits(&mut self, applied: Index) {
+        let count = self.commits.partition_point(|(through, _)| *through <= applied);
+        self.commits.drain(..count);
+    }
+
+    pub fn on_heavy_write(&mut self, now: Micros, heavy: Heavy) {
+        self.heavy = Some((now, Arc::new(heavy)));
+    }
+
+    /// `leader` leads `term`. The oldest request here has waited for `longest_wait`.
+    pub fn on_leader(
+        &mut self,
+        now: Micros,
+        leader: Member,
+        term: Term,
+        longest_wait: Micros,
+    ) -> Option<LeaderChange> {
+        self.quiet_since = now;
+        self.evidence.on_leader(now, leader, term, longest_wait)
+    }
+
+    /// This leader has committed a write.
+    pub fn on_write_committed(&mut self, now: Micros, raft: &Raft, write: LeaderWrite) {
+        self.count_quorum(now, raft, write.since);
+        self.costs.commits += 1;
+        if self.write_rounds.add(write.since, now) {
+            self.costs.minimum.syncs += followers_for_quorum(raft) + 1;
+        }
+    }
+
+    /// A request that arrived at this leader at `since` has needed a quorum.
+    fn count_quorum(&mut self, now: Micros, raft: &Raft, since: Micros) {
+        self.quiet_since = now;
+        self.evidence.on_progress();
+        let is_new_round = self.leader_rounds.add(since, now);
+        let others = followers_for_quorum(raft);
+        if is_new_round && others > 0 {
+            self.costs.minimum.quorum_messages += others + 1;
+        }
+    }
+
+    /// Counts the messages without which a member would not notice in time that it is cut off.
+    pub fn count_idle_time(&mut self, now: Micros, raft: &Raft, settings: &Settings) {
+        // Stability comes before the goal (rule R58), so the timeout may be the longer of the two.
+        let timeout = Micros(raft.tuning().election_timeout_max_us);
+        let span = settings.goals.failover.map_or(timeout, |goal| goal.max(timeout));
+        if !raft.is_leader() || now < self.quiet_since + span {
+            return;
+        }
+        self.quiet_since += span;
+        let has_run = now < self.quiet_since + span;
+        if has_run {
+            let live = raft.followers().filter(|follower| !follower.suspect).count() as u64;
+            self.costs.minimum.idle_messages += live + live.min(followers_for_quorum(raft));
+        } else {
+            self.quiet_since = now;
+        }
+    }
+
+    /// Counts the minimum for a request that ends now, and returns where its time went.
+    pub fn on_request_ended(
+        &mut self,
+        now: Micros,
+        raft: &Raft,
+        reads: Reads,
+        ended: &Ended,
+    ) -> Timeline {
+        let Progress { since, left_at, confirmed } = ended.progress;
+        let agreement = confirmed.or_else(|| self.commit_of(ended.index?));
+        let is_free = ended.is_read && raft.is_leader() && reads == Reads::Lease;
+        if agreement.is_none() {
+            self.evidence.on_failed_request(now.since(since));
+        } else if !ended.is_avoidable {
+            if !raft.is_leader() {
+                self.count_follower_round(now, ended);
+            } else if ended.is_read && !is_free {
+                // A leader has counted its writes at their commit.
+                self.count_quorum(now, raft, since);
+            }
+        }
+
+        // Without an agreement, the request has waited in vain until now.
+        let cluster = if raft.is_leader() { Awaited::Quorum } else { Awaited::Leader };
+        let Agreement { at: agreed_at, mut awaited, requests } =
+            agreement.unwrap_or(Agreement { at: now, awaited: cluster, requests: 1 });
+        let left_at = left_at.unwrap_or(agreed_at).min(agreed_at);
+
+        // The leader does not say what it waited for. If this member was syncing for most of that
+        // time, its disk is the likely cause.
+        let (sync_began, sync_ended) = match ended.writing_since {
+            Some(began) => (began, now),
+            None => self.last_write,
+        };
+        let on_disk = sync_ended.min(agreed_at).since(sync_began.max(left_at));
+        let was_mostly_syncing = on_disk + on_disk > agreed_at.since(left_at);
+        if awaited == cluster && !ended.is_read && was_mostly_syncing {
+            awaited = Awaited::Disk;
+        }
+
+        Timeline {
+            queue: left_at.since(since),
+            agreement: agreed_at.since(left_at),
+            awaited,
+            apply: now.since(agreed_at),
+            is_agreed: agreement.is_some(),
+            shared_by: if is_free { 0 } else { requests },
+            saw_election: self.evidence.found_at() > since || raft.trusted_leader().is_none(),
+            behind: self.heavy_write_during(ended),
+        }
+    }
+
+    /// The commit that had the entry at `index`.
+    fn commit_of(&self, index: Index) -> Option<Agreement> {
+        let position = self.commits.partition_point(|(through, _)| *through < index);
+        self.commits.get(position).map(|(_, agreement)| *agreement)
+    }
+
+    /// A follower needs one message to the leader, and for a read also the answer. That could bring
+    /// the commits that the read needs, so a notice for a read does not count.
+    fn count_follower_round(&mut self, now: Micros, ended: &Ended) {
+        let since = ended.progress.since;
+        if self.follower_rounds.add(since, now) {
+            self.costs.minimum.follower_messages += 1;
+        }
+        if ended.is_read && self.read_rounds.add(since, now) {
+            self.costs.minimum.follower_messages += 1;
+        }
+    }
+
+    /// Another request's heavy write that was applied while this one waited.
+    fn heavy_write_during(&self, ended: &Ended) -> Option<Arc<Heavy>> {
+        let (applied_at, heavy) = self.heavy.as_ref()?;
+        let is_other = Some(heavy.index) != ended.index;
+        (is_other && *applied_at > ended.progress.since).then(|| heavy.clone())
+    }
+}

@@ -1,0 +1,272 @@
+//! Decides when a member writes its log, and what it does while the disk is slow (rules R34, R47,
+//! R54 and R72).
+
+use laconic_raft::message::AppendReply;
+use laconic_raft::{Member, MemberSet, Message, Micros};
+use laconic_records::Fact;
+use laconic_wal::Written;
+
+use super::Node;
+use super::action::Action;
+use super::parts::{DiskFault, HeldMessage, Indexes, Pace, SlowWriteReaction};
+use crate::disk::WriteJob;
+use crate::error::Error;
+use crate::frame::Body;
+use crate::state::RANKS;
+
+/// A follower delays no sync of this many bytes, because its next acknowledgement would be slow.
+const MAX_DELAYED_BYTES: u64 = 1 << 20;
+
+impl Node {
+    /// Sends a message of the core, or holds it until the state that it reveals is synced.
+    pub(super) fn send_when_safe(&mut self, to: Member, message: Message) {
+        if self.writer.is_safe(&self.raft, &message) {
+            self.send(to, Body::Raft(message));
+        } else {
+            self.writer.hold(to, message, self.now + self.settings.longest_silence());
+        }
+    }
+
+    fn send_released(&mut self, released: Vec<HeldMessage>) {
+        for held in released {
+            self.send(held.to, Body::Raft(held.message));
+        }
+    }
+
+    /// Starts a write if something needs it.
+    pub(super) fn sync(&mut self) {
+        if self.writer.has_late_message(self.now) {
+            self.send_keepalive();
+        }
+        if self.writer.in_progress().is_some() {
+            return;
+        }
+
+        // Once all state is synced, no message needs to wait any longer (rule R34).
+        if self.raft.is_stored() {
+            self.writer.end_delay();
+            let released = self.writer.release_all();
+            self.send_released(released);
+            return;
+        }
+
+        if self.must_apply_first() {
+            // The end of the apply job brings the next turn, so no timer is needed.
+            self.writer.end_delay();
+            return;
+        }
+        if self.may_delay_sync() {
+            let until = self.writer.delay(self.now);
+            if self.now < until {
+                return;
+            }
+        }
+
+        self.start_write();
+    }
+
+    /// Hands the core's unsynced state to the caller, which writes it.
+    fn start_write(&mut self) {
+        let Some(unstored) = self.raft.take_unstored() else { return };
+        let snapshot = self.writer.begin_write(self.now, &unstored);
+        self.stats.on_write_begun(&unstored);
+
+        let incarnations = self.raft.lives().clone();
+        let lost_through = self.raft.loss().map(|loss| loss.through);
+        let has_caught_up = self.raft.has_caught_up();
+        let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
+
+        // Without a folder the write never ends, as if the disk had stalled (rule R89).
+        if !self.writer.has_lost_folder() {
+            self.outbox.push(Action::Write(Box::new(job)));
+        }
+    }
+
+    /// Whether a follower has too much to apply. It then syncs and acknowledges no more entries,
+    /// and the leader's window stops them (rule R52).
+    fn must_apply_first(&self) -> bool {
+        let unapplied = self.raft.log().encoded_bytes(self.state.index + 1, self.raft.commit());
+        let has_backlog = unapplied > self.settings.backlog_bytes;
+        // A new term or vote must never wait, or an election would.
+        let has_synced_term_and_vote = self.raft.synced_through().is_some();
+        has_backlog && has_synced_term_and_vote && self.is_steady_follower()
+    }
+
+    /// Whether nothing waits for the unsynced entries. A follower outside the quorum then saves
+    /// syncs, by letting several entries share one.
+    fn may_delay_sync(&self) -> bool {
+        let is_awaited = self.writer.has_held_messages()
+            || self.snapshotter.is_waiting_for_sync()
+            || self.open_announcement().is_some();
+        if is_awaited || !self.is_steady_follower() {
+            return false;
+        }
+
+        let Some(synced) = self.raft.synced_through() else { return false };
+        let log = self.raft.log();
+        log.encoded_bytes(synced + 1, log.last_index()) < MAX_DELAYED_BYTES
+    }
+
+    /// Whether this member neither leads nor is about to stop.
+    fn is_steady_follower(&self) -> bool {
+        !self.raft.is_leader() && !self.writer.is_flushing()
+    }
+
+    /// Stops delaying syncs, because the member is about to stop. Returns whether all is synced.
+    pub fn flush(&mut self) -> bool {
+        self.writer.begin_flush();
+        self.raft.is_stored()
+    }
+
+    /// The member's folder was deleted or moved, so its next start will not have what it writes
+    /// (rule R89). It refuses its clients' writes from now on. No write of its log ends any more,
+    /// as if its disk had stalled. So a leader hands over only if the others can commit without it.
+    /// If they have lost their folders too, it keeps its role, which a backup needs.
+    pub fn on_folder_lost(&mut self, now: Micros) {
+        self.now = now;
+        self.writer.on_folder_lost();
+
+        // No other member can commit the writes in progress, so they need not wait for a timeout.
+        if self.raft.configuration().voters == MemberSet::only(self.origin.member) {
+            for id in self.requests.sent_writes() {
+                self.fail(id, Error::FilesGone);
+            }
+        }
+    }
+
+    /// Whether [`Node::on_folder_lost`] was called.
+    pub const fn has_lost_folder(&self) -> bool {
+        self.writer.has_lost_folder()
+    }
+
+    /// The last [`Action::Write`] is synced.
+    pub fn on_written(&mut self, now: Micros, written: Written) {
+        self.now = now;
+        if self.writer.has_lost_folder() {
+            return;
+        }
+
+        let (write, released) = self.writer.end_write();
+        self.timers.on_synced(now, written.took);
+        self.placement.on_delay(now, written.took);
+        self.stats.on_synced(now, write.since, written);
+        if let Some(budget_controller) = &mut self.leadership.budget_controller {
+            budget_controller.spending.on_synced();
+        }
+        let bytes = written.bytes as u32;
+        self.record(Fact::Stored { entries: write.entries, bytes, took: written.took });
+
+        // The held messages may leave now (rule R34), and a leader's own copy counts (rule R35).
+        self.send_released(released);
+        self.drive(|raft, out| raft.on_stored(now, out));
+    }
+
+    /// Tells the leader that this member is alive, although its disk holds up the answers. The
+    /// leader then knows that it still has its quorum.
+    fn send_keepalive(&mut self) {
+        self.writer.on_keepalive();
+
+        // An acknowledgement of the synced part also confirms reads, so it is the better sign.
+        if let Some((to, reply)) = self.writer.newest_acknowledgement()
+            && reply.term == self.raft.term()
+            && let Some(synced) = self.raft.synced_through()
+        {
+            let reply = AppendReply { through: reply.through.min(synced), ..reply };
+            self.send(to, Body::Raft(Message::AppendReply(reply)));
+        } else if let Some(leader) = self.raft.leader()
+            && !self.raft.is_leader()
+        {
+            self.report_alive(leader);
+        }
+    }
+
+    /// Whether this member's disk has stalled.
+    pub fn is_stalled(&self, now: Micros) -> bool {
+        let write = self.writer.in_progress();
+        write.is_some_and(|write| now >= write.since + self.settings.stall_time())
+    }
+
+    fn disk_fault(&self) -> Option<DiskFault> {
+        if self.writer.has_lost_folder() {
+            return Some(DiskFault::FilesGone);
+        }
+        let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
+        Some(DiskFault::Stalled { after: write.after, began_at: write.since })
+    }
+
+    /// Compares the progress of a member whose disk has a fault with that of the others.
+    pub(super) fn check_pace(&mut self) {
+        self.pace = match self.disk_fault() {
+            // No member is ahead of the leader, which first transfers its role (rule R54).
+            _ if self.raft.is_leader() => Pace::Unhindered,
+            None => self.pace.with_working_disk(self.state.index),
+            Some(fault) => {
+                self.pace.with_fault(self.now, fault, self.indexes(), self.settings.stall_time())
+            }
+        };
+    }
+
+    /// Storing a part of an arriving snapshot has taken `write_time`, and has not ended.
+    pub fn on_snapshot_stalled(&mut self, write_time: Micros) {
+        let stall_time = self.settings.stall_time();
+        self.pace = self.pace.with_stalled_snapshot(write_time, self.indexes(), stall_time);
+    }
+
+    fn indexes(&self) -> Indexes {
+        let committed = self.raft.status().heard_commit;
+        Indexes { applied: self.state.index, received: self.raft.commit(), committed }
+    }
+
+    /// Whether a frozen disk or a lost folder keeps this member from serving, while the others
+    /// commit without it (rule R72). The answer is as of the last turn.
+    pub const fn is_left_behind(&self) -> bool {
+        matches!(self.pace, Pace::LeftBehind { .. })
+    }
+
+    /// When a leader takes the next step about its write in progress.
+    pub(super) fn stall_deadline(&self) -> Micros {
+        let Some(write) = self.writer.in_progress() else { return Micros::NEVER };
+        if !self.raft.is_leader() {
+            return Micros::NEVER;
+        }
+
+        match write.slow_write_reaction {
+            SlowWriteReaction::OnTime => {
+                // Round trips include the followers' syncs. If those are as slow, nothing helps.
+                let fastest = self.raft.followers().filter_map(|one| one.round_trip).min();
+                let usual = Micros(2 * fastest.unwrap_or_default().0);
+                write.since + usual.max(self.settings.tuning.resend_timeout())
+            }
+            SlowWriteReaction::Overdue => write.hand_over_at.unwrap_or(Micros::NEVER),
+        }
+    }
+
+    /// A leader with an overdue write commits through its followers. If they stay ahead of its
+    /// disk, it transfers its role to one of them.
+    pub(super) fn check_own_write(&mut self) {
+        let now = self.now;
+        let Some(write) = self.writer.in_progress() else { return };
+
+        let is_due = now >= self.stall_deadline();
+        self.writer.on_commit(self.raft.commit(), now + self.settings.stall_time());
+        if !is_due {
+            return;
+        }
+
+        match write.slow_write_reaction {
+            SlowWriteReaction::OnTime => {
+                self.writer.on_overdue();
+                self.drive(|raft, out| raft.on_write_overdue(now, out));
+            }
+            SlowWriteReaction::Overdue => {
+                // Writes pause during a transfer, so a failed one is not repeated at once.
+                let pause = self.settings.request_timeout + self.settings.stall_time();
+                self.writer.postpone_handover(now + pause);
+
+                let patience = self.settings.tuning.election_timeout_min();
+                self.stats.evidence_mut().on_stall_handover(now, patience);
+                self.hand_over(now, MemberSet::all(RANKS));
+            }
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Moves leadership to a member that would serve the clients faster, and undoes a move that has
+//! harmed them (rule R92).
+
+use std::collections::BTreeMap;
+
+use laconic_raft::tuning::Reads;
+use laconic_raft::{Member, MemberSet, Micros};
+
+use super::Node;
+use super::action::{Action, PlacementEvent};
+use crate::control::{
+    MAX_PADDING, Protocol, RequestKind, Search, Step, Survey, Verdict, commit_time,
+};
+use crate::frame::{Body, Gain, Succession, SurveyReport, SurveyStep};
+
+impl Node {
+    /// The search of a leader that is elected now.
+    pub(super) fn new_search(&self) -> Search {
+        let mut search = Search::new(self.now);
+        let me = u32::from(self.origin.member.0);
+        if let Some(succession) = self.placement.succession.filter(|it| it.to == me) {
+            search.is_pinned = succession.gain.is_none();
+        }
+        search
+    }
+
+    /// Takes the next step in the search for a better leader. Heartbeats wake the leader for that.
+    pub(super) fn search_for_better_leader(&mut self) {
+        let now = self.now;
+        if !self.leadership.search.is_due(now) {
+            return;
+        }
+        let followers = self.other_voters();
+        let voters = followers.len() + 1;
+        if !self.may_transfer_leadership()
+            || !self.usual_commit_time().is_some_and(Search::may_gain)
+        {
+            return self.leadership.search.postpone(now, voters);
+        }
+
+        // If all followers are late, the cause is probably this leader's own link.
+        let late = self.leadership.spares.unreliable();
+        let unfit = if followers.is_subset_of(late) { MemberSet::EMPTY } else { late };
+        let protocol = Protocol {
+            has_read_lease: self.settings.tuning.reads == Reads::Lease,
+            announces: self.settings.announces,
+        };
+
+        match self.leadership.search.next_step(now, self.origin.member, protocol, unfit) {
+            Step::Survey if self.has_busy_links() => {}
+            Step::Survey => {
+                let number = self.leadership.search.begin_survey(now, followers);
+                self.ping_voters(number, 0);
+            }
+            Step::Rehearse { member, padding } => {
+                let number = self.leadership.search.begin_survey(now, followers);
+                self.send(member, Body::Survey(number, SurveyStep::Rehearse { padding }));
+            }
+            Step::Move { to, gain } => {
+                self.leadership.search.postpone(now, voters);
+                self.transfer_for_latency(to, gain);
+            }
+            Step::Stay => self.leadership.search.postpone(now, voters),
+            Step::TooNarrow => {
+                // Each rehearsal fills those links for a moment, so it must stay rare.
+                self.leadership.search.postpone(now, voters);
+                self.placement.pause(now, self.placement.next_pause());
+            }
+        }
+    }
+
+    /// How long this leader's commits take; `None` until it has timed all its followers.
+    fn usual_commit_time(&self) -> Option<Micros> {
+        let trips = self.other_voters().iter().map(|member| self.timers.round_trip(member));
+        commit_time(self.timers.sync(), trips.collect::<Option<_>>()?)
+    }
+
+    fn may_transfer_leadership(&self) -> bool {
+        let is_upgraded = |member: Member| self.leadership.syncs[member.rank()].is_some();
+        self.settings.places_leader
+            && !self.placement.is_paused(self.now)
+            && self.leadership.handover.is_none()
+            && self.raft.leads_healthy_cluster()
+            && self.other_voters().iter().all(is_upgraded)
+    }
+
+    /// Whether a ping would wait behind entries. Any other leader would have that queue too.
+    fn has_busy_links(&self) -> bool {
+        let log = self.raft.log();
+        let in_flight = log.encoded_bytes(self.raft.commit() + 1, log.last_index());
+        in_flight > self.settings.tuning.batch_most_bytes
+    }
+
+    fn transfer_for_latency(&mut self, to: Member, gain: Gain) {
+        let pause = self.placement.next_pause();
+        let succession = Succession { to: to.0.into(), gain: Some(gain), pause_us: pause.0 };
+        self.placement.on_succession(self.now, self.origin.member, succession);
+        self.outbox.push(Action::Placement(PlacementEvent::Moving { to, gain }));
+        self.begin_handover(MemberSet::only(to), Some(succession));
+    }
+
+    fn ping_voters(&mut self, number: u64, padding: u64) {
+        let others = self.other_voters();
+        self.placement.survey = Survey::new(self.now, (self.raft.term(), number), others);
+        for member in others.iter() {
+            self.send(member, Body::Survey(number, SurveyStep::Ping { padding }));
+        }
+    }
+
+    /// Handles a step of the survey that has this `number` in the present term.
+    pub(super) fn on_survey(&mut self, from: Member, number: u64, step: SurveyStep) {
+        let is_from_leader = self.raft.leader() == Some(from);
+        match step {
+            SurveyStep::Ping { .. } => {
+                self.send(from, Body::Survey(number, SurveyStep::Pong(self.timers.sync())));
+                // A member that does not want to lead still speaks for its clients.
+                if is_from_leader {
+                    self.ping_voters(number, 0);
+                }
+            }
+            SurveyStep::Rehearse { padding } if is_from_leader => {
+                self.ping_voters(number, padding.min(MAX_PADDING));
+            }
+            SurveyStep::Rehearse { .. } => {}
+            SurveyStep::Pong(_) => {
+                let name = (self.raft.term(), number);
+                if let Some(round_trips_us) = self.placement.survey.on_pong(self.now, name, from) {
+                    self.report(number, round_trips_us);
+                }
+            }
+            SurveyStep::Report(report) => self.leadership.search.on_report(number, from, report),
+            SurveyStep::Objection => self.undo_move(from),
+        }
+    }
+
+    fn offers_to_lead(&self) -> bool {
+        let has_working_disk = !self.is_stalled(self.now) && !self.writer.has_lost_folder();
+        self.settings.places_leader && has_working_disk && self.placement.is_fit(self.now)
+    }
+
+    fn report(&mut self, number: u64, round_trips_us: BTreeMap<u32, u64>) {
+        let mut report = SurveyReport {
+            round_trips_us,
+            sync_us: self.timers.sync().0,
+            reads: self.placement.clients.take_count(RequestKind::Read),
+            writes: self.placement.clients.take_count(RequestKind::Write),
+            offers_to_lead: self.offers_to_lead(),
+        };
+
+        // A leader's pings can wait behind its entries, and those of any other leader would too.
+        if self.raft.is_leader() {
+            for (rank, time_us) in &mut report.round_trips_us {
+                let usual = self.timers.round_trip(Member(*rank as u8));
+                *time_us = usual.map_or(*time_us, |usual| usual.0.min(*time_us));
+            }
+        }
+        self.tell_leader(number, SurveyStep::Report(report));
+    }
+
+    fn tell_leader(&mut self, number: u64, step: SurveyStep) {
+        match self.raft.leader() {
+            Some(leader) if leader == self.origin.member => self.on_survey(leader, number, step),
+            Some(leader) => self.send(leader, Body::Survey(number, step)),
+            None => {}
+        }
+    }
+
+    /// A request of this member's clients has ended. After a move, it counts for or against that.
+    pub(super) fn judge_placement(&mut self, kind: RequestKind, took: Micros) {
+        self.placement.clients.on_request(kind, took);
+        if self.raft.leader().and_then(|it| self.placement.move_on_trial(it)).is_none() {
+            return;
+        }
+
+        match self.placement.clients.judge(self.now, kind, took) {
+            Some(Verdict::Measured { before, after }) => {
+                self.outbox.push(Action::Placement(PlacementEvent::Measured {
+                    kind,
+                    before,
+                    after,
+                }));
+            }
+            // An objection belongs to no survey, and surveys are numbered from 1.
+            Some(Verdict::WorseOff) => self.tell_leader(0, SurveyStep::Objection),
+            None => {}
+        }
+    }
+
+    /// The clients of `objector` are worse off since this member has got leadership.
+    fn undo_move(&mut self, objector: Member) {
+        let Some(last) = self.placement.move_on_trial(self.origin.member) else { return };
+        let is_free = self.leadership.handover.is_none() && !self.leadership.search.is_pinned;
+        if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
+            return;
+        }
+        // The link of a member with few clients may have got worse, and the others would pay.
+        if !self.leadership.shares.is_major(objector) {
+            return;
+        }
+
+        // Writes wait during each attempt, so there is only one.
+        self.placement.end_trial();
+        self.outbox.push(Action::Placement(PlacementEvent::Undoing { to: last.from, objector }));
+        self.transfer_back(last.from);
+    }
+}

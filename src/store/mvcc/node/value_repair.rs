@@ -1,0 +1,276 @@
+//! Repairs damaged values from the other members, and serves their repairs (rule R61).
+//!
+//! Whoever fails to read a value reports it to the state's [`Damage`]. This member then checks the
+//! rest of that file, and asks all others for copies, in rounds of a limited size. The next save
+//! stores the copies, and moves everything else out of the file.
+//!
+//! An entry that needs a damaged value is *blocked*. If no copy comes, there are two ways on:
+//!
+//! - A member has applied that entry, and has dropped the value since. Its state is taken.
+//! - All members stand before that entry. Then each applies it without the value, in the same way.
+
+use laconic_raft::{Index, Member, MemberSet, Micros};
+
+use super::Node;
+use super::action::Action;
+use super::parts::Round;
+use crate::frame::{Body, Copies, Copy};
+use crate::repair::{DamageEvent, Finished, RepairJob, RepairResult, Task};
+use crate::values::{Backlog, Damage, Version};
+
+/// One round asks for as much as the smallest segment has, but at least for one value.
+const ROUND_SEGMENTS: usize = 1;
+/// What a value takes in the messages of a round, besides its key and its bytes.
+const ROUND_OVERHEAD_BYTES: usize = 256;
+/// The repaired values that may wait in memory for a save, in the smallest segments. Beyond that,
+/// only those that someone waits for are fetched.
+const REPAIRED_SEGMENTS: usize = 16;
+
+impl Node {
+    fn damage(&self) -> &Damage {
+        self.state.keys.damage().expect("a member's state has files")
+    }
+
+    fn segment_bytes(&self) -> usize {
+        self.state.keys.files().expect("a member's state has files").segment_bytes()
+    }
+
+    /// Whether so many repaired values wait in memory that they must be saved first.
+    fn has_many_repaired(&self, backlog: Backlog) -> bool {
+        backlog.repaired_bytes >= REPAIRED_SEGMENTS * self.segment_bytes()
+    }
+
+    fn should_begin_round(&self, backlog: Backlog) -> bool {
+        let has_work =
+            backlog.has_awaited || (backlog.has_background && !self.has_many_repaired(backlog));
+        has_work && !self.repairs.has_round() && !self.repairs.has_given_up()
+    }
+
+    /// Takes the next steps of all repairs.
+    pub(super) fn repair(&mut self) {
+        if self.repairs.take_retry(self.now) {
+            self.damage().retry_lost();
+        }
+        self.end_round_if_over();
+        let backlog = self.damage().backlog();
+        if backlog.has_findings {
+            for finding in self.damage().take_findings() {
+                self.outbox.push(Action::Damage(DamageEvent::Found(finding)));
+            }
+        }
+        if self.should_begin_round(backlog) {
+            self.begin_round();
+            // A member that is alone has its answer at once.
+            self.end_round_if_over();
+        }
+        self.start_repair_job(backlog);
+
+        // One save should store all that one damaged file had.
+        let lacks_values = backlog.has_awaited || backlog.has_background;
+        let expects_copies = lacks_values && !self.repairs.has_given_up();
+        let expects_more = expects_copies || backlog.has_unchecked;
+        let is_settled = !expects_more && !self.repairs.is_job_running();
+        let has_unsaved = backlog.repaired_bytes > 0 || backlog.has_bad_files;
+        if (has_unsaved && is_settled) || self.has_many_repaired(backlog) {
+            self.snapshotter.request_repair(&self.state.keys);
+        }
+    }
+
+    /// Whether a repair is in progress that this member can soon finish without the others. A
+    /// member that stops waits for that, because a deleted file is lost once it is closed.
+    pub fn is_repairing(&self) -> bool {
+        let backlog = self.damage().backlog();
+        let has_work = backlog.has_bad_files
+            || backlog.repaired_bytes > 0
+            || self.snapshotter.is_storing_repair();
+        let must_wait = self.repairs.has_round() || self.snapshotter.is_backing_off(self.now);
+        has_work && !must_wait && self.can_save_alone()
+    }
+
+    /// Whether this member has a state and a folder for a save, and needs no entries from others.
+    pub fn can_save_alone(&self) -> bool {
+        self.state.index > 0 && !self.writer.has_lost_folder() && self.raft.loss().is_none()
+    }
+
+    /// A stop waits for the repair. So a failed save is tried again at once, and a save goes ahead
+    /// without the values that only absent members have.
+    pub fn expedite_repair(&mut self) {
+        self.repairs.on_stopping();
+        self.snapshotter.end_pause();
+    }
+
+    pub(super) fn repair_deadline(&self) -> Micros {
+        let backlog = self.damage().backlog();
+        let can_start_job = !self.repairs.is_job_running();
+        let has_work = backlog.has_findings
+            || self.should_begin_round(backlog)
+            || (backlog.has_unchecked && can_start_job);
+        if has_work {
+            return self.now;
+        }
+        let scrub_at = if can_start_job { self.scrub.deadline() } else { Micros::NEVER };
+        self.repairs.deadline().min(scrub_at)
+    }
+
+    /// The other members that apply the log. The state of a blocked member may not know all.
+    pub(super) fn other_members(&self) -> MemberSet {
+        let configured = self.raft.configuration();
+        let in_state = self.state.members.current().map(|(rank, _)| rank);
+        let in_log = configured.voters.iter().chain(configured.learner);
+        let all = MemberSet::from_iter(in_state.chain(in_log));
+        all.without(configured.gone).without(MemberSet::only(self.origin.member))
+    }
+
+    fn begin_round(&mut self) {
+        let max_bytes = ROUND_SEGMENTS * self.segment_bytes();
+        let mut bytes = 0;
+        let mut versions = self.damage().wanted(|version| {
+            let has_room = bytes < max_bytes;
+            bytes += version.key().len() + version.numbers().value_bytes as usize;
+            bytes += ROUND_OVERHEAD_BYTES;
+            has_room
+        });
+        // The newest values are still in memory, and the kernel may have cached others before the
+        // device lost them. A member that is alone has no other copy.
+        let values = self.state.keys.values();
+        let copy_of = |version: &Version| {
+            let value =
+                values.in_memory(version).or_else(|| values.storage()?.read_cached(version))?;
+            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+        };
+        let own = Vec::from_iter(versions.iter().filter_map(copy_of));
+        self.take_copies(self.origin.member, own);
+        versions.retain(|version| self.damage().is_wanted(version));
+        if versions.is_empty() {
+            return;
+        }
+
+        let others = self.other_members();
+        let until = self.now + self.settings.tuning.election_timeout_min();
+        let fetch = self.repairs.begin_round(versions, others, until);
+        for member in others.iter() {
+            self.send(member, Body::Fetch(fetch.clone()));
+        }
+    }
+
+    /// `member` can be reached again. It may have missed the last question.
+    pub(super) fn ask_again(&mut self, member: Member) {
+        self.repairs.expedite_retry(self.now);
+        if let Some(fetch) = self.repairs.open_question(member) {
+            self.send(member, Body::Fetch(fetch));
+        }
+    }
+
+    /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
+    pub(super) fn on_copies(&mut self, from: Member, answer: Copies) {
+        self.repairs.on_answer(from, answer.round, answer.applied);
+        self.take_copies(from, answer.copies);
+    }
+
+    fn take_copies(&mut self, from: Member, copies: Vec<Copy>) {
+        let mut values = 0;
+        for copy in copies {
+            if self.damage().repair(copy.revision, copy.digest, copy.value) {
+                values += 1;
+            }
+        }
+        if values > 0 {
+            self.applier.retry_blocked();
+            self.outbox.push(Action::Damage(DamageEvent::Repaired { from: from.0, values }));
+        }
+    }
+
+    /// Takes the values that later rounds would have found in memory. The exit would lose them.
+    fn take_copies_from_memory(&mut self) {
+        let values = self.state.keys.values();
+        let copy_of = |version: &Version| {
+            let value = values.in_memory(version)?;
+            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+        };
+        let wanted = self.damage().wanted(|_| true);
+        let copies = Vec::from_iter(wanted.iter().filter_map(copy_of));
+        self.take_copies(self.origin.member, copies);
+    }
+
+    fn end_round_if_over(&mut self) {
+        let damage = self.state.keys.damage().expect("a member's state has files");
+        let is_open = |version: &Version| damage.is_wanted(version);
+        let Some(round) = self.repairs.end_round(self.now, is_open) else { return };
+        if self.repairs.has_given_up() {
+            self.take_copies_from_memory();
+        }
+        // A member that is cut off has learnt nothing, and asks again.
+        if round.answers.is_empty() && !round.silent.is_empty() {
+            return;
+        }
+        for version in &round.versions {
+            if !self.damage().is_wanted(version) {
+                continue;
+            }
+            if self.damage().give_up(version) {
+                let key = version.key().to_vec();
+                let lost = DamageEvent::Lost { key, revision: version.revision() };
+                self.outbox.push(Action::Damage(lost));
+            }
+            self.repairs.plan_retry(self.now);
+            if self.applier.is_blocked_by(version) {
+                self.pass_blocked_entry(version, &round);
+            }
+        }
+    }
+
+    /// The next entry needs the value of `version`, and `round` has brought no copy of it.
+    fn pass_blocked_entry(&mut self, version: &Version, round: &Round) {
+        let blocked: Index = self.state.index + 1;
+        let past = round.answers.iter().filter(|(_, applied)| *applied >= blocked);
+        // Only a leader's state can also be ahead of this member's log.
+        let best = past.max_by_key(|(member, _)| Some(*member) == self.raft.leader());
+        if let Some(&(member, _)) = best {
+            return self.send(member, Body::WantState(blocked));
+        }
+        // A member that is silent or behind may yet apply the entry with the value.
+        let are_all_here = round.answers.iter().all(|(_, applied)| *applied + 1 == blocked);
+        if round.silent.is_empty() && are_all_here {
+            self.applier.skip_lost_values();
+            let event = DamageEvent::AppliedWithout { index: blocked, key: version.key().to_vec() };
+            self.outbox.push(Action::Damage(event));
+        }
+    }
+
+    /// The last apply job has ended before an entry that needs the value of `version`.
+    pub(super) fn on_blocked(&mut self, version: Version) {
+        let is_unrepaired = self.damage().expedite(&version);
+        // By then a round has ended, and a state that it has led to may have come.
+        let pause = if is_unrepaired { self.settings.request_timeout } else { Micros(0) };
+        self.applier.block(version, self.now + pause);
+    }
+
+    fn start_repair_job(&mut self, backlog: Backlog) {
+        if self.repairs.is_job_running() {
+            return;
+        }
+        let task = if let Some((member, fetch)) = self.repairs.take_question() {
+            Task::Serve(member, fetch)
+        } else if backlog.has_unchecked {
+            Task::Check(self.damage().take_unchecked())
+        } else if let Some(step) = self.scrub.take_step(self.now, &self.state.keys) {
+            Task::Scrub(step)
+        } else {
+            return;
+        };
+        self.repairs.begin_job();
+        let job = RepairJob { me: self.origin.member, state: self.state.clone(), task };
+        self.outbox.push(Action::Repair(Box::new(job)));
+    }
+
+    /// The last [`Action::Repair`] is done.
+    pub fn on_repair_done(&mut self, now: Micros, result: RepairResult) {
+        self.now = now;
+        self.repairs.end_job();
+        match result.0 {
+            Finished::Served(member, copies) => self.send(member, Body::Copies(copies)),
+            Finished::Checked => {}
+            Finished::Scrubbed(next) => self.scrub.continue_at(next),
+        }
+    }
+}

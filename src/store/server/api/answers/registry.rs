@@ -1,0 +1,39 @@
+//! A shared list whose items remove themselves.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use crate::tasks::locked;
+
+/// A clone is the same list.
+#[derive(Clone)]
+pub struct Registry<T>(Arc<Mutex<BTreeMap<u64, T>>>);
+
+/// An item stays in its list until this is dropped.
+pub struct Listed<T> {
+    registry: Registry<T>,
+    number: u64,
+}
+
+impl<T: Clone> Registry<T> {
+    pub fn new() -> Registry<T> {
+        Registry(Arc::default())
+    }
+
+    pub fn add(&self, item: T) -> Listed<T> {
+        let mut items = locked(&self.0);
+        let number = items.last_key_value().map_or(0, |(last, _)| last + 1);
+        items.insert(number, item);
+        Listed { registry: self.clone(), number }
+    }
+
+    pub fn items(&self) -> Vec<T> {
+        locked(&self.0).values().cloned().collect()
+    }
+}
+
+impl<T> Drop for Listed<T> {
+    fn drop(&mut self) {
+        locked(&self.registry.0).remove(&self.number);
+    }
+}

@@ -1,0 +1,127 @@
+//! Counts a large request from its first bytes on (rule R87).
+//!
+//! A client may send thousands of requests side by side. Each would take its whole size in memory
+//! before any of them is complete, and so before it reaches the gate of its work.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use hyper::body::Frame;
+use laconic_mvcc::Error;
+use prost::bytes::Bytes;
+use tokio::time::{Instant, Sleep, sleep};
+use tonic::Status;
+use tonic::body::Body;
+
+use super::call::Call;
+use super::errors::status;
+use super::messages::CountedBody;
+use crate::api::answers::SMALL_BYTES;
+use crate::api::context::Api;
+use crate::member::gate::Ticket;
+use crate::telemetry::account::Account;
+
+/// While memory is short, a request is refused if none of its bytes has arrived for this long.
+const STALL: Duration = Duration::from_secs(10);
+
+/// How much of a body in JSON has arrived, and the most that will.
+struct JsonSize {
+    arrived: usize,
+    most: usize,
+}
+
+/// The body of a call. A unary call keeps it, and so the ticket, until its work has ended. A stream
+/// has a ticket only while a message arrives.
+pub struct MeteredRequestBody {
+    body: Body,
+    api: Arc<Api>,
+    account: Arc<Account>,
+    /// `None` for gRPC, whose prefix has the size.
+    json: Option<JsonSize>,
+    /// Its ticket, and the end of the wait for its next bytes.
+    counted: Option<(Ticket, Pin<Box<Sleep>>)>,
+}
+
+impl MeteredRequestBody {
+    pub fn of_grpc(body: Body, call: &Call) -> MeteredRequestBody {
+        MeteredRequestBody {
+            body,
+            api: call.api().clone(),
+            account: call.account().clone(),
+            json: None,
+            counted: None,
+        }
+    }
+
+    /// A body of which at most `max_bytes` are kept.
+    pub fn of_json(body: Body, call: &Call, max_bytes: usize) -> MeteredRequestBody {
+        let stated = hyper::body::Body::size_hint(&body).upper();
+        let most = stated.map_or(max_bytes, |bytes| max_bytes.min(bytes as usize));
+        MeteredRequestBody {
+            json: Some(JsonSize { arrived: 0, most }),
+            ..MeteredRequestBody::of_grpc(body, call)
+        }
+    }
+
+    fn on_data(&mut self, data: &[u8]) {
+        if let Some((_, stall)) = &mut self.counted {
+            stall.as_mut().reset(Instant::now() + STALL);
+        }
+        if let Some(json) = &mut self.json {
+            json.arrived += data.len();
+        }
+        if let Some(json) = self.json.take_if(|json| json.arrived >= SMALL_BYTES) {
+            self.count(json.most);
+        }
+    }
+
+    /// Whether the unfinished request must give up its memory. It is read without its turn, or a
+    /// client that stops sending would block others. So only a full queue refuses its ticket.
+    fn is_refused(&mut self, context: &mut Context) -> bool {
+        let Some((ticket, stall)) = &mut self.counted else { return false };
+        while stall.as_mut().poll(context).is_ready() {
+            if self.api.admission.is_memory_short() {
+                return true;
+            }
+            stall.as_mut().reset(Instant::now() + STALL);
+        }
+        matches!(ticket.poll_turn(context), Poll::Ready(Err(_)))
+    }
+}
+
+impl CountedBody for MeteredRequestBody {
+    fn count(&mut self, bytes: usize) {
+        if bytes >= SMALL_BYTES && self.counted.is_none() {
+            let ticket = self.api.admission.request(&self.account, bytes as u64);
+            self.counted = Some((ticket, Box::pin(sleep(STALL))));
+        }
+    }
+
+    fn release(&mut self) {
+        self.counted = None;
+    }
+}
+
+impl hyper::body::Body for MeteredRequestBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(context);
+        if let Poll::Ready(Some(Ok(frame))) = &frame
+            && let Some(data) = frame.data_ref()
+        {
+            self.on_data(data);
+        }
+        if self.is_refused(context) {
+            self.account.fail(Error::TooManyRequests.into());
+            return Poll::Ready(Some(Err(status(Error::TooManyRequests))));
+        }
+        frame
+    }
+}

@@ -1,0 +1,107 @@
+//! The thread that does the history's work on the disk.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::Duration;
+
+use laconic_history::file;
+
+use crate::member::folder::lacks_identity;
+use crate::security::tls::Tls;
+use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
+use crate::telemetry::sensors::meters::Meters;
+
+/// How often the certificates' files are looked at.
+const CERTIFICATE_PAUSE: Duration = Duration::from_secs(5);
+
+/// Records for the file.
+pub enum Job {
+    Append(Vec<u8>),
+    Replace(Vec<u8>),
+}
+
+/// A job that has ended.
+pub struct Done {
+    /// Its size.
+    pub bytes: u64,
+    /// The size of the file; `None` if the job has failed.
+    pub file_bytes: Option<u64>,
+}
+
+/// Writes the history's file, with at most one job in progress.
+pub struct HistoryWriter {
+    jobs: Sender<Job>,
+    results: Receiver<Done>,
+    is_busy: bool,
+}
+
+/// Replaces the file, unless the folder was emptied: a reset of the machine must leave nothing.
+fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
+    if lacks_identity(folder) {
+        return Err(io::Error::other("the member's files are gone"));
+    }
+    file::replace(folder, records)
+}
+
+fn keep(
+    folder: &Path,
+    meters: &Meters,
+    tls: &[Arc<Tls>],
+    jobs: &Receiver<Job>,
+    results: &Sender<Done>,
+) {
+    let mut has_warned = false;
+    loop {
+        meters.set_certificates(tls.iter().flat_map(|tls| tls.current().lives).collect());
+        let (written, records) = match jobs.recv_timeout(CERTIFICATE_PAUSE) {
+            Ok(Job::Append(records)) => (file::append(folder, &records), records),
+            Ok(Job::Replace(records)) => {
+                HISTORY_SYNCS.fetch_add(1, Ordering::Relaxed);
+                (replace(folder, &records), records)
+            }
+            Err(RecvTimeoutError::Timeout) => continue,
+            Err(RecvTimeoutError::Disconnected) => return,
+        };
+        if let Err(error) = &written
+            && !std::mem::replace(&mut has_warned, true)
+        {
+            tracing::warn!("cannot save the history, which stays in memory: {error}");
+        }
+        // This fails if the member is stopping.
+        let _ = results.send(Done { bytes: records.len() as u64, file_bytes: written.ok() });
+    }
+}
+
+impl HistoryWriter {
+    /// Starts the thread. It also follows the certificates in `tls`.
+    pub fn start(
+        folder: PathBuf,
+        meters: Arc<Meters>,
+        tls: Vec<Arc<Tls>>,
+    ) -> io::Result<HistoryWriter> {
+        let (jobs, queued) = channel();
+        let (done, results) = channel();
+        let thread = std::thread::Builder::new().name("history-file".into());
+        thread.spawn(move || keep(&folder, &meters, &tls, &queued, &done))?;
+        Ok(HistoryWriter { jobs, results, is_busy: false })
+    }
+
+    pub const fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
+    pub fn begin(&mut self, job: Job) {
+        assert!(!self.is_busy, "two saves of the history are in progress");
+        self.is_busy = self.jobs.send(job).is_ok();
+    }
+
+    /// The result of the job in progress, if it ends within `timeout`.
+    pub fn result(&mut self, timeout: Duration) -> Option<Done> {
+        let done = if self.is_busy { self.results.recv_timeout(timeout).ok() } else { None }?;
+        self.is_busy = false;
+        Some(done)
+    }
+}

@@ -1,0 +1,82 @@
+//! Slows down the guessing of passwords, and still lets the right one in.
+//!
+//! Each address gets one guess for a user in 2 s, after a first few. Clients behind one address
+//! share them, so two things protect those that know the password:
+//!
+//! - A wrong password that is repeated is no new guess.
+//! - A connection that has not failed yet has some guesses in reserve, and then waits for its turn.
+
+use std::collections::{HashMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Mutex;
+
+/// An address may guess a user's password this often, and then once in each `FORGIVEN_AFTER`.
+const MAX_GUESSES: u32 = 10;
+/// The further guesses for connections that have not failed yet.
+const RESERVED_GUESSES: u32 = 5;
+const FORGIVEN_AFTER: Duration = Duration::from_secs(2);
+/// How many wrong passwords of an address and a user are recognised, and for how long after the
+/// last new one.
+const MAX_REMEMBERED: usize = 64;
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+
+/// An address and the name of a user.
+pub type Login = (IpAddr, String);
+
+/// Logins that wait for a guess hold this in turn, so the first to come is the first to try.
+pub type Queue = Arc<Mutex<()>>;
+
+/// Why a password is not accepted.
+#[derive(Debug)]
+pub enum Refusal {
+    Wrong,
+    /// Its login has no guess left before this time.
+    Wait(Instant, Queue),
+}
+
+struct Record {
+    /// When all guesses so far are forgiven. Each moves this by [`FORGIVEN_AFTER`].
+    forgiven_at: Instant,
+    /// The fingerprints of the latest wrong passwords.
+    wrong: VecDeque<u64>,
+    queue: Queue,
+}
+
+/// The wrong passwords that each address has given for each user.
+#[derive(Default)]
+pub struct FailedLogins(HashMap<Login, Record>);
+
+impl FailedLogins {
+    /// The reason not to check the password with this `fingerprint`, if there is one. `has_failed`:
+    /// the last password on its connection was wrong.
+    pub fn refusal(
+        &self,
+        login: &Login,
+        fingerprint: u64,
+        has_failed: bool,
+        now: Instant,
+    ) -> Option<Refusal> {
+        let record = self.0.get(login)?;
+        if record.wrong.contains(&fingerprint) {
+            return Some(Refusal::Wrong);
+        }
+        let allowed = if has_failed { MAX_GUESSES } else { MAX_GUESSES + RESERVED_GUESSES };
+        let debt = record.forgiven_at.saturating_duration_since(now);
+        let wait = debt.saturating_sub(FORGIVEN_AFTER * (allowed - 1));
+        (!wait.is_zero()).then(|| Refusal::Wait(now + wait, record.queue.clone()))
+    }
+
+    /// Counts a password that was checked, and is wrong.
+    pub fn add(&mut self, login: Login, fingerprint: u64, now: Instant) {
+        // This bounds the map by the number of hashes that fit into the time of a record.
+        self.0.retain(|_, record| record.forgiven_at + REMEMBERED_FOR > now);
+        let new = || Record { forgiven_at: now, wrong: VecDeque::new(), queue: Queue::default() };
+        let record = self.0.entry(login).or_insert_with(new);
+        record.forgiven_at = record.forgiven_at.max(now) + FORGIVEN_AFTER;
+        record.wrong.truncate(MAX_REMEMBERED - 1);
+        record.wrong.push_front(fingerprint);
+    }
+}

@@ -1,0 +1,286 @@
+//! Who holds a member's connections, watchers and places in the queues of locks, and whose watch
+//! events are late.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+
+use laconic_common::tls::der::Life;
+use laconic_history::counts::{longest_prefix, printable};
+use laconic_history::{Holder, LateStream, Level, Stock};
+use laconic_mvcc::state::Revision;
+use laconic_raft::Micros;
+
+use super::client_links::OpenStreams;
+use crate::tasks::locked;
+
+const MAX_HOLDERS: usize = 3;
+/// A stream is late if it has not been up to date for this many times the latency goal.
+const LATE: u64 = 20;
+/// A client that takes a batch of events this quickly is reading.
+const QUICK_SEND: Micros = Micros::from_millis(50);
+
+/// A stream that is not up to date.
+#[derive(Clone, Copy)]
+struct Delay {
+    since: Micros,
+    /// How long it has waited for its client, without the send in progress.
+    blocked: Micros,
+    sending_since: Option<Micros>,
+    /// The revision of its last event.
+    revision: Revision,
+    watchers: u64,
+}
+
+#[derive(Default)]
+struct State {
+    amount: u64,
+    /// The prefix that most of it has, by majority vote, and its lead over the others.
+    prefix: Box<[u8]>,
+    lead: u64,
+    delay: Option<Delay>,
+    /// A watcher gets no event up to this revision, and since when one has been so far ahead.
+    skipped: Option<(Revision, Micros)>,
+    certificate: Option<Life>,
+    streams: Option<OpenStreams>,
+}
+
+impl State {
+    /// How its stream is not up to date at `revision`, without its names.
+    fn lateness(&self, now: Micros, revision: Revision) -> Option<LateStream> {
+        if let Some((skipped, since)) = self.skipped.filter(|(skipped, _)| *skipped > revision) {
+            return Some(LateStream {
+                watchers: 1,
+                revisions: (skipped - revision) as u64,
+                late_us: now.since(since).0,
+                is_ahead: true,
+                ..LateStream::default()
+            });
+        }
+        let delay = self.delay?;
+        let late = now.since(delay.since);
+        let blocked = delay.blocked + now.since(delay.sending_since.unwrap_or(now));
+        Some(LateStream {
+            watchers: delay.watchers,
+            revisions: (revision - delay.revision).max(0) as u64,
+            late_us: late.0,
+            is_blocked: 2 * blocked.0 >= late.0,
+            ..LateStream::default()
+        })
+    }
+}
+
+struct Entry {
+    stock: Stock,
+    who: Arc<str>,
+    state: Mutex<State>,
+}
+
+/// All that clients hold in a member.
+#[derive(Default)]
+pub struct ClientResources {
+    /// By their addresses.
+    entries: Mutex<HashMap<usize, Arc<Entry>>>,
+}
+
+/// What one connection, stream or call holds, until this is dropped.
+pub struct ResourceGuard {
+    client_resources: Arc<ClientResources>,
+    entry: Arc<Entry>,
+}
+
+/// What all clients hold at one moment.
+#[derive(Default)]
+pub struct ResourceSnapshot {
+    pub levels: BTreeMap<Stock, Level>,
+    pub late: Vec<LateStream>,
+    pub late_watchers: u64,
+    /// The connection with the most open streams.
+    pub most_streams: Holder,
+    /// The certificate of a connected client that ends first.
+    pub client_certificate: Option<(String, Life)>,
+}
+
+impl ClientResources {
+    /// `who` holds none of `stock` yet.
+    pub fn open(self: &Arc<ClientResources>, stock: Stock, who: Arc<str>) -> ResourceGuard {
+        let entry = Arc::new(Entry { stock, who, state: Mutex::default() });
+        locked(&self.entries).insert(Arc::as_ptr(&entry).addr(), entry.clone());
+        ResourceGuard { client_resources: self.clone(), entry }
+    }
+
+    /// Counts all holdings. The store is at `revision`.
+    pub fn snapshot(
+        &self,
+        now: Micros,
+        revision: Revision,
+        latency_goal: Micros,
+    ) -> ResourceSnapshot {
+        let entries = Vec::from_iter(locked(&self.entries).values().cloned());
+        let mut snapshot = ResourceSnapshot::default();
+        let mut amounts = BTreeMap::<(Stock, &str, Box<[u8]>), u64>::new();
+        for entry in &entries {
+            let state = locked(&entry.state);
+            *amounts.entry((entry.stock, &entry.who, state.prefix.clone())).or_default() +=
+                state.amount;
+            let first = snapshot.client_certificate.as_ref().map(|(_, life)| life.until);
+            if let Some(life) =
+                state.certificate.filter(|it| first.is_none_or(|end| it.until < end))
+            {
+                snapshot.client_certificate = Some((printable(entry.who.as_bytes()), life));
+            }
+            let amount = state.streams.as_ref().map_or(0, OpenStreams::count).into();
+            if amount > snapshot.most_streams.amount {
+                let who = printable(entry.who.as_bytes());
+                snapshot.most_streams = Holder { who, amount, ..Holder::default() };
+            }
+            let late = state.lateness(now, revision);
+            if let Some(late) = late.filter(|it| it.late_us >= LATE * latency_goal.0) {
+                snapshot.late_watchers += if late.is_ahead { 0 } else { late.watchers };
+                let who = printable(entry.who.as_bytes());
+                LateStream { who, what: printable(&state.prefix), ..late }
+                    .add_to(&mut snapshot.late);
+            }
+        }
+        for ((stock, who, prefix), amount) in amounts {
+            snapshot.add(
+                stock,
+                Holder { who: printable(who.as_bytes()), what: printable(&prefix), amount },
+            );
+        }
+        let behind = snapshot.late.clone().into_iter().filter(|late| !late.is_ahead);
+        for LateStream { who, what, revisions, .. } in behind {
+            snapshot.add(Stock::UnsentEvents, Holder { who, what, amount: revisions });
+        }
+        snapshot
+    }
+}
+
+impl ResourceSnapshot {
+    fn add(&mut self, stock: Stock, holder: Holder) {
+        if holder.amount == 0 {
+            return;
+        }
+        let level = self.levels.entry(stock).or_default();
+        level.value += holder.amount;
+        level.peak = level.value;
+        level.holders.push(holder);
+        level.holders.sort_by_key(|holder| std::cmp::Reverse(holder.amount));
+        level.holders.truncate(MAX_HOLDERS);
+    }
+}
+
+impl ResourceGuard {
+    /// It holds one more, which is about `key`.
+    pub fn add(&self, key: &[u8]) {
+        let prefix = longest_prefix(key);
+        let mut state = locked(&self.entry.state);
+        state.amount += 1;
+        if *state.prefix == *prefix {
+            state.lead += 1;
+        } else if state.lead == 0 {
+            state.prefix = prefix.into();
+        } else {
+            state.lead -= 1;
+        }
+    }
+
+    /// The prefix that most of it has.
+    pub fn prefix(&self) -> Box<[u8]> {
+        locked(&self.entry.state).prefix.clone()
+    }
+
+    /// It holds only this many.
+    pub fn reduce_to(&self, amount: usize) {
+        locked(&self.entry.state).amount = amount as u64;
+    }
+
+    /// It is a connection with this `certificate`, and with these `streams`.
+    pub fn set_connection(&self, certificate: Option<Life>, streams: OpenStreams) {
+        let mut state = locked(&self.entry.state);
+        state.certificate = certificate;
+        state.streams = Some(streams);
+    }
+
+    /// The stream begins to send events up to `revision`. More `watchers` wait for their turn.
+    pub fn begin_send(&self, now: Micros, revision: Revision, watchers: usize) {
+        let delay = &mut locked(&self.entry.state).delay;
+        let (since, blocked) = delay.map_or((now, Micros(0)), |delay| (delay.since, delay.blocked));
+        let watchers = watchers.max(1) as u64;
+        *delay = Some(Delay { since, blocked, sending_since: Some(now), revision, watchers });
+    }
+
+    /// The client has taken them. The stream is up to date, unless that took long or it `has_more`.
+    pub fn end_send(&self, now: Micros, has_more: bool) {
+        let delay = &mut locked(&self.entry.state).delay;
+        *delay = delay.and_then(|delay| {
+            let took = now.since(delay.sending_since?);
+            let is_behind = has_more || took > QUICK_SEND;
+            is_behind.then_some(Delay {
+                blocked: delay.blocked + took,
+                sending_since: None,
+                ..delay
+            })
+        });
+    }
+
+    /// A watcher of the stream starts after the revision `skipped`. The store is at `revision`.
+    pub fn set_skipped(&self, now: Micros, skipped: Revision, revision: Revision) {
+        let own = &mut locked(&self.entry.state).skipped;
+        let since = own.filter(|(earlier, _)| *earlier > revision).map_or(now, |(_, since)| since);
+        *own = Some((skipped, since));
+    }
+
+    /// The stream has nothing to send.
+    pub fn set_up_to_date(&self) {
+        locked(&self.entry.state).delay = None;
+    }
+}
+
+impl Drop for ResourceGuard {
+    fn drop(&mut self) {
+        locked(&self.client_resources.entries).remove(&Arc::as_ptr(&self.entry).addr());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GOAL: Micros = Micros::from_millis(100);
+
+    #[test]
+    fn a_level_names_its_largest_holders_until_they_leave() {
+        let client_resources = Arc::<ClientResources>::default();
+        let leaking = client_resources.open(Stock::Watchers, "leaky".into());
+        let modest = client_resources.open(Stock::Watchers, "modest".into());
+        for key in ["/other/a", "/config/a", "/config/b", "/config/c"] {
+            leaking.add(key.as_bytes());
+        }
+        modest.add(b"/jobs/1");
+        let level =
+            || client_resources.snapshot(Micros(0), 1, GOAL).levels[&Stock::Watchers].clone();
+        let first = Holder { who: "leaky".into(), what: "/config/".into(), amount: 4 };
+        assert_eq!((level().value, &level().holders[0]), (5, &first));
+        drop(leaking);
+        assert_eq!((level().value, level().holders.len()), (1, 1));
+    }
+
+    #[test]
+    fn a_stream_is_late_only_while_it_stays_behind() {
+        let client_resources = Arc::<ClientResources>::default();
+        let stream = client_resources.open(Stock::Watchers, "reader".into());
+        let late =
+            |seconds| client_resources.snapshot(Micros::from_seconds(seconds), 50, GOAL).late;
+        stream.begin_send(Micros(0), 10, 0);
+        stream.end_send(Micros(10), false);
+        assert!(late(5).is_empty());
+        stream.begin_send(Micros::from_seconds(5), 20, 0);
+        assert!(late(6).is_empty());
+        let [LateStream { revisions: 30, is_blocked: true, .. }] = late(8)[..] else {
+            panic!("{:?}", late(8))
+        };
+        stream.end_send(Micros::from_seconds(8), false);
+        stream.set_up_to_date();
+        assert!(late(20).is_empty());
+    }
+}
