@@ -3,7 +3,7 @@
 
 .PHONY: all install dist test check bench clean
 
-# A profile of Cargo.toml. Cargo calls the folder of `dev` debug.
+# A profile of Cargo.toml. Cargo calls the directory of `dev` debug.
 PROFILE = release
 built = target/$(PROFILE:dev=debug)
 

@@ -88,7 +88,7 @@ test_build() {
 
 step program "" "builds a program whose hot crates are optimised"
 program() {
-    # It has its own target folder, so that it does not replace the tests' program.
+    # It has its own target directory, so that it does not replace the tests' program.
     CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked --profile test \
         --config .ci/optimised.toml --target-dir target/ci
 }

@@ -24,16 +24,16 @@ fn main() -> ExitCode {
 }
 
 fn saving_holds(scenario: &str) -> bool {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let folder = folder.path();
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let directory = directory.path();
     let simulate = format!("sim {scenario} --seed 1 --json");
 
-    laconic(folder, &format!("{simulate} --profile textbook --out run"));
-    let reports = laconic(folder, "budget run --format json --save-profile mine.toml");
+    laconic(directory, &format!("{simulate} --profile textbook --out run"));
+    let reports = laconic(directory, "budget run --format json --save-profile mine.toml");
     let advised = reports[0]["advice"]["recommended"]["saving"].as_f64().expect("some advice");
 
     let [before, after] = ["textbook", "mine.toml"].map(|profile| {
-        let outcome = laconic(folder, &format!("{simulate} --real --profile {profile}"));
+        let outcome = laconic(directory, &format!("{simulate} --real --profile {profile}"));
         outcome["messages"]["total"].as_f64().expect("a count")
     });
     let real = 1.0 - after / before;
@@ -47,9 +47,9 @@ fn saving_holds(scenario: &str) -> bool {
 }
 
 /// Runs a command that must succeed, and returns the JSON that it has printed.
-fn laconic(folder: &Path, words: &str) -> Value {
+fn laconic(directory: &Path, words: &str) -> Value {
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
-    command.args(words.split(' ')).current_dir(folder);
+    command.args(words.split(' ')).current_dir(directory);
 
     let output = command.output().expect("the program starts");
     assert!(output.status.success(), "laconic {words}: {output:?}");

@@ -22,18 +22,18 @@ const MANY: u64 = 10_000_000;
 fn main() {
     // With `--test`, one copy of the run only checks that the benchmark works.
     let is_test = std::env::args().any(|argument| argument == "--test");
-    let folder = tempfile::tempdir().expect("a folder for runs");
-    let small = folder.path().join("simple-2");
+    let directory = tempfile::tempdir().expect("a directory for runs");
+    let small = directory.path().join("simple-2");
     keep(&small, "simple-2");
     let mut times: Vec<f64> = (0..20).map(|_| seconds(|| analyse(&small)).0).collect();
     times.sort_by(f64::total_cmp);
     println!("analysis of a simple-2 run: median {:.1} ms (aim under 100)", times[10] * 1e3);
 
-    let base = folder.path().join("large");
+    let base = directory.path().join("large");
     keep(&base, "large");
     let records: Vec<Record> = RunRecords::open(&base).expect("its records").collect();
-    let long = folder.path().join("long");
-    std::fs::create_dir_all(long.join("records")).expect("a folder");
+    let long = directory.path().join("long");
+    std::fs::create_dir_all(long.join("records")).expect("a directory");
     for name in ["run.json", "history.jsonl"] {
         std::fs::copy(base.join(name), long.join(name)).expect("a copy");
     }
@@ -68,8 +68,8 @@ fn seconds<T>(work: impl FnOnce() -> T) -> (f64, T) {
     (start.elapsed().as_secs_f64(), result)
 }
 
-/// Runs the scenario `name` and keeps the run in `folder`.
-fn keep(folder: &Path, name: &str) {
+/// Runs the scenario `name` and keeps the run in `directory`.
+fn keep(directory: &Path, name: &str) {
     let scenario = Scenario::load(name).expect("an embedded scenario");
     let profile = tuning_file::load("course").expect("an embedded profile");
     let options = VirtualOptions {
@@ -78,7 +78,7 @@ fn keep(folder: &Path, name: &str) {
         precise: false,
         through_codec: false,
         delays: Delays::embedded(),
-        records: Keep::Folder(folder.to_owned()),
+        records: Keep::Folder(directory.to_owned()),
     };
     let (evidence, _) = RunMeasurements::of_virtual(run(&scenario, &options).expect("a run"));
     let setup =
@@ -86,13 +86,13 @@ fn keep(folder: &Path, name: &str) {
     let outcome = judge(&scenario, setup, evidence);
     let tuned = Tuned { tuning: Some(&profile.tuning), budget: &profile.budget };
     let json = run_json(&scenario, tuned, &outcome);
-    finish(folder, &json, &client_requests(&outcome.conclusion.history)).expect("a folder");
+    finish(directory, &json, &client_requests(&outcome.conclusion.history)).expect("a directory");
 }
 
-fn analyse(folder: &Path) -> BudgetReport {
-    let facts = RunInfo::from_json(&read_run(folder).expect("run.json")).expect("facts");
-    let requests = read_history(folder).expect("history.jsonl");
-    let mut records = RunRecords::open(folder).expect("records");
+fn analyse(directory: &Path) -> BudgetReport {
+    let facts = RunInfo::from_json(&read_run(directory).expect("run.json")).expect("facts");
+    let requests = read_history(directory).expect("history.jsonl");
+    let mut records = RunRecords::open(directory).expect("records");
     let mut analysis = Analysis::new(facts);
     records.by_ref().for_each(|record| analysis.record(&record));
     assert!(records.problems().is_empty(), "{:?}", records.problems());
@@ -101,15 +101,15 @@ fn analyse(folder: &Path) -> BudgetReport {
 
 /// Writes the run again and again, each copy after the last in time, numbers, terms and indexes,
 /// until there are `wanted` records. Returns the number of records written.
-fn repeat(records: &[Record], wanted: u64, folder: &Path) -> u64 {
+fn repeat(records: &[Record], wanted: u64, directory: &Path) -> u64 {
     let last = records.iter().map(|record| record.at.0).max().unwrap_or(0) + 1_000_000;
     let sources: Vec<_> = (0..21).map(laconic::raft::Member).chain([SIMULATOR]).collect();
     let mut files: Vec<RecordFile> = sources
         .iter()
         .map(|source| {
             let path = match *source {
-                SIMULATOR => folder.join("simulator.bin"),
-                member => folder.join(format!("records/{:04X}.bin", member.rank())),
+                SIMULATOR => directory.join("simulator.bin"),
+                member => directory.join(format!("records/{:04X}.bin", member.rank())),
             };
             let header = FileHeader { source: *source, clock_start_us: 0 };
             RecordFile::create(&path, header).expect("a record file")

@@ -90,7 +90,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new(on: On, tuning: &Tuning, folder: &Path) -> Cluster {
+    fn new(on: On, tuning: &Tuning, directory: &Path) -> Cluster {
         let replica = |rank: u16| {
             let others: Vec<Address> = (0..MEMBERS).filter(|id| *id != rank).map(Address).collect();
             let members = Membership::new(Address(rank), &others).expect("a cluster");
@@ -101,7 +101,7 @@ impl Cluster {
                 clock_start_us: 0,
             };
             let black_box =
-                || BlackBox::create(&folder.join(format!("{rank}.box")), header).expect("a box");
+                || BlackBox::create(&directory.join(format!("{rank}.box")), header).expect("a box");
             let instruments = Instruments {
                 ring: Ring::new(),
                 metrics: (on == On::Metrics || on == On::Both).then(sink),
@@ -211,8 +211,8 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// Compares instruments on with instruments off, turn by turn.
 fn compare(on: On, in_flight: u64, tuning: &Tuning) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let fresh = || [On::Nothing, on].map(|on| Cluster::new(on, tuning, folder.path()));
+    let directory = tempfile::tempdir().expect("a directory");
+    let fresh = || [On::Nothing, on].map(|on| Cluster::new(on, tuning, directory.path()));
     let mut clusters = fresh();
     let mut pairs = Vec::new();
     let mut records = 0.0;
@@ -274,8 +274,8 @@ fn increments() {
 /// Measures the instruments' cost per record by replaying the leader's latest records.
 fn replay(in_flight: u64, tuning: &Tuning) {
     const LAPS: usize = 300;
-    let folder = tempfile::tempdir().expect("a folder");
-    let mut cluster = Cluster::new(On::Nothing, tuning, folder.path());
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut cluster = Cluster::new(On::Nothing, tuning, directory.path());
     (0..200).for_each(|_| cluster.commit(in_flight));
     let (replica, instruments) = &cluster.replicas[cluster.leader];
     let records = &instruments.ring.records;
@@ -290,7 +290,7 @@ fn replay(in_flight: u64, tuning: &Tuning) {
     let members = replica.members();
     let mut metrics = MetricsSink::new(members, tuning, &Limits::default());
     let header = BoxHeader { source: members.me(), replicas: MEMBERS as u8, clock_start_us: 0 };
-    let mut ring = BlackBox::create(&folder.path().join("a.box"), header).expect("a box");
+    let mut ring = BlackBox::create(&directory.path().join("a.box"), header).expect("a box");
     let nothing = time(&mut |record| {
         black_box(record);
     });
@@ -305,9 +305,9 @@ fn replay(in_flight: u64, tuning: &Tuning) {
 
 /// The median latency of a real run, with its replicas scraped or not.
 fn real_run(seed: u64, scraped: bool) -> Micros {
-    let folder = tempfile::tempdir().expect("a folder");
-    let discovery = folder.path().join("discovery.json");
-    let program = folder.path().join("4730kvstore");
+    let directory = tempfile::tempdir().expect("a directory");
+    let discovery = directory.path().join("discovery.json");
+    let program = directory.path().join("4730kvstore");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).expect("a link");
     let options = RealOptions {
         seed,

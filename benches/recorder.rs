@@ -31,13 +31,13 @@ fn record(number: u64) -> Record {
 
 #[divan::bench]
 fn into_the_box(bencher: Bencher) {
-    let folder = std::env::temp_dir().join(format!("laconic-bench-{}", std::process::id()));
+    let directory = std::env::temp_dir().join(format!("laconic-bench-{}", std::process::id()));
     let header = BoxHeader { source: Member(0), replicas: 5, clock_start_us: 0 };
-    let mut ring = BlackBox::create(&folder.join("0000.box"), header).expect("a box");
+    let mut ring = BlackBox::create(&directory.join("0000.box"), header).expect("a box");
     bencher
         .counter(ItemsCount::new(RECORDS))
         .bench_local(|| (0..RECORDS).for_each(|number| ring.record(&record(number))));
-    std::fs::remove_dir_all(&folder).expect("the folder just made");
+    std::fs::remove_dir_all(&directory).expect("the directory just made");
 }
 
 #[divan::bench]

@@ -54,10 +54,10 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 /// Prints the speed of replicas with spans, compared with one without.
 fn compare_spans(rounds: u64) -> Result<(), Box<dyn Error>> {
-    let folder = tempfile::tempdir()?;
+    let directory = tempfile::tempdir()?;
     let mut replicas = Vec::new();
     for sampling in ["", "1/1000000", "1/100", "1"] {
-        replicas.push(Loaded::start(&folder.path().join(replicas.len().to_string()), sampling)?);
+        replicas.push(Loaded::start(&directory.path().join(replicas.len().to_string()), sampling)?);
     }
     let turns = rounds / 50 + 1;
     let mut ratios = vec![Vec::new(); replicas.len()];

@@ -11,7 +11,7 @@ rule_files:
 
 scrape_configs:
   - job_name: laconic
-    # The client ports of `laconic cluster`, wherever its folder is.
+    # The client ports of `laconic cluster`, wherever its directory is.
     static_configs:
       - targets: [127.0.0.1:2379, 127.0.0.1:2381, 127.0.0.1:2383]
         labels: { cluster: local }

@@ -53,7 +53,7 @@ spec:
         requests: {cpu: 100m, memory: 100Mi}
       securityContext:
         allowPrivilegeEscalation: false
-        # The folder may belong to the user etcd, as hardening guides ask.
+        # The directory may belong to the user etcd, as hardening guides ask.
         capabilities: {drop: [ALL], add: [DAC_OVERRIDE, FOWNER]}
         readOnlyRootFilesystem: true
       volumeMounts:

@@ -21,21 +21,21 @@ fn laconic(arguments: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8(output.stdout).expect("UTF-8"))
 }
 
-/// Kept runs, and the folder that holds them.
+/// Kept runs, and the directory that holds them.
 struct Runs {
-    folder: TempDir,
+    directory: TempDir,
     paths: Vec<PathBuf>,
 }
 
 impl Runs {
     fn of(scenarios: &[&str]) -> Runs {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let paths: Vec<PathBuf> =
-            scenarios.iter().map(|scenario| folder.path().join(scenario)).collect();
+            scenarios.iter().map(|scenario| directory.path().join(scenario)).collect();
         for (scenario, path) in scenarios.iter().zip(&paths) {
             Runs::run(scenario, path);
         }
-        Runs { folder, paths }
+        Runs { directory, paths }
     }
 
     fn run(scenario: &str, path: &Path) {
@@ -45,7 +45,7 @@ impl Runs {
     /// A run whose replicas have controllers, in which two leaders turn knobs.
     fn of_controllers() -> Runs {
         let runs = Runs::of(&[]);
-        let path = runs.folder.path().join("run");
+        let path = runs.directory.path().join("run");
         let words = ["sim", "crash-4", "--seed", "1", "--profile", "adaptive", "--out"];
         laconic(&[&words[..], &[path.to_str().unwrap()]].concat());
         Runs { paths: vec![path], ..runs }
@@ -57,12 +57,12 @@ impl Runs {
         let short = fs::read(project.join("scenarios/short.json")).unwrap();
         let mut scenario: Value = serde_json::from_slice(&short).unwrap();
         scenario["replicas"] = json!(12);
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("twelve.json");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("twelve.json");
         fs::write(&file, scenario.to_string()).unwrap();
-        let path = folder.path().join("run");
+        let path = directory.path().join("run");
         Runs::run(file.to_str().unwrap(), &path);
-        Runs { folder, paths: vec![path] }
+        Runs { directory, paths: vec![path] }
     }
 
     /// The output of `laconic budget` for the runs, in a format.
@@ -120,7 +120,7 @@ fn a_difference_is_a_page_of_both_runs() {
     // The page has the settings as a table.
     assert_eq!(wanted.as_object_mut().unwrap().remove("settings"), Some(json!([])));
     assert_eq!(difference, wanted);
-    let file = runs.folder.path().join("diff.html");
+    let file = runs.directory.path().join("diff.html");
     let output = file.to_str().unwrap();
     laconic(&["budget", "diff", paths[0], paths[1], "--format", "html", "-o", output]);
     assert_eq!(fs::read_to_string(&file).unwrap(), page);
@@ -283,7 +283,7 @@ fn a_chart_that_is_unknown_or_missing_is_refused_in_a_line_with_the_list() {
 /// What a script saw when it opened a page in Chromium, at two sizes and in two themes.
 fn seen(runs: &Runs) -> Vec<Value> {
     let project = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = runs.folder.path().join("report.html");
+    let page = runs.directory.path().join("report.html");
     fs::write(&page, runs.told("html")).unwrap();
     let output = Command::new("node")
         .arg(project.join("tests/browser/report.mjs"))
@@ -535,7 +535,7 @@ fn a_damaged_run_is_shown_as_partial_and_its_texts_as_texts() {
 #[ignore = "needs Chromium, Node and playwright-core in target/tools/browser"]
 fn runs_of_one_scenario_and_seed_have_names_that_tell_them_apart() {
     let mut runs = Runs::of(&["simple-1"]);
-    let other = runs.folder.path().join("other");
+    let other = runs.directory.path().join("other");
     let words = ["sim", "simple-1", "--seed", "1", "--profile", "fast", "--out"];
     laconic(&[&words[..], &[other.to_str().unwrap()]].concat());
     runs.paths.extend([other, runs.paths[0].clone()]);

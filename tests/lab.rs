@@ -35,7 +35,7 @@ fn laconic(arguments: &[&str]) -> Command {
 type Answer = (u16, Vec<u8>);
 
 impl Lab {
-    /// A lab on a free port, for the run in a folder if one is named.
+    /// A lab on a free port, for the run in a directory if one is named.
     fn start(run: &[&str]) -> Lab {
         let mut command = laconic(&[&["lab", "--port", "0"], run].concat());
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
@@ -90,8 +90,8 @@ const OWN: &str = "scenario=crash-3&seed=7&replicas=4&network.one_way_ms=2&set.l
 #[test]
 fn the_command_line_does_the_same_run_to_the_bit() {
     let lab = Lab::start(&[]);
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name).display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).display().to_string();
     for file in ["scenario", "profile"] {
         let (status, content) = lab.get(&format!("/export/{file}?{OWN}"), "");
         assert_eq!(status, 200, "{file}");
@@ -103,7 +103,7 @@ fn the_command_line_does_the_same_run_to_the_bit() {
     let words: Vec<&str> = command.split(' ').skip(1).collect();
     let trace = path("trace.json");
     let told = laconic(&[&words[..], &["--json", "--trace", &trace]].concat())
-        .current_dir(folder.path())
+        .current_dir(directory.path())
         .output()
         .unwrap();
     let told: Value = serde_json::from_slice(&told.stdout).unwrap();
@@ -192,8 +192,8 @@ fn the_lab_survives_any_request_in_bounded_memory() {
 
 #[test]
 fn a_run_that_was_kept_is_shown_as_it_was() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run").display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run").display().to_string();
     laconic(&["sim", "crash-3", "--seed", "5", "--out", &run]).output().unwrap();
     let lab = Lab::start(&[&run]);
     let shown = lab.post("/run", "");

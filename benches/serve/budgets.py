@@ -54,7 +54,7 @@ def cluster(limit: str, flag: str) -> Iterator[Step]:
             if capture:
                 return [len(capture.sizes())]
             if limit == "syncs-per-second":
-                return [sum(it.read_text().count("sync(") for it in lab.folder.glob("*.syncs"))]
+                return [sum(it.read_text().count("sync(") for it in lab.directory.glob("*.syncs"))]
             return [86_400 * one.process.figure("io", "write_bytes") for one in members]
 
         def step(rate: int, seconds: int) -> Figures:

@@ -55,7 +55,7 @@ def main() -> None:
     stores: list[Store] = ["etcd", "laconic"]
     for trip, sync, load in CELLS:
         for store in stores:
-            with tempfile.TemporaryDirectory() as folder, (lab := Lab(Path(folder))).cleanup:
+            with tempfile.TemporaryDirectory() as directory, (lab := Lab(Path(directory))).cleanup:
                 figures = measure(lab, store, trip, sync, load)
             print(f"| {trip} | {sync} | {load} | {store} | {figures} |", flush=True)
 

@@ -46,7 +46,7 @@ def usage(members: list[Member]) -> Figures:
 def captured(members: list[Member]) -> Iterator[Path]:
     """Captures the peer ports. Both stores pay for this, although only etcd needs it."""
     lab, ports = members[0].lab, " or ".join(f"tcp port {one.port + 1}" for one in members)
-    path = lab.folder / f"{next(lab.numbers)}.pcap"
+    path = lab.directory / f"{next(lab.numbers)}.pcap"
     tcpdump = lab.spawn(
         path.stem, "tcpdump", "-i", "lo", "--immediate-mode", "-B", 65536, "-w", path, ports
     )

@@ -19,7 +19,7 @@ QUOTA = "--quota-backend-bytes=17000000000"
 
 @contextlib.contextmanager
 def new_lab() -> Iterator[Lab]:
-    with tempfile.TemporaryDirectory() as folder, (lab := Lab(Path(folder))).cleanup:
+    with tempfile.TemporaryDirectory() as directory, (lab := Lab(Path(directory))).cleanup:
         yield lab
 
 

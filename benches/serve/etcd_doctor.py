@@ -49,7 +49,7 @@ def print_snapshot_costs(megabytes: int) -> None:
         member = lab.single("--quota-backend-bytes=8000000000", "--unsafe-no-fsync", store="etcd")
         start("objects", 0, 0, megabytes * 1_000_000 // BYTES_PER_OBJECT, [member]).wait()
         keys = member.client.call("Range", **ALL, count_only=True).count
-        file = lab.folder / "snapshot.db"
+        file = lab.directory / "snapshot.db"
         member.etcdctl("snapshot", "save", file)
         member.process.child.kill()
         began = time.monotonic()

@@ -94,7 +94,7 @@ def measure(lab: Lab, member: Member, requests: Requests) -> tuple[float, float]
     send_all(lab, member, requests)
     calls = system_calls(member) - before
     run("callgrind_control", "--dump", pid)
-    lines = max(lab.folder.glob("counts.*")).read_text().splitlines()
+    lines = max(lab.directory.glob("counts.*")).read_text().splitlines()
     (total,) = (int(line.split()[1]) for line in lines if line.startswith("totals:"))
     return total / requests.count, calls / requests.count
 

@@ -66,7 +66,7 @@ def main() -> None:
         first.wait_until_ready()
         assert content(first) == expected
         done("restarted", first)
-        backup = lab.folder / "backup"
+        backup = lab.directory / "backup"
         first.etcdctl("--command-timeout=300s", "snapshot", "save", backup)
         assert backup.stat().st_size > keys * VALUE_BYTES
         backup.unlink()

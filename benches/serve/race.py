@@ -143,7 +143,7 @@ def one_round(store: Store, load: Workload) -> Figures:
 
 def bare_sync() -> float:
     """The median time to overwrite and sync one block, in milliseconds."""
-    with new_lab() as lab, (lab.folder / "file").open("wb", buffering=0) as file:
+    with new_lab() as lab, (lab.directory / "file").open("wb", buffering=0) as file:
         times = []
         for _ in range(SYNCS):
             began = time.perf_counter()
@@ -159,7 +159,7 @@ def disk_rate() -> float:
     words = f"dd if=/dev/zero bs=1M count={DISK_MEGABYTES} oflag=direct,dsync".split()
     with new_lab() as lab, ThreadPoolExecutor(3) as pool:
         began = time.perf_counter()
-        list(pool.map(lambda name: run(*words, f"of={lab.folder / name}"), "abc"))
+        list(pool.map(lambda name: run(*words, f"of={lab.directory / name}"), "abc"))
         return (3 * DISK_MEGABYTES << 20) / (time.perf_counter() - began)
 
 

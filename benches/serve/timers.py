@@ -100,7 +100,7 @@ class Trial:
 
                 leader, term = self.leader_and_term()
                 if self.condition.stall_seconds:
-                    with frozen_at(leader.folder if is_of_write else self.below[leader]):
+                    with frozen_at(leader.directory if is_of_write else self.below[leader]):
                         time.sleep(self.condition.stall_seconds)
                 time.sleep(CALM_SECONDS)
                 elections += self.leader_and_term()[1] > term

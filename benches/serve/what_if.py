@@ -104,8 +104,8 @@ def main(at_once: str = "1") -> int:
 
     are_right = True
     pool = multiprocessing.get_context("spawn").Pool(int(at_once), maxtasksperchild=1)
-    with tempfile.TemporaryDirectory() as folder, pool:
-        saved = Path(folder) / "saved"
+    with tempfile.TemporaryDirectory() as directory, pool:
+        saved = Path(directory) / "saved"
         pool.apply(observe, ("", f"--out={saved}"))
         sets = [[f"--set={word}" for word in change.split()] for change in CHANGES]
         predictions = [budget(saved, *words)["what_if"]["figures"] for words in sets]

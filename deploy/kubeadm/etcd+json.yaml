@@ -1,4 +1,4 @@
-# This makes kubeadm write a static pod that runs Laconic. The data stays in etcd's folder, which
+# This makes kubeadm write a static pod that runs Laconic. The data stays in etcd's directory, which
 # `kubeadm reset` empties. To keep an existing cluster, move it first (docs/guides/move.md).
 - {op: replace, path: /spec/containers/0/image, value: "localhost/laconic:0.5.0"}
 - {op: replace, path: /spec/containers/0/command/0, value: laconic}

@@ -25,7 +25,7 @@ setting() { with_settings printenv "$1"; }
 # The names in the value of --initial-cluster on standard input.
 names_in_list() { tr , '\n' | sed 's/=.*//; s/^$/(one that has never started)/'; }
 
-# `carry PROGRAM FROM TO` moves a member's data between two folders of the same disk.
+# `carry PROGRAM FROM TO` moves a member's data between two directories of the same disk.
 carry() {
     mkdir -p "$3"
     if [ "$1" = laconic ]; then

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# `laconic-move detach` gives moved members Laconic's own user, and a folder that a purge of etcd's
-# package does not delete. It stops one member at a time, so that the others keep serving.
+# `laconic-move detach` gives moved members Laconic's own user, and a directory that a purge of
+# etcd's package does not delete. It stops one member at a time, so that the others keep serving.
 
 # ---- On the operator's computer ----
 
@@ -44,32 +44,32 @@ detach() {
     done
 
     everywhere confirm || fail "$failed. Repair that, and run the same command again."
-    echo "The members need neither etcd's user nor its folder. You can purge etcd's package."
+    echo "The members need neither etcd's user nor its directory. You can purge etcd's package."
 }
 
 # ---- On each machine ----
 
 readonly SETTINGS=/etc/default/laconic CERTIFICATES=/etc/laconic
 
-# The member's data folder from now on. The data never leaves its disk.
-detached_folder() {
+# The member's data directory from now on. The data never leaves its disk.
+detached_directory() {
     local real
     real=$(realpath "$data")
 
     if ! is_purged "$real"; then
         echo "$real"
-    elif [ ! -L "$OWN_FOLDER" ] && [ "$OWN_FOLDER" -ef "$PURGED" ]; then
+    elif [ ! -L "$OWN_DIRECTORY" ] && [ "$OWN_DIRECTORY" -ef "$PURGED" ]; then
         # The operator has mounted the data's disk in both places.
-        echo "$OWN_FOLDER${real#"$PURGED"}"
-    elif [ ! -L "$OWN_FOLDER" ] && fits_own_folder; then
-        echo "$OWN_FOLDER"
+        echo "$OWN_DIRECTORY${real#"$PURGED"}"
+    elif [ ! -L "$OWN_DIRECTORY" ] && fits_own_directory; then
+        echo "$OWN_DIRECTORY"
     else
-        fail "$data cannot move, because $OWN_FOLDER is on another disk, is a link, or is not" \
+        fail "$data cannot move, because $OWN_DIRECTORY is on another disk, is a link, or is not" \
             "empty. See \"Remove etcd\" in docs/guides/move.md."
     fi
 }
 
-# The move's drop-in file with the dependencies of etcd's unit, but without its user and its folder.
+# The move's drop-in file with the dependencies of etcd's unit, but without its user and directory.
 detached_drop_in() {
     local file
     file=$(drop_ins_of laconic)/$DROP_IN
@@ -80,7 +80,7 @@ detached_drop_in() {
         '[Service]' User=laconic "ReadWritePaths=\"-$home\""
 }
 
-# The absolute paths in the settings whose names match $1, without the folders of the data.
+# The absolute paths in the settings whose names match $1, without the directories of the data.
 paths_in_settings() {
     sed -nE "/^ETCD_(DATA|WAL)_DIR=/d; s/^$1=//p" "$SETTINGS" | tr "\"',=" '\n' | sed -n '\#^/#p'
 }
@@ -89,7 +89,7 @@ paths_in_settings() {
 require_access() {
     local unit
     unit=$(systemctl cat laconic && printf '%s\n' '' '[Service]' Group= SupplementaryGroups=)
-    # systemd would give the marker's folder to the new user, while the member still needs it.
+    # systemd would give the marker's directory to the new user, while the member still needs it.
     unit+=$'\n'$(detached_drop_in)$'\nStateDirectory='
     run_in_unit "$(type -P test) $1 \"$2\"" <<<"$unit" ||
         fail "the user laconic cannot use $2: give it access, or change $SETTINGS"
@@ -102,7 +102,7 @@ check_files() {
         if is_purged "$path" || is_purged "$real"; then
             fail "a purge would delete $path: copy it to $CERTIFICATES, and change $SETTINGS"
         fi
-        # The new user will own these two folders.
+        # The new user will own these two directories.
         [[ $real != "$CERTIFICATES"/* && $real != "$home"/* ]] || continue
         [ ! -e "$path" ] || require_access -r "$path"
     done < <(paths_in_settings 'ETCD_[A-Z_]+' | sort -u)
@@ -111,7 +111,7 @@ check_files() {
         require_access -w "$path"
     done < <(paths_in_settings ETCD_LOG_OUTPUTS)
 
-    [[ $home/ == "$OWN_FOLDER"/* ]] || require_access -x "$(dirname "$home")"
+    [[ $home/ == "$OWN_DIRECTORY"/* ]] || require_access -x "$(dirname "$home")"
 }
 
 step_survey() {
@@ -128,7 +128,7 @@ step_survey() {
     laconic move settings --pid "$pid" >"$STATE/settings"
     data=$(setting ETCD_DATA_DIR)
     [ -e "$data/identity" ] || fail "$data has no store, so do not stop this member: ask the doctor"
-    home=$(detached_folder)
+    home=$(detached_directory)
     owner=$(stat -c %u:%g "$data/identity")
 
     id laconic &>/dev/null || useradd --system --shell /usr/sbin/nologin laconic
@@ -160,7 +160,7 @@ step_convert() {
     has detaching || return 0
     stop_for_detach
 
-    # One rename moves everything, and fails if the new folder is not empty.
+    # One rename moves everything, and fails if the new directory is not empty.
     if [ -e "$data" ] && [ ! "$data" -ef "$home" ]; then
         mv -T "$(realpath "$data")" "$home"
     fi
@@ -168,7 +168,7 @@ step_convert() {
 
     chown -R --from="${owner%:*}" laconic: "$home"
     chown laconic "$home"
-    [[ $home != "$OWN_FOLDER"/* ]] || chown laconic "$OWN_FOLDER"
+    [[ $home != "$OWN_DIRECTORY"/* ]] || chown laconic "$OWN_DIRECTORY"
     [ ! -d "$CERTIFICATES" ] || chown -R laconic "$CERTIFICATES/"
     sync -f "$home"
 
@@ -193,6 +193,6 @@ step_resume() {
 }
 
 step_confirm() {
-    [ ! "$PURGED" -ef "$OWN_FOLDER" ] || [ -L "$PURGED" ] ||
+    [ ! "$PURGED" -ef "$OWN_DIRECTORY" ] || [ -L "$PURGED" ] ||
         fail "DO NOT PURGE yet: unmount $PURGED, and take it out of /etc/fstab"
 }

@@ -52,7 +52,7 @@ pod_try() {
     echo "ok       this node has the image $image"
 }
 
-pod_new_folder() { echo "$data"; }
+pod_new_directory() { echo "$data"; }
 
 # No package of etcd is installed for a pod.
 pod_warn_of_purge() { true; }

@@ -7,8 +7,8 @@
 # The last file wins, and `systemctl edit` calls its own override.conf.
 readonly DROP_IN=zz-move.conf
 readonly MARKER=/var/lib/laconic-marker/store
-# Debian's package of etcd deletes the first folder when it is purged. The second is Laconic's own.
-readonly PURGED=/var/lib/etcd OWN_FOLDER=/var/lib/laconic
+# A purge of Debian's etcd package deletes the first directory. The second is Laconic's own.
+readonly PURGED=/var/lib/etcd OWN_DIRECTORY=/var/lib/laconic
 
 property() { systemctl show --value --property="$2" "$1"; }
 
@@ -37,9 +37,9 @@ is_purged() { [[ $1/ == "$PURGED"/* ]]; }
 
 mount_of() { findmnt --noheadings --first-only --output TARGET --target "$1"; }
 
-# Whether the data can go to Laconic's own folder, and stay on its disk.
-fits_own_folder() {
-    local place=$OWN_FOLDER
+# Whether the data can go to Laconic's own directory, and stay on its disk.
+fits_own_directory() {
+    local place=$OWN_DIRECTORY
     if [ -e "$place" ]; then
         [ -z "$(ls -A "$place")" ] || return
     else
@@ -48,14 +48,14 @@ fits_own_folder() {
     [ "$(mount_of "$place")" = "$(mount_of "$data")" ]
 }
 
-# The new member's data folder. It is the old one, unless a purge of etcd would delete that.
-unit_new_folder() {
+# The new member's data directory. It is the old one, unless a purge of etcd would delete that.
+unit_new_directory() {
     if [ "$target" = etcd ] || ! is_purged "$data"; then
         echo "$data"
-    elif is_purged "$(realpath "$data")" && fits_own_folder; then
-        echo "$OWN_FOLDER"
+    elif is_purged "$(realpath "$data")" && fits_own_directory; then
+        echo "$OWN_DIRECTORY"
     else
-        # A purge deletes a symbolic link, but not the folder behind it.
+        # A purge deletes a symbolic link, but not the directory behind it.
         realpath "$data"
     fi
 }
@@ -64,7 +64,7 @@ unit_warn_of_purge() {
     [ "$target" = laconic ] || return 0
     if is_purged "$home"; then
         echo "note     DO NOT PURGE etcd's package: that would delete the data in $home. The data" \
-            "stays there, because $OWN_FOLDER is on another disk, or is not empty." \
+            "stays there, because $OWN_DIRECTORY is on another disk, or is not empty." \
             "See \"Remove etcd\" in docs/guides/move.md."
     elif grep -q "[=\",]$PURGED/" "$STATE/settings"; then
         echo "note     DO NOT PURGE etcd's package while the settings name files in $PURGED."
@@ -122,14 +122,14 @@ etcds_trial() {
 }
 
 unit_try() {
-    local folder command status=0
-    folder=$(mktemp -d "$data/move-trial-XXXXXX")
-    chown "$owner" "$folder"
-    command="$(command -v laconic) serve --check --marker-file= \"--data-dir=$folder\""
-    [ "$target" = laconic ] || command=$(etcds_trial "$folder")
+    local directory command status=0
+    directory=$(mktemp -d "$data/move-trial-XXXXXX")
+    chown "$owner" "$directory"
+    command="$(command -v laconic) serve --check --marker-file= \"--data-dir=$directory\""
+    [ "$target" = laconic ] || command=$(etcds_trial "$directory")
     { systemctl cat "$target" && echo && service "$STATE/settings"; } |
         run_in_unit "$command" >/dev/null || status=$?
-    rmdir "$folder"
+    rmdir "$directory"
     [ $status = 0 ] || fail "$target would not start with the user and the sandbox of its unit"
     echo "ok       $target can use its files with the user and the sandbox of its unit"
     old_lines 'Exec(Condition|StartPre|StartPost|Stop|StopPost)' |

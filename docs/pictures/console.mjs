@@ -1,4 +1,4 @@
-// node console.mjs LACONIC FOLDER PICTURE: runs a cluster in FOLDER with writes like those of
+// node console.mjs LACONIC DIR PICTURE: runs a cluster in DIR with writes like those of
 // Kubernetes, lets one controller fill its quota, and takes a picture of the console. It needs the
 // ports from 23790 to 23795. NODE_PATH must lead to playwright-core.
 import { spawn } from "node:child_process";
@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const { chromium } = createRequire(import.meta.url)("playwright-core");
-const [, , laconic, folder, picture] = process.argv;
+const [, , laconic, directory, picture] = process.argv;
 const PORT = 23790;
 const ENDPOINT = `http://127.0.0.1:${PORT}`;
 const SECONDS = 90;
@@ -43,7 +43,7 @@ async function repeat(from, to, rate, work) {
   }
 }
 
-start("cluster", folder, `--port=${PORT}`, "--", "--quota-backend-bytes=32000000");
+start("cluster", directory, `--port=${PORT}`, "--", "--quota-backend-bytes=32000000");
 for (let left = 100; !(await read("ready").catch(() => null))?.header; left--) {
   if (left === 0) throw new Error("the cluster does not start");
   await sleep(200);

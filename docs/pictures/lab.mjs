@@ -1,4 +1,4 @@
-// node lab.mjs ADDRESS FOLDER: takes the pictures of the lab. NODE_PATH must lead to playwright-core.
+// node lab.mjs ADDRESS DIR: takes the pictures of the lab. NODE_PATH must lead to playwright-core.
 
 import { browser, open, page } from "../../tests/browser/session.mjs";
 

@@ -1,5 +1,5 @@
 // node report.mjs PAGE PICTURE [ADDRESS SECTION]: takes a picture of the upper part of a report's
-// page or, at an address within it, of one of its sections. PLAYWRIGHT is a folder whose node_modules has
+// page or, at an address within it, of one of its sections. PLAYWRIGHT is a directory whose node_modules has
 // playwright-core; CHROMIUM is a browser, /usr/bin/chromium if it is not set.
 import path from 'node:path';
 import { createRequire } from 'node:module';

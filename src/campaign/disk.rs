@@ -1,6 +1,6 @@
 //! A virtual disk. Synced data survives a crash. Of unsynced data, a crash loses all, none or
 //! random sectors, and may tear a sector. It may also undo changes of file names since the last
-//! sync of the folder. `pages` has the faults of whole pages.
+//! sync of the directory. `pages` has the faults of whole pages.
 
 mod pages;
 
@@ -38,7 +38,7 @@ pub struct Disk {
     /// The files by inode number, because names can change.
     files: BTreeMap<u64, VirtualFile>,
     made: u64,
-    /// The inode of each name, now and at the last sync of the folder.
+    /// The inode of each name, now and at the last sync of the directory.
     names: BTreeMap<String, u64>,
     synced_names: BTreeMap<String, u64>,
     /// Whether there is no room: nothing can be written.
@@ -99,12 +99,12 @@ impl Disk {
         self.synced_names = self.names.clone();
     }
 
-    /// Keeps only the files of the subfolder `folder`, under their names in there. All names must
-    /// be synced.
-    pub fn enter(&mut self, folder: &str) {
+    /// Keeps only the files of the subdirectory `directory`, under their names in there. All names
+    /// must be synced.
+    pub fn enter(&mut self, directory: &str) {
         assert!(self.names == self.synced_names, "a power loss could still change the names");
         let inner = self.names.iter().filter_map(|(name, file)| {
-            Some((name.strip_prefix(folder)?.strip_prefix('/')?.to_owned(), *file))
+            Some((name.strip_prefix(directory)?.strip_prefix('/')?.to_owned(), *file))
         });
         self.names = inner.collect();
         self.synced_names = self.names.clone();

@@ -19,9 +19,9 @@ It uses the first endpoint that has a quorum. It deletes old backups only after
 the new one is checked, and never one with a higher revision than the new one.
 laconic-backup.timer runs it, and the script laconic-restore restores a backup.")]
 pub struct BackupArguments {
-    /// The folder for the backups of one cluster
+    /// The directory for the backups of one cluster
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
     /// How many backups stay
     #[arg(long, value_name = "N", default_value = "8")]
     keep: NonZeroUsize,
@@ -61,6 +61,6 @@ pub fn run(arguments: &BackupArguments) -> Result<ExitStatus, Failure> {
         credentials: super::live::credentials(&arguments.endpoints)?,
         patience: arguments.wait.unwrap_or_default(),
     })?;
-    super::output::print(&rotate(member.clients()?, &arguments.folder, arguments.keep)?)?;
+    super::output::print(&rotate(member.clients()?, &arguments.directory, arguments.keep)?)?;
     Ok(ExitStatus::Good)
 }

@@ -11,7 +11,7 @@ mod throughput;
 use std::path::{Path, PathBuf};
 
 use laconic_budget::{chart_names, diff};
-use laconic_sim::folder::files_of_a_run;
+use laconic_sim::directory::files_of_a_run;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{check_files, complain};
@@ -42,7 +42,7 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
     }
     if arguments.past.is_given() {
         return Err(Failure::input(
-            "--since and --until are for a served cluster, and its folders",
+            "--since and --until are for a served cluster, and its directories",
         ));
     }
     if arguments.what_if.is_given() {
@@ -52,12 +52,12 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
     }
     let known = Vec::from_iter(chart_names().map(|(name, _)| name));
     let chart = chart_of(arguments, &known, arguments.runs.len())?;
-    // Checks all folders first: verifying the first run takes long, and a missing later one should
-    // not be noticed only then.
-    for folder in arguments.runs.iter().skip(1) {
-        SavedRun::open(folder)?;
+    // Checks all directories first: verifying the first run takes long, and a missing later one
+    // should not be noticed only then.
+    for directory in arguments.runs.iter().skip(1) {
+        SavedRun::open(directory)?;
     }
-    let budgets = arguments.runs.iter().map(|folder| RunBudget::of(folder, arguments));
+    let budgets = arguments.runs.iter().map(|directory| RunBudget::of(directory, arguments));
     show(arguments, chart, &budgets.collect::<Result<Vec<_>, _>>()?)
 }
 
@@ -77,7 +77,7 @@ fn check_outputs(arguments: &BudgetArguments) -> Result<(), Failure> {
 
 /// Checks that the files `outputs` can be written, and belong to none of `runs`.
 pub(super) fn check_beside_runs(outputs: &[&Path], runs: &[PathBuf]) -> Result<(), Failure> {
-    // An unreadable folder is reported later, when the run is read.
+    // An unreadable directory is reported later, when the run is read.
     let files = runs.iter().flat_map(|run| files_of_a_run(run).unwrap_or_default());
     check_files(outputs, &files.collect::<Vec<_>>())
 }

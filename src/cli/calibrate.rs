@@ -11,7 +11,7 @@ use laconic_sim::calibration::Samples;
 use laconic_sim::delays::{Delays, Syncs};
 use laconic_sim::real::RealOptions;
 use laconic_sim::scenario::Scenario;
-use laconic_wal::{Files, Folder};
+use laconic_wal::{Directory, Files};
 
 use super::compare::machine;
 use super::failure::{ExitStatus, Failure};
@@ -38,7 +38,7 @@ Examples:
   laconic calibrate --out mine.json
   laconic compare engines --delays mine.json
                         how well virtual runs with these delays fit real ones
-Sync times are measured on the disk of the current folder.
+Sync times are measured on the disk of the current directory.
 To build the measured delays into the program, run this in the source tree:
   laconic calibrate --out src/course/sim/delays.json && cargo build --release")]
 pub struct CalibrateArguments {
@@ -79,25 +79,25 @@ fn lines(delays: &Delays) -> String {
     format!("{{\n{}\n}}\n", lines.join(",\n"))
 }
 
-/// How long the disk of the current folder takes to store a batch, as a replica's store does it.
+/// How long the disk of the current directory takes to store a batch, as a replica's store does it.
 fn syncs() -> Result<Syncs, Failure> {
     let path = PathBuf::from(format!("syncs-{}", std::process::id()));
-    let measure = |mut folder: Folder| {
-        folder.create(BATCHES, SYNCS * BATCH_BYTES)?;
-        folder.sync(BATCHES)?;
+    let measure = |mut directory: Directory| {
+        directory.create(BATCHES, SYNCS * BATCH_BYTES)?;
+        directory.sync(BATCHES)?;
         let store = |place| {
             let began_at = Instant::now();
-            folder.write(BATCHES, place * BATCH_BYTES, &[1; BATCH_BYTES])?;
-            folder.sync(BATCHES)?;
+            directory.write(BATCHES, place * BATCH_BYTES, &[1; BATCH_BYTES])?;
+            directory.sync(BATCHES)?;
             Ok(began_at.elapsed().as_micros() as u64)
         };
         (0..SYNCS).map(store).collect::<io::Result<Vec<u64>>>()
     };
-    let times = Folder::take(&path).map_err(Failure::environment).and_then(|folder| {
+    let times = Directory::take(&path).map_err(Failure::environment).and_then(|directory| {
         let failed = |error| Failure::io(&path, error);
-        measure(folder).map_err(failed)
+        measure(directory).map_err(failed)
     });
-    // The folder may not exist.
+    // The directory may not exist.
     let _ = fs::remove_dir_all(&path);
     times.map(Syncs::of)
 }

@@ -19,7 +19,7 @@ use laconic_util::interrupt;
 use laconic_util::journal::Shard;
 
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_file, check_folder, print};
+use super::output::{check_directory, check_file, print};
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
 use progress::{Bar, Printed};
@@ -87,7 +87,7 @@ pub struct CampaignArguments {
     /// Overwrite another campaign's results in --output
     #[arg(long)]
     force: bool,
-    /// The folder for descriptions of failing runs
+    /// The directory for descriptions of failing runs
     #[arg(long, value_name = "DIR", default_value = "stories")]
     stories: PathBuf,
 }
@@ -170,7 +170,7 @@ fn run_seeds<S: Printed>(
     let plan = Plan { seeds, shard };
     let output = arguments.output.as_deref().map(|path| path_of_shard(path, shard));
     output.iter().try_for_each(|path| check_file(path))?;
-    check_folder(&arguments.stories)?;
+    check_directory(&arguments.stories)?;
     let opened =
         output.as_ref().map(|path| results::open::<S::Tally>(path, &plan, arguments.force));
     let (journal, done) = opened.transpose().map_err(failure)?.unzip();

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, value_parser};
 use laconic_util::text_file::shell_word;
 use laconic_util::{interrupt, private};
-use laconic_wal::Folder;
+use laconic_wal::Directory;
 use serde_json::json;
 
 use super::failure::{ExitStatus, Failure};
@@ -35,9 +35,9 @@ Examples:
   laconic cluster data
   laconic cluster data --port 12379 -- --auto-compaction-retention 1h")]
 pub struct ClusterArguments {
-    /// The folder for the members' data and logs
+    /// The directory for the members' data and logs
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
     /// The first of six consecutive ports [default: 2379, or the one that DIR was created with]
     #[arg(long, value_parser = value_parser!(u16).range(1..=65_530))]
     port: Option<u16>,
@@ -58,7 +58,7 @@ fn address(port: u16) -> String {
 
 /// The member with this `rank`. Each member has two ports: one for clients, then one for peers.
 fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Result<MemberProcess> {
-    let folder = &arguments.folder;
+    let directory = &arguments.directory;
     let name = format!("m{}", rank + 1);
     let client_url = format!("http://{}", address(first_port + 2 * rank));
     let peer_url = |rank| format!("http://{}", address(first_port + 2 * rank + 1));
@@ -71,13 +71,13 @@ fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Resul
     command.args(["--listen-peer-urls", &peer_url(rank)]);
     command.args(["--initial-advertise-peer-urls", &peer_url(rank)]);
     command.arg(format!("--listen-client-urls={client_url}"));
-    command.arg("--data-dir").arg(folder.join(&name));
-    command.arg("--black-box").arg(folder.join("boxes"));
+    command.arg("--data-dir").arg(directory.join(&name));
+    command.arg("--black-box").arg(directory.join("boxes"));
     if let Some(profile) = &arguments.profile {
         command.arg(format!("--profile={profile}"));
     }
     if arguments.chrome_trace {
-        command.arg("--chrome-trace").arg(folder.join("traces"));
+        command.arg("--chrome-trace").arg(directory.join("traces"));
     }
     command.args(&arguments.flags);
     // Variables that are meant for one etcd would apply to all three members.
@@ -88,9 +88,9 @@ fn member(arguments: &ClusterArguments, first_port: u16, rank: u16) -> io::Resul
     }
     // Ctrl-C must reach only this process, which then stops the members.
     command.process_group(0);
-    let log = folder.join(format!("{name}.log"));
+    let log = directory.join(format!("{name}.log"));
     command.stderr(File::options().create(true).append(true).open(log)?);
-    Ok(MemberProcess::new(name, folder, command))
+    Ok(MemberProcess::new(name, directory, command))
 }
 
 fn stop(members: &mut [MemberProcess]) {
@@ -105,13 +105,13 @@ fn stop(members: &mut [MemberProcess]) {
 
 /// The first port. The members have stored each other's ports, so it cannot change.
 fn first_port(arguments: &ClusterArguments) -> Result<u16, Failure> {
-    let file = arguments.folder.join("port");
+    let file = arguments.directory.join("port");
     let stored = fs::read_to_string(&file).ok().and_then(|text| text.trim().parse().ok());
     let port = arguments.port.or(stored).unwrap_or(2379);
     if let Some(stored) = stored.filter(|stored| *stored != port) {
         return Err(Failure::input(format!(
             "{}: this cluster uses --port {stored}",
-            arguments.folder.display()
+            arguments.directory.display()
         )));
     }
     let hint = if stored.is_none() { "; choose others with --port" } else { "" };
@@ -126,16 +126,19 @@ fn first_port(arguments: &ClusterArguments) -> Result<u16, Failure> {
 }
 
 fn announce(arguments: &ClusterArguments, port: u16) -> Result<(), Failure> {
-    let folder = &arguments.folder;
+    let directory = &arguments.directory;
     let addresses: Vec<String> = (0..MEMBERS).map(|rank| address(port + 2 * rank)).collect();
     let targets = json!([{"targets": addresses, "labels": {"cluster": "local"}}]);
-    fs::write(folder.join("targets.json"), targets.to_string())
-        .map_err(|error| Failure::io(folder, error))?;
+    fs::write(directory.join("targets.json"), targets.to_string())
+        .map_err(|error| Failure::io(directory, error))?;
     let all = addresses.join(",http://");
     let first = &addresses[0];
-    let folder = shell_word(&folder.to_string_lossy());
+    let directory = shell_word(&directory.to_string_lossy());
     let traces = if arguments.chrome_trace {
-        format!("  traces    in {folder}/traces; laconic trace {folder} merges them for Perfetto\n")
+        format!(
+            "  traces    in {directory}/traces; laconic trace {directory} merges them for \
+             Perfetto\n"
+        )
     } else {
         String::new()
     };
@@ -145,9 +148,9 @@ fn announce(arguments: &ClusterArguments, port: u16) -> Result<(), Failure> {
   connect   etcdctl --endpoints=http://{all} put hello world
   watch     laconic top --endpoints {first}
   budget    laconic budget --endpoints {first}
-  metrics   http://{first}/metrics; {folder}/targets.json lists all for Prometheus
-  logs      {folder}/m1.log, m2.log, m3.log
-  crashes   laconic postmortem {folder}/boxes, or {folder}/crash after a restart
+  metrics   http://{first}/metrics; {directory}/targets.json lists all for Prometheus
+  logs      {directory}/m1.log, m2.log, m3.log
+  crashes   laconic postmortem {directory}/boxes, or {directory}/crash after a restart
 {traces}"
     ))
 }
@@ -157,11 +160,11 @@ fn supervise(
     arguments: &ClusterArguments,
     port: u16,
 ) -> Result<ExitStatus, Failure> {
-    let folder = &arguments.folder;
+    let directory = &arguments.directory;
     let mut is_announced = false;
     while !interrupt::seen() {
         for member in members.iter_mut() {
-            match member.supervise().map_err(|error| Failure::io(folder, error))? {
+            match member.supervise().map_err(|error| Failure::io(directory, error))? {
                 Some(failure) if is_announced => complain(failure.message),
                 Some(failure) => return Err(failure),
                 None => {}
@@ -183,14 +186,14 @@ pub fn run(arguments: &ClusterArguments) -> Result<ExitStatus, Failure> {
     if !cfg!(feature = "serve") {
         return Err(super::serve::not_built());
     }
-    let folder = &arguments.folder;
-    let _lock = Folder::take(folder).map_err(Failure::environment)?;
+    let directory = &arguments.directory;
+    let _lock = Directory::take(directory).map_err(Failure::environment)?;
     let port = first_port(arguments)?;
-    private::restrict(&folder.join("crash"), "box");
+    private::restrict(&directory.join("crash"), "box");
     interrupt::watch().map_err(Failure::environment)?;
     let members: io::Result<Vec<MemberProcess>> =
         (0..MEMBERS).map(|rank| member(arguments, port, rank)).collect();
-    let mut members = members.map_err(|error| Failure::io(folder, error))?;
+    let mut members = members.map_err(|error| Failure::io(directory, error))?;
     let result = supervise(&mut members, arguments, port);
     stop(&mut members);
     result

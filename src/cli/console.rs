@@ -14,7 +14,7 @@ use super::failure::{ExitStatus, Failure};
 Examples:
   laconic console --endpoints localhost:2379 --open
   laconic console incident.json.gz      a file of `laconic doctor --out`
-  laconic console /var/lib/laconic      the data folder of a stopped member
+  laconic console /var/lib/laconic      the data directory of a stopped member
 
 For etcd, the page shows what this command has sampled since its start.
 
@@ -23,7 +23,7 @@ Whoever has the link sees the names of keys and clients. Ctrl-C ends it.
 
 Exit status: 2 bad input, 4 no member answers, or the port is in use.")]
 pub struct ConsoleArguments {
-    /// A file of `laconic doctor --out`, or members' data folders
+    /// A file of `laconic doctor --out`, or members' data directories
     #[arg(value_name = "PATH", required_unless_present = "endpoints")]
     paths: Vec<PathBuf>,
     /// The port on 127.0.0.1; 0: any free one

@@ -85,8 +85,8 @@ mod served {
     }
 
     /// Kills the member with this `name`. The cluster starts it again.
-    fn kill(folder: &Path, name: &str) -> Result<(), Failure> {
-        let file = folder.join(format!("{name}.pid"));
+    fn kill(directory: &Path, name: &str) -> Result<(), Failure> {
+        let file = directory.join(format!("{name}.pid"));
         let text = std::fs::read_to_string(&file).map_err(|error| Failure::io(&file, error))?;
         let pid = text.trim().parse().ok().and_then(Pid::from_raw);
         let pid = pid.ok_or_else(|| Failure::io(&file, "has no process ID"))?;
@@ -106,11 +106,11 @@ mod served {
         print("\nThe controller is contained. Only its own writes fail.\n")
     }
 
-    fn play(arguments: &DemoArguments, folder: &Path, cluster: &Cluster) -> Result<(), Failure> {
+    fn play(arguments: &DemoArguments, directory: &Path, cluster: &Cluster) -> Result<(), Failure> {
         let endpoints =
             [0, 2, 4].map(|offset| format!("http://127.0.0.1:{}", arguments.port + offset));
         // Another program may have the ports, and must get no load.
-        if !wait_until(cluster, || folder.join("targets.json").exists()) {
+        if !wait_until(cluster, || directory.join("targets.json").exists()) {
             return Ok(());
         }
         load::start_usual(&endpoints)?;
@@ -133,7 +133,7 @@ mod served {
 
         let leader = format!("m{}", load::leader(&endpoints)? + 1);
         print(&format!("The leader, {leader}, is killed.\n"))?;
-        kill(folder, &leader)?;
+        kill(directory, &leader)?;
         if !wait(cluster, UNTIL_DOCTOR) {
             return Ok(());
         }
@@ -148,12 +148,12 @@ mod served {
 
     pub fn run(arguments: &DemoArguments) -> Result<ExitStatus, Failure> {
         interrupt::watch().map_err(Failure::environment)?;
-        let folder = tempfile::TempDir::with_prefix("laconic-demo-");
-        let folder = folder.map_err(|error| Failure::io(&std::env::temp_dir(), error))?;
+        let directory = tempfile::TempDir::with_prefix("laconic-demo-");
+        let directory = directory.map_err(|error| Failure::io(&std::env::temp_dir(), error))?;
         let port = format!("--port={}", arguments.port);
-        let members = typed(&[&folder.path().to_string_lossy(), &port, "--", QUOTA])?;
+        let members = typed(&[&directory.path().to_string_lossy(), &port, "--", QUOTA])?;
         let cluster = thread::spawn(move || cluster::run(&members));
-        let played = play(arguments, folder.path(), &cluster);
+        let played = play(arguments, directory.path(), &cluster);
         if played.is_err() {
             // The cluster stops at a signal. This process may always signal itself.
             let _ = kill_process(getpid(), Signal::TERM);

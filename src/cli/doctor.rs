@@ -13,14 +13,14 @@ use super::period::PeriodFlags;
 #[derive(Args)]
 #[command(after_help = "\
 Laconic answers at once, from what the members remember of the last week. By
-default the doctor covers the last hour, and all of a file or a folder.
+default the doctor covers the last hour, and all of a file or a directory.
 
 Examples:
   laconic doctor --endpoints localhost:2379
   laconic doctor --endpoints localhost:2379 --since 3h --until 2h
   laconic doctor --endpoints localhost:2379 --format prometheus    for alerts
   laconic doctor --endpoints localhost:2379 --out bug.gz --hide-names
-  laconic doctor /var/lib/laconic                       a member's data folder
+  laconic doctor /var/lib/laconic                       a data directory
 
 etcd is sampled with a few cheap reads. Its sources can be given together:
   laconic doctor --endpoints localhost:2379             a running cluster
@@ -33,7 +33,8 @@ Exit status: 0 healthy, 1 clients were hurt in the period, 3 only warnings,
 2 bad input or too little is known of the period, 4 no member answers, lets
 it in, or --out cannot be written.")]
 pub struct DoctorArguments {
-    /// Data folders, the folder of `laconic cluster`, a file of --out, or etcd's snapshot and logs
+    /// Data directories, the directory of `laconic cluster`, a file of --out, or etcd's snapshot
+    /// and logs
     #[arg(value_name = "PATH")]
     pub(super) paths: Vec<PathBuf>,
     #[command(flatten)]
@@ -79,7 +80,7 @@ pub fn run(_: &DoctorArguments) -> Result<ExitStatus, Failure> {
 #[cfg(feature = "serve")]
 pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
-    use laconic_history::folder;
+    use laconic_history::directory;
     use laconic_history::unix_now;
     use laconic_store_budget::{Question, Report, doctor, doctor_json};
 
@@ -115,7 +116,8 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
         }
     }
     if let Some(out) = out {
-        folder::write_private(out, &evidence.encode()).map_err(|error| Failure::io(out, error))?;
+        directory::write_private(out, &evidence.encode())
+            .map_err(|error| Failure::io(out, error))?;
         complain(format!("saved the evidence in {}", out.display()));
     }
     let mut report = Report::of_period(&evidence, period);

@@ -50,12 +50,12 @@ impl Failure {
         Failure { status: ExitStatus::BadInput, message: message.to_string() }
     }
 
-    /// The user's file or folder `path` is wrong.
+    /// The user's file or directory `path` is wrong.
     pub(super) fn input_at(path: &Path, reason: impl Display) -> Failure {
         Failure::input(format!("{}: {reason}", path.display()))
     }
 
-    /// An operation on the file or folder `path` failed.
+    /// An operation on the file or directory `path` failed.
     pub(super) fn io(path: &Path, error: impl Display) -> Failure {
         Failure::environment(format!("{}: {error}", path.display()))
     }

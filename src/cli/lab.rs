@@ -52,14 +52,14 @@ pub fn run(arguments: &LabArguments) -> Result<ExitStatus, Failure> {
     Ok(ExitStatus::Good)
 }
 
-/// The run in `folder`.
+/// The run in `directory`.
 #[cfg(feature = "lab")]
-fn kept(folder: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
+fn kept(directory: &std::path::Path) -> Result<laconic_lab::Kept, Failure> {
     use laconic_records::archive::RunRecords;
 
-    let report = super::budget::analyse(folder)?;
-    let run = super::saved_run::SavedRun::open(folder)?;
-    let records = run.complete(&mut RunRecords::open(folder).map_err(Failure::input)?).collect();
+    let report = super::budget::analyse(directory)?;
+    let run = super::saved_run::SavedRun::open(directory)?;
+    let records = run.complete(&mut RunRecords::open(directory).map_err(Failure::input)?).collect();
     let requests = run.requests().unwrap_or_default();
     let scenario = run.json()["scenario"].clone();
     let outcome = run.json()["outcome"].clone();

@@ -28,7 +28,7 @@ Example:
   laconic lexicon suggest run > mine.toml
   laconic import run --lexicon mine.toml -o corrected")]
 struct SuggestArguments {
-    /// The folder of a run with --replica
+    /// The directory of a run with --replica
     run: PathBuf,
 }
 

@@ -34,9 +34,9 @@ Example:
 
 `make install` installs the pages.")]
 pub struct ManArguments {
-    /// The folder for laconic.1, laconic-sim.1 and so on; created if missing
+    /// The directory for laconic.1, laconic-sim.1 and so on; created if missing
     #[arg(value_name = "DIR")]
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 /// Prints the completions for `command`.
@@ -55,9 +55,9 @@ pub fn write_pages(
     command: clap::Command,
     arguments: &ManArguments,
 ) -> Result<ExitStatus, Failure> {
-    let folder = &arguments.folder;
-    let written =
-        std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(command, folder));
-    written.map_err(|error| Failure::io(folder, error))?;
+    let directory = &arguments.directory;
+    let written = std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(command, directory));
+    written.map_err(|error| Failure::io(directory, error))?;
     Ok(ExitStatus::Good)
 }

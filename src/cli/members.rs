@@ -1,4 +1,4 @@
-//! `laconic members` and `laconic hand-over`: operator commands for replicas with a data folder.
+//! `laconic members` and `laconic hand-over`: operator commands for replicas with a data directory.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use laconic_records::Address;
 use super::failure::{ExitStatus, Failure};
 use super::output;
 
-/// List or remove the course's replicas, through a replica's data folder
+/// List or remove the course's replicas, through a replica's data directory
 #[derive(Args)]
 #[command(after_help = "\
 Contacts any one replica that runs on this machine with `--data`. A removed
@@ -20,7 +20,7 @@ Examples:
   laconic members /var/lib/laconic
   laconic members /var/lib/laconic --remove 0003")]
 pub struct MembersArguments {
-    /// The replica's --data folder, or its own subfolder in it
+    /// The replica's --data directory, or its own subdirectory in it
     #[arg(value_name = "DIR")]
     data: PathBuf,
     /// Remove the replica with this ID
@@ -28,7 +28,7 @@ pub struct MembersArguments {
     remove: Option<Address>,
 }
 
-/// Transfer leadership between the course's replicas, through a data folder
+/// Transfer leadership between the course's replicas, through a data directory
 #[derive(Args)]
 #[command(after_help = "\
 Contacts a replica that runs on this machine with `--data`. A follower only
@@ -38,7 +38,7 @@ stopped with SIGTERM.
 Example:
   laconic hand-over /var/lib/laconic")]
 pub struct HandOverArguments {
-    /// The replica's --data folder, or its own subfolder in it
+    /// The replica's --data directory, or its own subdirectory in it
     #[arg(value_name = "DIR")]
     data: PathBuf,
 }

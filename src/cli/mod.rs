@@ -123,13 +123,14 @@ enum Command {
 Environment (nothing set: no files, only warnings printed, profile course):
   LACONIC_PROFILE    one that `laconic profiles` lists, or a TOML file
   LACONIC_LOG        log filter for stderr: info, laconic=debug; default warn
-  LACONIC_OUT        folder for records/ID.bin, this replica's records, and for
-                     ID.prom, its last metrics
-  LACONIC_BLACK_BOX  folder for ID.box: the last 65,536 records, even if killed
-  LACONIC_DATA       folder for ID/, the replica's persistent state; without it,
-                     never restart a replica under the same ID
-  LACONIC_JOIN       1: if that folder is empty, damaged or old, fetch the log
-                     from the cluster; otherwise the folder must be up to date
+  LACONIC_OUT        directory for records/ID.bin, this replica's records, and
+                     for ID.prom, its last metrics
+  LACONIC_BLACK_BOX  directory for ID.box: the last 65,536 records, even if
+                     the replica is killed
+  LACONIC_DATA       directory for ID/, the replica's persistent state; without
+                     it, never restart a replica under the same ID
+  LACONIC_JOIN       1: if that directory is empty, damaged or old, fetch the
+                     log from the cluster; otherwise it must be up to date
   LACONIC_SPANS      1/100: time one request in 100 and one other step in 100,
                      into LACONIC_OUT's spans/ID.json; 1: time everything
   LACONIC_METRICS_ADDRESS
@@ -145,11 +146,11 @@ status 2.
 Example:
   LACONIC_LOG=info laconic replica --data data 4000 0000 0001 0002")]
 struct ReplicaArguments {
-    /// Folder for ID/, the replica's persistent state; same as LACONIC_DATA
+    /// Directory for ID/, the replica's persistent state; same as LACONIC_DATA
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
 
-    /// If that folder is empty, damaged or old, fetch the log from the cluster; same as
+    /// If that directory is empty, damaged or old, fetch the log from the cluster; same as
     /// LACONIC_JOIN
     #[arg(long)]
     join: bool,

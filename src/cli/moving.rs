@@ -58,19 +58,19 @@ enum Step {
         #[command(flatten)]
         store: Store,
     },
-    /// Make a data folder of Laconic from a snapshot, without starting a member
+    /// Make a data directory of Laconic from a snapshot, without starting a member
     Restore {
         /// The snapshot
         file: PathBuf,
-        /// An empty or new folder
+        /// An empty or new directory
         #[arg(value_name = "DIR")]
-        folder: PathBuf,
+        directory: PathBuf,
         #[command(flatten)]
         store: Store,
     },
     /// Compare the running store with a snapshot: revision, keys, leases and users
     Verify {
-        /// The snapshot; its folder needs room for another
+        /// The snapshot; its directory needs room for another
         file: PathBuf,
         #[command(flatten)]
         store: Store,
@@ -79,18 +79,18 @@ enum Step {
     Compare {
         /// The snapshot
         file: PathBuf,
-        /// The data folder of the stopped member, of etcd or of Laconic
+        /// The data directory of the stopped member, of etcd or of Laconic
         #[arg(value_name = "DIR")]
-        folder: PathBuf,
-        /// The folder of etcd's log, if that is not in DIR
+        directory: PathBuf,
+        /// The directory of etcd's log, if that is not in DIR
         #[arg(long, value_name = "DIR")]
         wal_dir: Option<PathBuf>,
     },
-    /// Move a stopped member's files to another folder, and leave all other files
+    /// Move a stopped member's files to another directory, and leave all other files
     Carry {
-        /// A data folder of Laconic, of any version
+        /// A data directory of Laconic, of any version
         from: PathBuf,
-        /// A folder on the same disk
+        /// A directory on the same disk
         to: PathBuf,
     },
     /// Let a closed store serve again
@@ -173,8 +173,8 @@ mod served {
         let text = match &arguments.step {
             Step::Check(store) => return show(&store.reach()?.check()?),
             Step::Verify { file, store } => return show(&store.reach()?.verify(file)?),
-            Step::Compare { file, folder, wal_dir } => {
-                return show(&compare_stopped(file, folder, wal_dir.as_deref())?);
+            Step::Compare { file, directory, wal_dir } => {
+                return show(&compare_stopped(file, directory, wal_dir.as_deref())?);
             }
             Step::Carry { from, to } => {
                 carry(from, to)?;
@@ -205,8 +205,8 @@ mod served {
             Step::Save { file, store } => {
                 format!("{}: {}\n", file.display(), store.reach()?.save(file)?)
             }
-            Step::Restore { file, folder, store } => {
-                format!("{}: {}\n", folder.display(), store.reach()?.restore(file, folder)?)
+            Step::Restore { file, directory, store } => {
+                format!("{}: {}\n", directory.display(), store.reach()?.restore(file, directory)?)
             }
         };
         print(&text)?;

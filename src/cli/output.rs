@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use laconic_sim::folder::files_of_a_run;
+use laconic_sim::directory::files_of_a_run;
 use laconic_util::text_file::printable;
 use rustix::fs::{Access, access};
 
@@ -71,9 +71,9 @@ fn place_of(path: &Path) -> Option<PathBuf> {
         Ok(found) if found.is_file() => path.canonicalize().ok(),
         Ok(_) => None,
         Err(_) => {
-            let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-            let folder = folder.unwrap_or(Path::new(".")).canonicalize().ok()?;
-            Some(folder.join(path.file_name()?))
+            let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
+            let directory = directory.unwrap_or(Path::new(".")).canonicalize().ok()?;
+            Some(directory.join(path.file_name()?))
         }
     }
 }
@@ -81,45 +81,45 @@ fn place_of(path: &Path) -> Option<PathBuf> {
 /// Checks that the file `path` can be written later, without touching it.
 ///
 /// # Errors
-/// If it is a folder, or may not be written, or its folder may not.
+/// If it is a directory, or may not be written, or its directory may not.
 pub fn check_file(path: &Path) -> Result<(), Failure> {
     let checked = match path.metadata() {
         Ok(found) if found.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
         Ok(_) => access(path, Access::WRITE_OK).map_err(io::Error::from),
         Err(_) => {
-            let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-            check_access(folder.unwrap_or(Path::new(".")))
+            let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
+            check_access(directory.unwrap_or(Path::new(".")))
         }
     };
     checked.map_err(|error| Failure::io(path, error))
 }
 
-/// Checks that the folder `path` can be written into, or created, without touching it.
+/// Checks that the directory `path` can be written into, or created, without touching it.
 ///
 /// # Errors
-/// If it is not a folder, or may not be written, or cannot be created.
-pub fn check_folder(path: &Path) -> Result<(), Failure> {
+/// If it is not a directory, or may not be written, or cannot be created.
+pub fn check_directory(path: &Path) -> Result<(), Failure> {
     let here = Path::new(".");
     let there = path.ancestors().find(|place| place.exists()).unwrap_or(here);
     let there = if there.as_os_str().is_empty() { here } else { there };
     check_access(there).map_err(|error| Failure::io(path, error))
 }
 
-/// Checks, before anything runs, that a run can have the folder `out` to itself.
+/// Checks, before anything runs, that a run can have the directory `out` to itself.
 ///
 /// # Errors
 /// If it holds a run and `force` is not set, or if it is not writable.
 pub fn claim(out: &Path, force: bool) -> Result<(), Failure> {
     if !files_of_a_run(out).map_err(Failure::environment)?.is_empty() && !force {
-        let words = "holds a run: name another folder, or use --force to replace it";
+        let words = "holds a run: name another directory, or use --force to replace it";
         return Err(Failure::input_at(out, words));
     }
-    check_folder(out)
+    check_directory(out)
 }
 
-/// Checks that `folder` is a folder in which files can be created.
-fn check_access(folder: &Path) -> io::Result<()> {
-    access(folder.join("."), Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
+/// Checks that `directory` is a directory in which files can be created.
+fn check_access(directory: &Path) -> io::Result<()> {
+    access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from)
 }
 
 /// A progress bar on stderr. It is hidden unless stderr is a terminal.
@@ -128,7 +128,7 @@ pub fn progress_bar(length: u64, template: &str) -> ProgressBar {
     ProgressBar::new(length).with_style(style.progress_chars("=> "))
 }
 
-/// The last component of `path`. Runs and reports never contain the user's folders.
+/// The last component of `path`. Runs and reports never contain the user's directories.
 pub fn file_name(path: &Path) -> String {
     path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned()
 }
@@ -171,8 +171,8 @@ mod tests {
 
     #[test]
     fn a_file_that_is_named_twice_is_refused_whatever_leads_there() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         std::fs::write(path("input"), "kept").unwrap();
         std::fs::create_dir(path("below")).unwrap();
         std::os::unix::fs::symlink(path("input"), path("link")).unwrap();
@@ -202,26 +202,26 @@ mod tests {
 
     #[test]
     fn an_unwritable_output_is_named_and_nothing_is_made() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         std::fs::write(path("file"), "kept").unwrap();
         let refused = |checked: Result<(), Failure>, words: &str| {
             let message = checked.unwrap_err().message;
             assert!(message.contains(words), "{message}");
         };
-        refused(check_file(folder.path()), "directory");
+        refused(check_file(directory.path()), "directory");
         refused(check_file(&path("none/file")), "none/file: No such file");
         refused(check_file(&path("file/file")), "file/file: Not a directory");
-        refused(check_folder(&path("file")), "file: Not a directory");
-        refused(check_folder(&path("file/run")), "file/run: Not a directory");
+        refused(check_directory(&path("file")), "file: Not a directory");
+        refused(check_directory(&path("file/run")), "file/run: Not a directory");
         for name in ["file", "new"] {
             check_file(&path(name)).unwrap();
         }
         for name in ["", "new", "new/run/deep"] {
-            check_folder(&path(name)).unwrap();
+            check_directory(&path(name)).unwrap();
         }
-        check_file(Path::new("new-in-this-folder")).unwrap();
-        check_folder(Path::new("new-in-this-folder")).unwrap();
+        check_file(Path::new("new-in-this-directory")).unwrap();
+        check_directory(Path::new("new-in-this-directory")).unwrap();
         check_file(Path::new("/dev/null")).unwrap();
         assert!(!path("new").exists());
         assert_eq!(std::fs::read_to_string(path("file")).unwrap(), "kept");

@@ -56,9 +56,9 @@ Examples:
   laconic sim crash-4 --out run; laconic postmortem run
   LACONIC_BLACK_BOX=boxes ./run config.json; laconic postmortem boxes")]
 pub struct PostmortemArguments {
-    /// The run's folder, or that of its black boxes
+    /// The run's directory, or that of its black boxes
     #[arg(required_unless_present = "endpoints")]
-    folder: Option<PathBuf>,
+    directory: Option<PathBuf>,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -68,24 +68,24 @@ pub struct PostmortemArguments {
 
 /// Prints the postmortem.
 pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
-    arguments.endpoints.is_chosen(arguments.folder.is_some())?;
-    let Some(folder) = &arguments.folder else {
+    arguments.endpoints.is_chosen(arguments.directory.is_some())?;
+    let Some(directory) = &arguments.directory else {
         #[cfg(feature = "serve")]
         return super::live::postmortem(&arguments.endpoints, arguments.json);
         #[cfg(not(feature = "serve"))]
         return Err(super::serve::not_built());
     };
-    if let Some(status) = from_faults::explain(folder, arguments.json)? {
+    if let Some(status) = from_faults::explain(directory, arguments.json)? {
         return Ok(status);
     }
-    let mut evidence = BoxEvidence::collect(folder)?;
+    let mut evidence = BoxEvidence::collect(directory)?;
     let simulator = evidence.simulator.take();
     let simulator = simulator.as_ref().map(|(start_us, records)| (*start_us, &**records));
-    let mut names = names_in(folder);
+    let mut names = names_in(directory);
     let is_healthy = !names.is_empty() && !served::is_anyone_missed(&evidence.boxes);
     // These hold boxes that were set aside at a restart.
-    if folder.ends_with("crash") || folder.ends_with("previous") {
-        names = names_in(&folder.join(".."));
+    if directory.ends_with("crash") || directory.ends_with("previous") {
+        names = names_in(&directory.join(".."));
     }
     for (id, read) in evidence.boxes.iter_mut().filter(|_| !arguments.json) {
         if let Some(name) = names.get(&read.header.source.0) {
@@ -93,22 +93,22 @@ pub fn run(arguments: &PostmortemArguments) -> Result<ExitStatus, Failure> {
         }
     }
     let Some(mut postmortem) = examine(&evidence.boxes, simulator) else {
-        let folder = folder.display();
-        return Err(Failure::input(format!("{folder}: its black boxes hold no records")));
+        let directory = directory.display();
+        return Err(Failure::input(format!("{directory}: its black boxes hold no records")));
     };
     if is_healthy {
         postmortem.failure.kind = "none";
     }
     print(&text_of(&postmortem, &names, arguments.json))?;
     if !arguments.json {
-        print(&unreceived_requests(folder, &postmortem))?;
+        print(&unreceived_requests(directory, &postmortem))?;
     }
     Ok(if evidence.complete { ExitStatus::Good } else { ExitStatus::BadInput })
 }
 
 /// A sentence about the requests that were on their way at the failure, and were never answered.
 /// No replica has a record of them, so only the clients of a saved run know them.
-fn unreceived_requests(folder: &Path, postmortem: &Postmortem) -> String {
+fn unreceived_requests(directory: &Path, postmortem: &Postmortem) -> String {
     /// A request that is older than this has had the time to arrive.
     const TRANSIT_US: u64 = 100_000;
 
@@ -121,7 +121,7 @@ fn unreceived_requests(folder: &Path, postmortem: &Postmortem) -> String {
             && !is_held(format!("{:016x}", request.request))
     };
 
-    let requests = SavedRun::open(folder).ok().and_then(|run| run.requests().ok());
+    let requests = SavedRun::open(directory).ok().and_then(|run| run.requests().ok());
     match requests.iter().flatten().filter(is_lost).count() {
         0 => String::new(),
         1 => "1 request was still on its way, and never got an answer.\n".to_owned(),
@@ -154,18 +154,18 @@ struct BoxEvidence {
 }
 
 impl BoxEvidence {
-    fn collect(folder: &Path) -> Result<BoxEvidence, Failure> {
+    fn collect(directory: &Path) -> Result<BoxEvidence, Failure> {
         let mut evidence = BoxEvidence { boxes: Vec::new(), simulator: None, complete: true };
-        let inner = folder.join("boxes");
-        let boxes = if inner.is_dir() { &inner } else { folder };
+        let inner = directory.join("boxes");
+        let boxes = if inner.is_dir() { &inner } else { directory };
         let mut paths = box_files(boxes)?;
-        let of_run = RunFiles::of(folder).unwrap_or_else(|problem| {
+        let of_run = RunFiles::of(directory).unwrap_or_else(|problem| {
             evidence.complain(problem);
             None
         });
         RunFiles::retain(of_run, &mut paths);
         if let Some(files) = of_run.filter(|files| !files.real || paths.is_empty()) {
-            let Recovered { boxes, simulator, problems } = collect(folder, files)?;
+            let Recovered { boxes, simulator, problems } = collect(directory, files)?;
             problems.iter().for_each(|problem| evidence.complain(problem));
             return Ok(BoxEvidence { boxes, simulator, ..evidence });
         }
@@ -173,12 +173,12 @@ impl BoxEvidence {
             evidence.add_box(path);
         }
         evidence.note_missing(boxes);
-        let beside = [folder.join("simulator.bin"), folder.join("../simulator.bin")];
+        let beside = [directory.join("simulator.bin"), directory.join("../simulator.bin")];
         if let Some(path) = beside.iter().find(|path| path.is_file()) {
             evidence.add_simulator(path);
         }
         if evidence.boxes.is_empty() {
-            Err(Failure::input(format!("{}: holds no black boxes", folder.display())))
+            Err(Failure::input(format!("{}: holds no black boxes", directory.display())))
         } else {
             Ok(evidence)
         }
@@ -213,7 +213,7 @@ impl BoxEvidence {
     }
 
     /// Notes which boxes are missing: each box says how many replicas its cluster has.
-    fn note_missing(&mut self, folder: &Path) {
+    fn note_missing(&mut self, directory: &Path) {
         let replicas = self.boxes.iter().map(|(_, read)| read.header.replicas).max();
         let has = |rank| self.boxes.iter().any(|(_, read)| read.header.source.0 == rank);
         let missing: Vec<String> = (0..replicas.unwrap_or(0))
@@ -221,9 +221,9 @@ impl BoxEvidence {
             .map(|rank| rank.to_string())
             .collect();
         if !missing.is_empty() {
-            let folder = folder.display();
+            let directory = directory.display();
             let ranks = missing.join(", ");
-            self.complain(format!("{folder}: no black box of the replica of rank {ranks}"));
+            self.complain(format!("{directory}: no black box of the replica of rank {ranks}"));
         }
     }
 
@@ -245,9 +245,9 @@ impl BoxEvidence {
     }
 }
 
-fn box_files(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let failed = |error| Failure::input_at(folder, error);
-    let entries = std::fs::read_dir(folder).map_err(failed)?;
+fn box_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let failed = |error| Failure::input_at(directory, error);
+    let entries = std::fs::read_dir(directory).map_err(failed)?;
     let mut files: Vec<PathBuf> = entries
         .filter_map(|entry| entry.ok().map(|entry| entry.path()))
         .filter(|path| path.extension().is_some_and(|ending| ending == "box"))

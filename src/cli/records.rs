@@ -69,7 +69,7 @@ Examples:
   laconic records run --as open-metrics > run.om
   laconic records run/records/0002.bin | grep '\"became_leader\"'")]
 pub struct RecordsArguments {
-    /// A run folder from `laconic sim ... --out`, or one record file
+    /// A run directory from `laconic sim ... --out`, or one record file
     run: PathBuf,
     /// Print one sentence per record instead of JSON
     #[arg(long, conflicts_with = "form")]
@@ -96,9 +96,9 @@ pub fn run(arguments: &RecordsArguments) -> Result<ExitStatus, Failure> {
         Some(RecordsForm::OpenMetrics) => print_metrics(&arguments.run, &mut records)?,
         None => {}
     }
-    // A record file is in the folder `records`.
-    let folder = arguments.run.ancestors().nth(if arguments.run.is_file() { 2 } else { 0 });
-    let names = folder.map(names_in).unwrap_or_default();
+    // A record file is in the directory `records`.
+    let directory = arguments.run.ancestors().nth(if arguments.run.is_file() { 2 } else { 0 });
+    let names = directory.map(names_in).unwrap_or_default();
     let mut lines = String::new();
     for record in records.by_ref() {
         lines +=

@@ -1,4 +1,4 @@
-//! The folder of a run, whichever simulator has done it.
+//! The directory of a run, whichever simulator has done it.
 
 use std::path::{Path, PathBuf};
 
@@ -14,32 +14,32 @@ use super::failure::Failure;
 
 /// A saved run.
 pub enum SavedRun {
-    /// Our simulator or an importer has written the folder.
+    /// Our simulator or an importer has written the directory.
     Described {
-        folder: PathBuf,
+        directory: PathBuf,
         /// The content of its `run.json`.
         json: Value,
     },
-    /// Only the replicas have written the folder.
+    /// Only the replicas have written the directory.
     External(ExternalRun),
 }
 
 impl SavedRun {
-    /// Opens the run in `folder`.
-    pub fn open(folder: &Path) -> Result<SavedRun, Failure> {
-        let name = folder.to_string_lossy();
-        let is_scenario_file = folder.is_file() && Scenario::load(&name).is_ok();
-        if is_scenario_file || (!folder.exists() && Scenario::embedded(&name).is_some()) {
+    /// Opens the run in `directory`.
+    pub fn open(directory: &Path) -> Result<SavedRun, Failure> {
+        let name = directory.to_string_lossy();
+        let is_scenario_file = directory.is_file() && Scenario::load(&name).is_ok();
+        if is_scenario_file || (!directory.exists() && Scenario::embedded(&name).is_some()) {
             let command = format!("laconic sim {} --out run", shell_word(&name));
             let words = format!("is a scenario, not a run: save a run with `{command}`");
-            return Err(Failure::input_at(folder, words));
+            return Err(Failure::input_at(directory, words));
         }
 
-        if ExternalRun::is_in(folder) {
-            return ExternalRun::read(folder).map(SavedRun::External).map_err(Failure::input);
+        if ExternalRun::is_in(directory) {
+            return ExternalRun::read(directory).map(SavedRun::External).map_err(Failure::input);
         }
-        let json = read_run(folder).map_err(Failure::input)?;
-        Ok(SavedRun::Described { folder: folder.to_owned(), json })
+        let json = read_run(directory).map_err(Failure::input)?;
+        Ok(SavedRun::Described { directory: directory.to_owned(), json })
     }
 
     /// How the run was done, in the form of `run.json`.
@@ -53,7 +53,7 @@ impl SavedRun {
     /// The clients' requests.
     pub fn requests(&self) -> Result<Vec<ClientRequest>, HistoryError> {
         match self {
-            SavedRun::Described { folder, .. } => read_history(folder),
+            SavedRun::Described { directory, .. } => read_history(directory),
             SavedRun::External(run) => Ok(run.requests.clone()),
         }
     }
@@ -69,7 +69,7 @@ impl SavedRun {
         }
     }
 
-    /// What is missing from the folder, apart from what reading its records reports.
+    /// What is missing from the directory, apart from what reading its records reports.
     pub fn problems(&self) -> &[String] {
         match self {
             SavedRun::Described { .. } => &[],

@@ -11,7 +11,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use laconic_sim::folder::{self, Scratch};
+use laconic_sim::directory::{self, Scratch};
 use laconic_sim::scenario::{COURSE, ExtendedScenario};
 use laconic_util::text_file::shell_word;
 
@@ -57,12 +57,12 @@ pub fn run(arguments: &SimArguments) -> Result<ExitStatus, Failure> {
     if let [job] = jobs.as_mut_slice() {
         return run_one(arguments, &engine, job);
     }
-    let folders = jobs.len();
+    let directories = jobs.len();
     let series = Series::new(has_several(arguments), arguments.repeat, arguments.json);
     let status = series.run(&engine, jobs)?;
     if let Some(out) = arguments.out.as_ref().filter(|_| !arguments.json) {
         print(&format!(
-            "Written: {}, {folders} folders (next: laconic budget FOLDER)\n",
+            "Written: {}, {directories} directories (next: laconic budget DIR)\n",
             out.display()
         ))?;
     }
@@ -85,7 +85,7 @@ fn check_replicas(arguments: &SimArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the files that a single run writes besides its folder.
+/// Checks the files that a single run writes besides its directory.
 fn check_outputs(arguments: &SimArguments) -> Result<(), Failure> {
     let files = [&arguments.report, &arguments.trace, &arguments.metrics, &arguments.open_metrics];
     let files: Vec<&Path> = files.into_iter().flatten().map(PathBuf::as_path).collect();
@@ -93,7 +93,7 @@ fn check_outputs(arguments: &SimArguments) -> Result<(), Failure> {
     others.extend(arguments.scenarios.iter().map(PathBuf::from));
     others.extend(arguments.replica.clone());
     // The run rewrites the files that --force removes.
-    let kept = arguments.out.as_ref().map(|out| folder::files_of_a_run(out));
+    let kept = arguments.out.as_ref().map(|out| directory::files_of_a_run(out));
     others.extend(kept.transpose().map_err(Failure::environment)?.into_iter().flatten());
     check_files(&files, &others)
 }
@@ -107,11 +107,11 @@ fn run_one(
     let Some(output) = &arguments.trace else {
         return print_result(arguments, engine, job, engine.run(job)?);
     };
-    // The trace is drawn from the files in the run's folder.
+    // The trace is drawn from the files in the run's directory.
     let scratch = Scratch::unused();
-    let folder = job.out.get_or_insert_with(|| scratch.path().to_owned()).clone();
+    let directory = job.out.get_or_insert_with(|| scratch.path().to_owned()).clone();
     let done = engine.run(job)?;
-    let (_, problems) = draw_run(&folder, output, DrawingOptions::whole(output))?;
+    let (_, problems) = draw_run(&directory, output, DrawingOptions::whole(output))?;
     problems.iter().for_each(complain);
     print_result(arguments, engine, job, done)
 }
@@ -156,8 +156,8 @@ fn print_result(
 /// The files that the single run has written, each with how to open it.
 fn written(arguments: &SimArguments) -> String {
     let kept = |out: &PathBuf| {
-        let folder = shell_word(&out.to_string_lossy());
-        format!("{} (next: laconic budget {folder})", out.display())
+        let directory = shell_word(&out.to_string_lossy());
+        format!("{} (next: laconic budget {directory})", out.display())
     };
     let with_use = |path: &Option<PathBuf>, words: &str| {
         path.as_ref().map(|path| format!("{} ({words})", path.display()))
@@ -207,14 +207,14 @@ fn jobs(arguments: &SimArguments) -> Result<Vec<Job>, Failure> {
         }
         let first = arguments.seed.or(scenario.seed).unwrap_or(drawn);
         for seed in (0..arguments.repeat).map(|place| first.wrapping_add(place)) {
-            let folder = |out: &PathBuf| {
+            let directory = |out: &PathBuf| {
                 if several {
                     out.join(format!("{}-seed-{seed}", scenario.name))
                 } else {
                     out.clone()
                 }
             };
-            let out = arguments.out.as_ref().map(folder);
+            let out = arguments.out.as_ref().map(directory);
             jobs.push(Job {
                 scenario: scenario.clone(),
                 extensions: extensions.clone(),

@@ -15,8 +15,8 @@ use laconic_model::run_info::read_run;
 use laconic_raft::{Member, Micros};
 use laconic_records::archive::{RunFiles, RunRecords, read_history};
 use laconic_records::{ClientRequest, Record, SIMULATOR};
+use laconic_sim::directory::files_of_a_run;
 use laconic_sim::external::ExternalRun;
-use laconic_sim::folder::files_of_a_run;
 
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};
@@ -39,7 +39,7 @@ the followers, and back. A lost message ends on a row that names the reason.
 A real run under LACONIC_SPANS (see laconic replica --help) also has rows of
 spans, with the measured time of receive, decode, step, encode and send.
 
-For a served cluster, give the folder of `laconic cluster --chrome-trace`, or
+For a served cluster, give the directory of `laconic cluster --chrome-trace`, or
 the files of `laconic serve --chrome-trace`. With --endpoints, running members
 hand out their latest records instead. Such a trace has Unix times, and --from
 and --to count from its start.
@@ -55,7 +55,7 @@ Examples:
   laconic trace data           # after laconic cluster data --chrome-trace
   laconic trace --endpoints localhost:2379 --last 10s")]
 pub struct TraceArguments {
-    /// A run folder from `laconic sim ... --out`, or folders and files from `--chrome-trace`
+    /// A run directory from `laconic sim ... --out`, or directories and files from `--chrome-trace`
     #[arg(required_unless_present = "endpoints")]
     run: Vec<PathBuf>,
     /// The file to write

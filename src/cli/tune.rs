@@ -18,7 +18,7 @@ use laconic_util::text_file::shell_word;
 
 use super::compare::load_scenarios;
 use super::failure::{ExitStatus, Failure};
-use super::output::{check_files, check_folder, print, print_styled, progress_bar, write};
+use super::output::{check_directory, check_files, print, print_styled, progress_bar, write};
 use super::overrides::Overrides;
 use super::shard::{AskedShard, parse_shard, shard_of};
 use super::sim::parse_seed;
@@ -51,7 +51,7 @@ same result as an uninterrupted search. --out contains journal.jsonl (one line
 per run), front.csv, front.json, front.svg and front.html.
 
 Shards: --shard I/N, I from 1, takes its part of the search and of --runs, in
-the folder --out/shard-I-of-N. A Slurm array job is sharded automatically
+the directory --out/shard-I-of-N. A Slurm array job is sharded automatically
 (SLURM_ARRAY_TASK_ID, _MIN, _MAX, _STEP, _COUNT); so is an indexed Kubernetes
 job (JOB_COMPLETION_INDEX), if --shard /N gives the number of shards.
 
@@ -101,7 +101,7 @@ struct Ending {
     /// Pick the best trial even if a latency or the failover gets more than a quarter worse
     #[arg(long)]
     accept_price: bool,
-    /// The folder for the state and the results
+    /// The directory for the state and the results
     #[arg(long, value_name = "DIR", default_value = "tuned")]
     out: PathBuf,
     /// Write the chosen profile to this file
@@ -134,9 +134,9 @@ Example:
 All shards must be present and belong to the same search. Their results are
 validated, and one profile is picked.")]
 struct MergeArguments {
-    /// The folders of all shards
-    #[arg(required = true, value_name = "FOLDER")]
-    folders: Vec<PathBuf>,
+    /// The directories of all shards
+    #[arg(required = true, value_name = "DIR")]
+    directories: Vec<PathBuf>,
     #[command(flatten)]
     ending: Ending,
 }
@@ -144,8 +144,10 @@ struct MergeArguments {
 /// Searches, or merges.
 pub fn run(arguments: &TuneArguments) -> Result<ExitStatus, Failure> {
     if let Some(TuneCommand::Merge(merge)) = &arguments.command {
-        merge.ending.check(merge.folders.iter().flat_map(|folder| files_of_a_search(folder)))?;
-        let (search, finalists) = gather(&merge.folders).map_err(failure)?;
+        merge
+            .ending
+            .check(merge.directories.iter().flat_map(|directory| files_of_a_search(directory)))?;
+        let (search, finalists) = gather(&merge.directories).map_err(failure)?;
         return merge.ending.in_pool(|| merge.ending.conclude(&search, Some(finalists), false));
     }
     let inputs = arguments.scenarios.iter().chain([&arguments.profile]);
@@ -191,15 +193,16 @@ fn search_shard(
     ending: &Ending,
     force: bool,
 ) -> Result<ExitStatus, Failure> {
-    let folder = ending.out.join(format!("shard-{}-of-{}", shard.number, shard.of));
-    let journal = SearchJournal::open(&folder, &search.head_of_shard(), force).map_err(failure)?;
+    let directory = ending.out.join(format!("shard-{}-of-{}", shard.number, shard.of));
+    let journal =
+        SearchJournal::open(&directory, &search.head_of_shard(), force).map_err(failure)?;
     let observer = Bar::new(search);
     let mut runner = Runner::new(search, &journal, &observer);
     let found = finalists(search, &mut runner);
     observer.end();
-    let path = leave_finalists(&folder, search, &found.map_err(failure)?).map_err(failure)?;
-    let folder = shell_word(&ending.out.to_string_lossy());
-    let next = format!("laconic tune merge {folder}/shard-*");
+    let path = leave_finalists(&directory, search, &found.map_err(failure)?).map_err(failure)?;
+    let directory = shell_word(&ending.out.to_string_lossy());
+    let next = format!("laconic tune merge {directory}/shard-*");
     print(&format!("Written: {} (when all shards are done: {next})\n", path.display()))?;
     Ok(ExitStatus::Good)
 }
@@ -207,7 +210,7 @@ fn search_shard(
 impl Ending {
     /// Checks that the outputs are writable and that the profile overwrites none of the `inputs`.
     fn check(&self, inputs: impl Iterator<Item = PathBuf>) -> Result<(), Failure> {
-        check_folder(&self.out)?;
+        check_directory(&self.out)?;
         let others: Vec<PathBuf> = inputs.chain(files_of_a_search(&self.out)).collect();
         check_files(self.output.as_deref().as_slice(), &others)
     }

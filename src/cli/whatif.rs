@@ -37,7 +37,7 @@ diagrams from that time on. Both runs use the minimums of the original settings.
 Exit status: 0 success; 1 if the new settings make a check fail; 2 bad input or
 usage, or a run that cannot be repeated.")]
 pub struct WhatifArguments {
-    /// The folder of a virtual run from `laconic sim ... --out`
+    /// The directory of a virtual run from `laconic sim ... --out`
     run: PathBuf,
     /// When to change the settings, in seconds of the run, such as 12.5 or 12.5s
     #[arg(long, value_name = "T", value_parser = parse_seconds)]
@@ -65,16 +65,16 @@ fn parse_knob(text: &str) -> Result<(String, Value), String> {
 pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
     let output = arguments.form.output.as_deref();
     check_beside_runs(output.as_slice(), std::slice::from_ref(&arguments.run))?;
-    let folder = arguments.run.display();
+    let directory = arguments.run.display();
     let (experiment, facts) = experiment_of(&arguments.run, 1)?;
     if facts.engine != "virtual" {
         let words = "a real run, which cannot be repeated: laconic sim without --real makes one";
-        return Err(Failure::input(format!("{folder}: {words}")));
+        return Err(Failure::input(format!("{directory}: {words}")));
     }
     if arguments.at >= facts.ended_at {
         let at = arguments.at.as_seconds();
         let end = facts.ended_at.as_seconds();
-        return Err(Failure::input(format!("--at {at:.3}: {folder} ended at {end:.3} s")));
+        return Err(Failure::input(format!("--at {at:.3}: {directory} ended at {end:.3} s")));
     }
     let tuning = turned(&facts.profile, &facts.tuning, &arguments.set)?;
     let retuning = Retuning { at: arguments.at, tuning };
@@ -85,7 +85,9 @@ pub fn run(arguments: &WhatifArguments) -> Result<ExitStatus, Failure> {
         (ForkError::Differs { .. }, Some(problem)) => {
             Failure::input(format!("{problem}: only a run with complete records can be repeated"))
         }
-        (error @ ForkError::Differs { .. }, None) => Failure::input(format!("{folder}: {error}")),
+        (error @ ForkError::Differs { .. }, None) => {
+            Failure::input(format!("{directory}: {error}"))
+        }
         (error, _) => Failure::environment(error),
     })?;
     let Forked { mut without, mut with } = forked;

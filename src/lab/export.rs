@@ -2,7 +2,7 @@
 
 use laconic_budget::html;
 use laconic_instruments::trace::{Window, draw};
-use laconic_sim::folder::client_requests;
+use laconic_sim::directory::client_requests;
 use serde_json::to_string_pretty;
 
 use super::settings::{OWN, Settings};

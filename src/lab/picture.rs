@@ -79,7 +79,7 @@ pub(super) struct Picture {
     changes: Option<String>,
 }
 
-/// A run that was kept in a folder.
+/// A run that was kept in a directory.
 pub struct Kept {
     /// Its analysis.
     pub report: BudgetReport,

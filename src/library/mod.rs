@@ -76,7 +76,8 @@ pub mod clock {
 /// The write-ahead log, which keeps a member's term, vote and entries on disk.
 pub mod wal {
     pub use laconic_wal::{
-        Files, Folder, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store, StoreError, set_aside,
+        Directory as Folder, Files, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store,
+        StoreError, set_aside,
     };
 }
 

@@ -119,11 +119,11 @@ pub mod fold {
     pub use laconic_sim::fold::{EarlyOk, EarlyRefusal, MessageTable, RunFold};
 }
 
-/// Writes a run to a folder.
+/// Writes a run to a directory.
 pub mod folder {
-    pub use laconic_sim::folder::{
-        FolderError, PRINTED, Scratch, Tuned, begin, clear, client_requests, files_of_a_run,
-        finish, run_json, run_json_before,
+    pub use laconic_sim::directory::{
+        DirectoryError as FolderError, PRINTED, Scratch, Tuned, begin, clear, client_requests,
+        files_of_a_run, finish, run_json, run_json_before,
     };
 }
 

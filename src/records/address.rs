@@ -1,4 +1,4 @@
-//! The ID by which records, data folders and datagrams name a replica or a client.
+//! The ID by which records, data directories and datagrams name a replica or a client.
 
 use std::fmt;
 use std::str::FromStr;

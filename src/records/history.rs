@@ -1,4 +1,4 @@
-//! What clients asked and were answered: `history.jsonl` in a run's folder, one line for each
+//! What clients asked and were answered: `history.jsonl` in a run's directory, one line for each
 //! attempt.
 
 use laconic_raft::Micros;

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use laconic_raft::Tuning;
 
 /// Crates at different depths include this file.
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
     above.map(|it| it.join("profiles")).find(|it| it.is_dir()).unwrap()
 }
 
 pub fn names() -> Vec<String> {
-    let files = fs::read_dir(folder()).unwrap().map(|file| file.unwrap().file_name());
+    let files = fs::read_dir(directory()).unwrap().map(|file| file.unwrap().file_name());
     let mut names: Vec<String> =
         files.filter_map(|file| Some(file.to_str()?.strip_suffix(".toml")?.to_owned())).collect();
     names.sort();
@@ -24,7 +24,7 @@ pub fn load(name: &str) -> Tuning {
 }
 
 fn knobs(name: &str) -> toml::Table {
-    let text = fs::read_to_string(folder().join(format!("{name}.toml"))).unwrap();
+    let text = fs::read_to_string(directory().join(format!("{name}.toml"))).unwrap();
     let mut own: toml::Table = text.parse().unwrap();
     own.remove("budget");
     let mut all = own.remove("base").map(|base| knobs(base.as_str().unwrap())).unwrap_or_default();

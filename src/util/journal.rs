@@ -204,8 +204,8 @@ mod tests {
 
     #[test]
     fn a_file_that_is_no_journal_stays_as_it_is() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mine.json");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("mine.json");
         let head = json!({"campaign": 1, "end": 9});
         for text in [r#"{"my":"data"}"#, "{\"my\":\"data\"}\n", "words", "7\n8\n", "\n", " "] {
             std::fs::write(&path, text).unwrap();
@@ -221,8 +221,8 @@ mod tests {
 
     #[test]
     fn a_first_line_that_was_cut_off_is_written_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("journal");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal");
         let head = json!({"campaign": 1, "end": 9});
         let first = format!("{head}\n");
         for length in 0..=first.len() {
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn a_journal_that_is_open_is_refused_until_it_is_closed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("journal");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal");
         let head = json!({"campaign": 1});
         let (journal, _) = Journal::open(&path, &head, false).unwrap();
         for force in [false, true] {

@@ -1,4 +1,4 @@
-//! Locks a file or folder against other processes.
+//! Locks a file or directory against other processes.
 
 use std::fs::File;
 use std::io;

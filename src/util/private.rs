@@ -7,10 +7,10 @@ use std::path::Path;
 /// The mode of a file that only its owner may read.
 pub const FILE_MODE: u32 = 0o600;
 
-/// Makes the files in `folder` that end with `.extension` private. Earlier versions let everyone
-/// read them. The folder itself may be shared with other programs, so it keeps its mode.
-pub fn restrict(folder: &Path, extension: &str) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+/// Makes the files in `directory` that end with `.extension` private. Earlier versions let everyone
+/// read them. The directory itself may be shared with other programs, so it keeps its mode.
+pub fn restrict(directory: &Path, extension: &str) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         if entry.file_type().is_ok_and(|kind| kind.is_file())
             && path.extension().is_some_and(|found| found == extension)

@@ -100,15 +100,15 @@ mod tests {
 
     #[test]
     fn a_byte_order_mark_is_no_text_and_a_device_without_end_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("file");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("file");
         std::fs::write(&path, "\u{feff}{}\u{feff}").unwrap();
         assert_eq!(read(&path).unwrap(), "{}\u{feff}");
         std::fs::write(&path, "").unwrap();
         assert_eq!(read(&path).unwrap(), "");
         assert_eq!(read("/dev/null").unwrap(), "");
         assert_eq!(read("/dev/zero").unwrap_err().kind(), ErrorKind::FileTooLarge);
-        assert_eq!(read(folder.path()).unwrap_err().kind(), ErrorKind::IsADirectory);
+        assert_eq!(read(directory.path()).unwrap_err().kind(), ErrorKind::IsADirectory);
     }
 
     #[test]

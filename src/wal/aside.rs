@@ -3,7 +3,7 @@
 use std::io;
 
 use super::error::StoreError;
-use super::files::{Files, Folder};
+use super::files::{Directory, Files};
 use super::names::{ASIDE, DAMAGED, FRAGMENTS, SEGMENT, SNAPSHOT};
 use super::volume::Volume;
 
@@ -71,41 +71,41 @@ pub fn trim(volume: &dyn Volume, max_bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps the damaged files, and those that `has_data`, in a new subfolder that only the operator
+/// Keeps the damaged files, and those that `has_data`, in a new subdirectory that only the operator
 /// deletes (rule R82). Returns its path.
 ///
 /// # Errors
 /// Any I/O error.
 pub fn keep_for_good(files: &mut dyn Files, has_data: fn(&str) -> bool) -> io::Result<String> {
     let names = files.names()?;
-    let is_free = |folder: &String| !names.iter().any(|name| name.starts_with(folder));
-    let mut folders = (1..).map(|number| format!("{ASIDE}-{number}"));
-    let folder = folders.find(is_free).expect("there are more numbers than files");
+    let is_free = |directory: &String| !names.iter().any(|name| name.starts_with(directory));
+    let mut directories = (1..).map(|number| format!("{ASIDE}-{number}"));
+    let directory = directories.find(is_free).expect("there are more numbers than files");
     for name in &names {
         if has_data(name) || name.starts_with(DAMAGED) || name == FRAGMENTS {
-            files.keep_in(&folder, name)?;
+            files.keep_in(&directory, name)?;
         }
     }
     files.sync_folder()?;
-    Ok(files.path(&folder))
+    Ok(files.path(&directory))
 }
 
-/// Moves all that is stored in `folder` into a new folder in it, so that a new store can begin.
-/// Returns where that is.
+/// Moves all that is stored in `directory` into a new directory in it, so that a new store can
+/// begin. Returns where that is.
 ///
 /// # Errors
 /// Any I/O error.
-pub fn set_aside(folder: &mut Folder) -> Result<String, StoreError> {
+pub fn set_aside(directory: &mut Directory) -> Result<String, StoreError> {
     let is_snapshot = |name: &str| SNAPSHOT.number(name).is_some();
-    let moved = folder.make_folder(ASIDE).and_then(|aside| {
-        let mut names = folder.names()?;
+    let moved = directory.make_folder(ASIDE).and_then(|aside| {
+        let mut names = directory.names()?;
         names.retain(|name| is_snapshot(name) || SEGMENT.number(name).is_some());
         // Move the snapshot first, then the oldest segment. After an interruption, the rest cannot
         // be opened as a valid store.
         names.sort_by_key(|name| (!is_snapshot(name), name.clone()));
-        names.iter().try_for_each(|name| folder.rename(name, &format!("{aside}/{name}")))?;
-        folder.sync_folder()?;
-        Ok(folder.path(&aside))
+        names.iter().try_for_each(|name| directory.rename(name, &format!("{aside}/{name}")))?;
+        directory.sync_folder()?;
+        Ok(directory.path(&aside))
     });
-    moved.map_err(|source| StoreError::System { file: folder.name(), source })
+    moved.map_err(|source| StoreError::System { file: directory.name(), source })
 }

@@ -88,8 +88,8 @@ impl Files for Box<dyn Files> {
         (**self).page_bytes()
     }
 
-    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
-        (**self).keep_in(folder, name)
+    fn keep_in(&mut self, directory: &str, name: &str) -> io::Result<()> {
+        (**self).keep_in(directory, name)
     }
 
     fn read_pages(&mut self, name: &str) -> io::Result<Pages> {

@@ -1,5 +1,5 @@
-//! Finds the files of a log in a folder that has other people's files too, as the data folders of
-//! versions up to 0.3 do.
+//! Finds the files of a log in a directory that has other people's files too, as the data
+//! directories of versions up to 0.3 do.
 //!
 //! A name proves nothing, because a backup job may call its file `snapshot-20261229`. A file that
 //! is left out here counts as deleted, and a start can deal with that. A foreign file that is taken

@@ -29,15 +29,15 @@ pub enum StoreError {
     /// An I/O error.
     #[error("{file}: {source}")]
     System {
-        /// The file or folder.
+        /// The file or directory.
         file: String,
         /// The operating system's error.
         source: io::Error,
     },
-    /// Another process has the folder.
+    /// Another process has the directory.
     #[error("{folder}: in use by another replica")]
     InUse {
-        /// The folder.
+        /// The directory.
         folder: String,
     },
     /// Synced data is corrupt.
@@ -75,7 +75,7 @@ pub enum StoreError {
     /// The cluster has members that were not named at this start.
     #[error("{folder}: the cluster has {known} members now: give all their IDs")]
     TooFewIds {
-        /// The folder.
+        /// The directory.
         folder: String,
         /// The number of members, including removed ones.
         known: usize,
@@ -83,19 +83,19 @@ pub enum StoreError {
     /// This replica was removed from the cluster (rule R41).
     #[error(
         "{folder}: this replica was removed from the cluster: to rejoin, start it with a new \
-         folder and --join"
+         directory and --join"
     )]
     Dismissed {
-        /// The folder.
+        /// The directory.
         folder: String,
     },
-    /// Another replica knows a later state of this one than the folder has (rule R43).
+    /// Another replica knows a later state of this one than the directory has (rule R43).
     #[error(
-        "{folder}: outdated: replica {by} knows a later state of this replica. Restore its latest \
-         folder, or start it with --join"
+        "{folder}: outdated: replica {by} knows a later state of this replica. Restore its \
+         latest directory, or start it with --join"
     )]
     Outdated {
-        /// The folder.
+        /// The directory.
         folder: String,
         /// The replica that said so.
         by: Address,

@@ -17,11 +17,11 @@ use super::names::ASIDE;
 use super::pages::{PAGE_BYTES, Pages};
 use super::room::Room;
 
-/// Work on a folder that another thread can do.
+/// Work on a directory that another thread can do.
 type Work<'a> = dyn Fn(&mut dyn Files) -> io::Result<()> + Sync + 'a;
 
-/// The files of one folder. A crash may lose any part of the unsynced data, in any order. It may
-/// also lose file names until the folder is synced.
+/// The files of one directory. A crash may lose any part of the unsynced data, in any order. It may
+/// also lose file names until the directory is synced.
 pub trait Files {
     /// The names of all files.
     ///
@@ -111,8 +111,8 @@ pub trait Files {
         self.sync_folder()
     }
 
-    /// Syncs the file `name`, and runs `work` on this folder at the same time. Returns the result
-    /// of `work`, unless the sync fails.
+    /// Syncs the file `name`, and runs `work` on this directory at the same time. Returns the
+    /// result of `work`, unless the sync fails.
     #[doc(hidden)]
     fn sync_during(&mut self, name: &str, work: &Work<'_>) -> io::Result<io::Result<()>>
     where
@@ -123,11 +123,11 @@ pub trait Files {
         Ok(done)
     }
 
-    /// Makes a file appear in the subfolder `folder` too, and syncs that.
+    /// Makes a file appear in the subdirectory `directory` too, and syncs that.
     #[doc(hidden)]
-    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
+    fn keep_in(&mut self, directory: &str, name: &str) -> io::Result<()> {
         let content = self.read_pages(name)?.content;
-        let copy = format!("{folder}/{name}");
+        let copy = format!("{directory}/{name}");
         self.create(&copy, 0)?;
         self.write(&copy, 0, &content)?;
         self.sync(&copy)
@@ -135,10 +135,10 @@ pub trait Files {
 }
 
 /// The files hold the users' values, so only their owner may read them.
-const FOLDER_MODE: u32 = 0o700;
+const DIRECTORY_MODE: u32 = 0o700;
 
-/// Hides a file or folder that an earlier version left readable by others. This fails for another
-/// user's file, whose mode is not ours to change.
+/// Hides a file or directory that an earlier version left readable by others. This fails for
+/// another user's file, whose mode is not ours to change.
 fn make_private(path: &Path, mode: u32) {
     if path.metadata().is_ok_and(|found| found.permissions().mode() & 0o077 != 0) {
         let _ = fs::set_permissions(path, Permissions::from_mode(mode));
@@ -153,12 +153,12 @@ fn reserve(file: &File, bytes: usize) -> io::Result<bool> {
     }
 }
 
-/// A real folder, locked by this process.
+/// A real directory, locked by this process.
 #[derive(Debug)]
-pub struct Folder {
+pub struct Directory {
     path: PathBuf,
     /// Holds the lock while it is open.
-    folder: File,
+    directory: File,
     /// The file that was written last.
     open: Option<(String, File)>,
     /// Its end, if it was written with direct I/O.
@@ -171,44 +171,44 @@ pub struct Folder {
     is_shared: bool,
 }
 
-impl Folder {
-    /// Locks the folder `path`, and creates it if needed. Waits briefly if another process has the
-    /// lock.
+impl Directory {
+    /// Locks the directory `path`, and creates it if needed. Waits briefly if another process has
+    /// the lock.
     ///
     /// # Errors
-    /// If the system refuses, or another process keeps the folder.
-    pub fn take(path: &Path) -> Result<Folder, StoreError> {
-        let folder = Folder::take_shared(path)?;
+    /// If the system refuses, or another process keeps the directory.
+    pub fn take(path: &Path) -> Result<Directory, StoreError> {
+        let directory = Directory::take_shared(path)?;
         let asides = (1..).map(|number| path.join(format!("{ASIDE}-{number}")));
         for aside in asides.take_while(|aside| aside.is_dir()) {
-            make_private(&aside, FOLDER_MODE);
+            make_private(&aside, DIRECTORY_MODE);
         }
-        Ok(Folder { is_shared: false, ..folder })
+        Ok(Directory { is_shared: false, ..directory })
     }
 
-    /// Like [`Folder::take`], for a folder in which other people have files too. It changes the
-    /// mode of no file, and lists only plain files.
+    /// Like [`Directory::take`], for a directory in which other people have files too. It changes
+    /// the mode of no file, and lists only plain files.
     #[doc(hidden)]
-    pub fn take_shared(path: &Path) -> Result<Folder, StoreError> {
+    pub fn take_shared(path: &Path) -> Result<Directory, StoreError> {
         let name = || path.display().to_string();
         let failed = |source| StoreError::System { file: name(), source };
-        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(path).map_err(failed)?;
-        let folder = File::open(path).map_err(failed)?;
-        lock(&folder).map_err(|error| match error.kind() {
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path).map_err(failed)?;
+        let directory = File::open(path).map_err(failed)?;
+        lock(&directory).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => StoreError::InUse { folder: name() },
             _ => failed(error),
         })?;
         if let Some(above) = path.parent().filter(|above| !above.as_os_str().is_empty()) {
-            // The folder's own name must survive a crash too.
+            // The directory's own name must survive a crash too.
             match File::open(above) {
-                // Whoever may not list the parent has not made this folder in it.
+                // Whoever may not list the parent has not made this directory in it.
                 Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
                 opened => opened.and_then(|above| above.sync_all()).map_err(failed)?,
             }
         }
-        Ok(Folder {
+        Ok(Directory {
             path: path.to_owned(),
-            folder,
+            directory,
             open: None,
             blocks: None,
             needs_cache: false,
@@ -217,19 +217,19 @@ impl Folder {
         })
     }
 
-    /// A handle to this folder for another thread of this process.
+    /// A handle to this directory for another thread of this process.
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn beside(&self) -> Result<Folder, StoreError> {
+    pub fn beside(&self) -> Result<Directory, StoreError> {
         let failed = |source| StoreError::System { file: self.path.display().to_string(), source };
-        let folder = self.folder.try_clone().map_err(failed)?;
-        Ok(Folder { path: self.path.clone(), folder, open: None, blocks: None, ..*self })
+        let directory = self.directory.try_clone().map_err(failed)?;
+        Ok(Directory { path: self.path.clone(), directory, open: None, blocks: None, ..*self })
     }
 
     /// This handle, with reads that bypass the cache.
-    pub(super) fn reading_the_device(self) -> Folder {
-        Folder { reads_device: true, ..self }
+    pub(super) fn reading_the_device(self) -> Directory {
+        Directory { reads_device: true, ..self }
     }
 
     /// Opens a file for reads that bypass the cache; `None` if this handle makes no such reads, or
@@ -244,14 +244,14 @@ impl Folder {
         }
     }
 
-    /// Creates a subfolder named `name` plus a free number, and returns its name.
+    /// Creates a subdirectory named `name` plus a free number, and returns its name.
     ///
     /// # Errors
     /// Any I/O error.
     pub fn make_folder(&self, name: &str) -> io::Result<String> {
         let mut names = (1..).map(|number| format!("{name}-{number}"));
         let free = names.find(|name| !self.path.join(name).exists()).unwrap_or_default();
-        DirBuilder::new().mode(FOLDER_MODE).create(self.path.join(&free)).map(|()| free)
+        DirBuilder::new().mode(DIRECTORY_MODE).create(self.path.join(&free)).map(|()| free)
     }
 
     /// How much room the disk has.
@@ -259,10 +259,10 @@ impl Folder {
     /// # Errors
     /// Any I/O error, or [`io::ErrorKind::Unsupported`] if the file system does not say.
     pub fn room(&self) -> io::Result<Room> {
-        Room::of(&self.folder)
+        Room::of(&self.directory)
     }
 
-    /// The folder's path, for messages.
+    /// The directory's path, for messages.
     pub fn name(&self) -> String {
         self.path.display().to_string()
     }
@@ -298,12 +298,12 @@ impl Folder {
 
 static SYNCS: AtomicU64 = AtomicU64::new(0);
 
-/// How many syncs this process has made in all its [`Folder`]s.
+/// How many syncs this process has made in all its [`Directory`]s.
 pub fn syncs() -> u64 {
     SYNCS.load(Ordering::Relaxed)
 }
 
-impl Files for Folder {
+impl Files for Directory {
     fn names(&mut self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
@@ -376,7 +376,7 @@ impl Files for Folder {
 
     fn sync_folder(&mut self) -> io::Result<()> {
         SYNCS.fetch_add(1, Ordering::Relaxed);
-        self.folder.sync_all()
+        self.directory.sync_all()
     }
 
     fn path(&self, name: &str) -> String {
@@ -386,7 +386,7 @@ impl Files for Folder {
     fn create_synced(&mut self, name: &str, bytes: usize, front: &[u8]) -> io::Result<()> {
         self.create(name, bytes)?;
         self.write(name, 0, front)?;
-        self.sync_during(name, &|folder| folder.sync_folder())?
+        self.sync_during(name, &|directory| directory.sync_folder())?
     }
 
     fn sync_during(&mut self, name: &str, work: &Work<'_>) -> io::Result<io::Result<()>> {
@@ -402,20 +402,20 @@ impl Files for Folder {
         })
     }
 
-    fn keep_in(&mut self, folder: &str, name: &str) -> io::Result<()> {
+    fn keep_in(&mut self, directory: &str, name: &str) -> io::Result<()> {
         let file = self.path.join(name);
-        // A relative symbolic link would lead nowhere from the subfolder.
+        // A relative symbolic link would lead nowhere from the subdirectory.
         let file = file.canonicalize().unwrap_or(file);
-        let folder = self.path.join(folder);
-        let kept = folder.join(name);
-        DirBuilder::new().recursive(true).mode(FOLDER_MODE).create(&folder)?;
+        let directory = self.path.join(directory);
+        let kept = directory.join(name);
+        DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(&directory)?;
         // A link needs no space, but not every file system has links.
         if file.is_file() && fs::hard_link(&file, &kept).is_err() {
             let readable = |_| self.read_pages(name).map(|pages| pages.content);
             fs::write(&kept, fs::read(&file).or_else(readable)?)?;
             File::open(&kept)?.sync_all()?;
         }
-        File::open(folder)?.sync_all()
+        File::open(directory)?.sync_all()
     }
 
     fn write_page(&mut self, name: &str, at: usize, page: &[u8]) -> io::Result<()> {

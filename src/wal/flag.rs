@@ -1,4 +1,4 @@
-//! Empty files that keep what a member knows about its own folder across restarts. They have no
+//! Empty files that keep what a member knows about its own directory across restarts. They have no
 //! page that could go bad.
 
 use std::io;
@@ -6,15 +6,15 @@ use std::io;
 use super::files::Files;
 use super::names;
 
-/// Something that is wrong with a folder, or may be.
+/// Something that is wrong with a directory, or may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flag {
     /// A last write was dropped that may have been acknowledged (rule R79).
     Doubt,
     /// Another member knows a later start of this one (rule R80).
     Outdated,
-    /// The folder was found outdated after it had been in use, so it may have another history than
-    /// the cluster (rule R80).
+    /// The directory was found outdated after it had been in use, so it may have another history
+    /// than the cluster (rule R80).
     Forked,
 }
 
@@ -29,7 +29,7 @@ impl Flag {
         }
     }
 
-    /// Whether the folder has this flag.
+    /// Whether the directory has this flag.
     pub fn is_raised(self, files: &mut dyn Files) -> io::Result<bool> {
         Ok(files.names()?.iter().any(|name| name == self.name()))
     }

@@ -9,9 +9,10 @@
 //!   file that is written once (rule R78), and a [`locator`] finds one damaged byte;
 //! - [`repair`]: what a start does about damage. `term_file` outlives the log's end, [`aside`]
 //!   keeps the evidence, and [`checking`] looks for damage while the log is in use;
-//! - [`names`]: what each file is called, and [`claims`]: which files of a shared folder are ours;
-//! - [`Files`]: the file system operations. [`Folder`] is the real implementation, with direct I/O
-//!   in `blocks`. The simulator has one that loses everything a crash may lose.
+//! - [`names`]: what each file is called, and [`claims`]: which files of a shared directory are
+//!   ours;
+//! - [`Files`]: the file system operations. [`Directory`] is the real implementation, with direct
+//!   I/O in `blocks`. The simulator has one that loses everything a crash may lose.
 //!
 //! # Crash safety
 //!
@@ -72,7 +73,7 @@ use term_file::TermFile;
 pub use aside::set_aside;
 pub use batch::command_offsets;
 pub use error::{StoreError, is_damage};
-pub use files::{Files, Folder, syncs};
+pub use files::{Directory, Files, syncs};
 pub use flag::Flag;
 pub use owner::Owner;
 pub use pages::{PAGE_BYTES, Pages};
@@ -427,7 +428,7 @@ impl<F: Files> Store<F> {
         StoreError::System { file: self.files.path(name), source }
     }
 
-    /// The folder, to write a snapshot beside the store.
+    /// The directory, to write a snapshot beside the store.
     pub const fn files(&mut self) -> &mut F {
         &mut self.files
     }

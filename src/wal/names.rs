@@ -29,11 +29,11 @@ impl Numbered {
     }
 }
 
-/// The folder with all of a member's files, inside its data folder.
-pub const SUBFOLDER: &str = "laconic";
-/// A marker in the data folder has this name until it is complete.
+/// The directory with all of a member's files, inside its data directory.
+pub const SUBDIRECTORY: &str = "laconic";
+/// A marker in the data directory has this name until it is complete.
 pub const UNFINISHED_MARKER: &str = ".laconic-unfinished-marker";
-/// etcd keeps its data in a folder of this name. A marker of this name keeps etcd from starting.
+/// etcd keeps its data in a directory of this name. A marker of this name keeps etcd from starting.
 pub const ETCD_DATA: &str = "member";
 
 /// A segment of the log.
@@ -45,10 +45,11 @@ pub const STATE: Numbered = Numbered { prefix: "state-", digits: 20 };
 /// Values that were copied out of other files. Such a file has no header.
 pub const VALUES: Numbered = Numbered { prefix: "values-", digits: 8 };
 
-/// Says who the member is. In the data folder, a marker of this name keeps versions up to 0.3 from
-/// starting.
+/// Says who the member is. In the data directory, a marker of this name keeps versions up to 0.3
+/// from starting.
 pub const IDENTITY: &str = "identity";
-/// No other member can say which cluster a folder belongs to, so the folder has the identity twice.
+/// No other member can say which cluster a directory belongs to, so the directory has the identity
+/// twice.
 pub const IDENTITY_COPY: &str = "identity.copy";
 /// The first bytes of both.
 pub const IDENTITY_MAGIC: &[u8] = b"laconic member 1\n";
@@ -76,7 +77,7 @@ pub const FORKED: &str = "forked";
 
 /// The copy of a damaged file has this before its name.
 pub const DAMAGED: &str = "damaged-";
-/// A subfolder with files that were set aside has this name, and a number.
+/// A subdirectory with files that were set aside has this name, and a number.
 pub const ASIDE: &str = "aside";
 /// A file has this after its name until it is complete.
 pub const UNFINISHED: &str = ".new";

@@ -20,38 +20,38 @@ const TERM: Term = 3;
 /// The offset of the first batch in a segment.
 const FIRST: usize = segment::first_batch(PAGE_BYTES);
 
-fn open(folder: &Path) -> Result<(Store<Folder>, Opened), StoreError> {
-    Store::open_keeping(Folder::take(folder)?, &owner(1), (77, None), 4_096, |_, _, _| {})
+fn open(directory: &Path) -> Result<(Store<Directory>, Opened), StoreError> {
+    Store::open_keeping(Directory::take(directory)?, &owner(1), (77, None), 4_096, |_, _, _| {})
 }
 
-/// A folder with a log in several segments, its open store, and what that has.
-fn filled() -> (tempfile::TempDir, Store<Folder>, Stored) {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(folder.path()).unwrap();
+/// A directory with a log in several segments, its open store, and what that has.
+fn filled() -> (tempfile::TempDir, Store<Directory>, Stored) {
+    let directory = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(directory.path()).unwrap();
     let stored = fill(&mut store, (1..=ENTRIES).map(|index| entry(index, TERM)));
-    (folder, store, stored)
+    (directory, store, stored)
 }
 
 /// Rebuilds a log that does not open. Returns what it then has, and what it lacks.
-fn rebuilt(folder: &Path) -> (Opened, Option<Loss>) {
-    assert!(open(folder).unwrap_err().is_loss());
-    let mut files: Box<dyn Files> = Box::new(Folder::take(folder).unwrap());
+fn rebuilt(directory: &Path) -> (Opened, Option<Loss>) {
+    assert!(open(directory).unwrap_err().is_loss());
+    let mut files: Box<dyn Files> = Box::new(Directory::take(directory).unwrap());
     let salvage = Salvage::read(&mut files, &owner(1), 0).unwrap().unwrap();
     salvage.rebuild(Log::default(), 0).unwrap().write(&mut files, 0, 4_096).unwrap();
     drop(files);
-    let (mut store, opened) = open(folder).unwrap();
+    let (mut store, opened) = open(directory).unwrap();
     (opened, store.read_loss())
 }
 
-fn segment_path(folder: &Path, number: u64) -> PathBuf {
-    folder.join(SEGMENT.name(number))
+fn segment_path(directory: &Path, number: u64) -> PathBuf {
+    directory.join(SEGMENT.name(number))
 }
 
 #[test]
 fn r68_any_flipped_bit_of_a_batch_is_corrected() {
-    let (folder, store, _) = filled();
+    let (directory, store, _) = filled();
     let (segment, at) = store.last_batch();
-    let mut batch = fs::read(segment_path(folder.path(), segment)).unwrap().split_off(at);
+    let mut batch = fs::read(segment_path(directory.path(), segment)).unwrap().split_off(at);
     for flip in bit_flips(0..store.end - at) {
         flip.apply(&mut batch);
         assert_eq!(correct_batch(&mut batch, store.header.id), Some(flip));
@@ -62,63 +62,63 @@ fn r68_any_flipped_bit_of_a_batch_is_corrected() {
 #[test]
 fn r68_a_flipped_bit_in_each_segment_loses_nothing_and_is_kept_aside() {
     for (at, bits) in [(20, 4), (FIRST + 2, 1), (FIRST + 300, 0x80), (FIRST + 600, 0x10)] {
-        let (folder, store, stored) = filled();
+        let (directory, store, stored) = filled();
         let (_, last) = store.segments();
         drop(store);
         let damage = |number| {
-            let mut content = fs::read(segment_path(folder.path(), number)).unwrap();
+            let mut content = fs::read(segment_path(directory.path(), number)).unwrap();
             content[at] ^= bits;
-            fs::write(segment_path(folder.path(), number), &content).unwrap();
+            fs::write(segment_path(directory.path(), number), &content).unwrap();
             content
         };
         let damaged = Vec::from_iter((1..=last).map(damage));
-        let (opened, loss) = rebuilt(folder.path());
+        let (opened, loss) = rebuilt(directory.path());
         assert!((opened.stored, opened.life, loss) == (stored, 3, None), "at {at}");
-        assert_eq!(fs::read(folder.path().join("damaged-log-00000001")).unwrap(), damaged[0]);
+        assert_eq!(fs::read(directory.path().join("damaged-log-00000001")).unwrap(), damaged[0]);
     }
 }
 
 /// The state still has its values there.
 #[test]
 fn r68_a_flipped_bit_is_corrected_before_the_entries_that_the_state_lacks() {
-    let (folder, store, _) = filled();
+    let (directory, store, _) = filled();
     drop(store);
-    let file = segment_path(folder.path(), 1);
+    let file = segment_path(directory.path(), 1);
     let whole = fs::read(&file).unwrap();
     let at = FIRST + 600;
     fs::write(&file, [&whole[..at], &[whole[at] ^ 1], &whole[at + 1..]].concat()).unwrap();
-    Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), ENTRIES).unwrap();
+    Salvage::read(&mut Directory::take(directory.path()).unwrap(), &owner(1), ENTRIES).unwrap();
     assert!(fs::read(&file).unwrap() == whole);
 }
 
 #[test]
 fn r67_a_gap_keeps_the_vote_the_last_position_and_the_entries_behind_it() {
-    let (folder, store, stored) = filled();
+    let (directory, store, stored) = filled();
     drop(store);
-    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
-    let (opened, loss) = rebuilt(folder.path());
+    fs::remove_file(segment_path(directory.path(), 2)).unwrap();
+    let (opened, loss) = rebuilt(directory.path());
     let Loss { through, fragments } = loss.clone().unwrap();
     assert_eq!((through, opened.stored.voted_for), (stored.log.last(), stored.voted_for));
     let readable = opened.stored.log.last_index();
     assert_eq!(opened.stored.log.range(1, readable), stored.log.range(1, readable));
     assert!(0 < readable && readable < fragments[0].after);
     assert_eq!(fragments[0].entries, *stored.log.range(fragments[0].after + 1, ENTRIES));
-    assert_eq!(open(folder.path()).unwrap().0.read_loss(), loss, "a restart forgets nothing");
+    assert_eq!(open(directory.path()).unwrap().0.read_loss(), loss, "a restart forgets nothing");
 }
 
 #[test]
 fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
     for (is_clean_stop, has_first_segment) in [(false, true), (true, true), (false, false)] {
-        let (folder, mut store, stored) = filled();
+        let (directory, mut store, stored) = filled();
         if is_clean_stop {
             store.note_end().unwrap();
         }
         let (_, last) = store.segments();
         drop(store);
         for number in if has_first_segment { 2 } else { 1 }..=last {
-            fs::remove_file(segment_path(folder.path(), number)).unwrap();
+            fs::remove_file(segment_path(directory.path(), number)).unwrap();
         }
-        let (Opened { stored: found, life, .. }, loss) = rebuilt(folder.path());
+        let (Opened { stored: found, life, .. }, loss) = rebuilt(directory.path());
         let index = if is_clean_stop { ENTRIES } else { Index::MAX };
         assert_eq!(loss.unwrap().through, Position { term: TERM, index });
         assert_eq!((found.term, found.voted_for, life), (TERM, Some(Member(1)), 3));
@@ -128,19 +128,19 @@ fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
 
 #[test]
 fn r67_zeros_over_the_last_batches_are_damage_after_a_clean_stop() {
-    let (folder, mut store, stored) = filled();
+    let (directory, mut store, stored) = filled();
     store.note_end().unwrap();
     let (segment, at) = store.last_batch();
     drop(store);
-    let mut content = fs::read(segment_path(folder.path(), segment)).unwrap();
+    let mut content = fs::read(segment_path(directory.path(), segment)).unwrap();
     content[at..].fill(0);
-    fs::write(segment_path(folder.path(), segment), content).unwrap();
-    assert_eq!(rebuilt(folder.path()).1.unwrap().through, stored.log.last());
+    fs::write(segment_path(directory.path(), segment), content).unwrap();
+    assert_eq!(rebuilt(directory.path()).1.unwrap().through, stored.log.last());
 }
 
 #[test]
 fn r79_a_member_in_doubt_does_not_vote_twice() {
-    let (folder, mut store, stored) = filled();
+    let (directory, mut store, stored) = filled();
     let command = Arc::from([7; 3 * PAGE_BYTES]);
     let entries = Arc::from([Entry { term: TERM + 1, command }]);
     fill(&mut store, [Unstored { entries, ..entry(ENTRIES + 1, TERM + 1) }]);
@@ -148,50 +148,50 @@ fn r79_a_member_in_doubt_does_not_vote_twice() {
     store.overwrite(segment, at, &[0; 2 * PAGE_BYTES]).unwrap();
     assert!(repair_from_parity(store.files(), &owner(1)).unwrap().torn.is_some());
     drop(store);
-    let found = open(folder.path()).unwrap().1.stored;
+    let found = open(directory.path()).unwrap().1.stored;
     assert_eq!((found.term, found.voted_for, found.log), (TERM + 1, Some(Member(1)), stored.log));
 }
 
 #[test]
 fn r67_a_log_without_its_end_and_its_term_file_is_not_rebuilt() {
-    let (folder, store, _) = filled();
+    let (directory, store, _) = filled();
     let (_, last) = store.segments();
     drop(store);
-    fs::remove_file(segment_path(folder.path(), last)).unwrap();
-    fs::remove_file(folder.path().join(names::TERM)).unwrap();
-    let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);
+    fs::remove_file(segment_path(directory.path(), last)).unwrap();
+    fs::remove_file(directory.path().join(names::TERM)).unwrap();
+    let salvage = Salvage::read(&mut Directory::take(directory.path()).unwrap(), &owner(1), 0);
     assert!(salvage.unwrap().unwrap().rebuild(Log::default(), 0).is_none());
 }
 
 #[test]
 fn r67_a_replaced_log_never_passes_for_the_current_one() {
-    let (folder, store, _) = filled();
+    let (directory, store, _) = filled();
     let (_, last) = store.segments();
     drop(store);
-    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
-    rebuilt(folder.path());
+    fs::remove_file(segment_path(directory.path(), 2)).unwrap();
+    rebuilt(directory.path());
     for name in [SEGMENT.name(last + 2), SNAPSHOT.name(last + 2), names::TERM.to_owned()] {
-        fs::remove_file(folder.path().join(name)).unwrap();
+        fs::remove_file(directory.path().join(name)).unwrap();
     }
-    let salvage = Salvage::read(&mut Folder::take(folder.path()).unwrap(), &owner(1), 0);
+    let salvage = Salvage::read(&mut Directory::take(directory.path()).unwrap(), &owner(1), 0);
     assert!(salvage.unwrap().unwrap().rebuild(Log::default(), 0).is_none());
 }
 
 #[test]
 fn r67_a_log_goes_on_when_its_current_segment_is_deleted() {
-    let (folder, mut store, _) = filled();
+    let (directory, mut store, _) = filled();
     let (_, current) = store.segments();
-    fs::remove_file(segment_path(folder.path(), current)).unwrap();
+    fs::remove_file(segment_path(directory.path(), current)).unwrap();
     // A new term closes the segment's handle, because it writes the term file.
     fill(&mut store, [entry(ENTRIES + 1, TERM + 1)]);
     drop(store);
-    let (_, loss) = rebuilt(folder.path());
+    let (_, loss) = rebuilt(directory.path());
     assert_eq!(loss.unwrap().through, Position { term: TERM + 1, index: ENTRIES + 1 });
 }
 
 #[test]
 fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
-    let (folder, mut store, _) = filled();
+    let (directory, mut store, _) = filled();
     let volume = store.files().beside().unwrap();
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -201,7 +201,7 @@ fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
             check_log(&volume, &owner(1)).unwrap();
         }
     });
-    let file = segment_path(folder.path(), 2);
+    let file = segment_path(directory.path(), 2);
     let mut content = fs::read(&file).unwrap();
     content[FIRST + 900] ^= 1;
     fs::write(&file, &content).unwrap();
@@ -211,8 +211,8 @@ fn the_check_of_a_running_log_finds_damage_and_changes_nothing() {
 }
 
 /// Writes the entry after `stored`, and returns how many segments that has created.
-fn write_next(store: &mut Store<Folder>, folder: &Path, stored: &mut Stored) -> usize {
-    let count = || fs::read_dir(folder).unwrap().count();
+fn write_next(store: &mut Store<Directory>, directory: &Path, stored: &mut Stored) -> usize {
+    let count = || fs::read_dir(directory).unwrap().count();
     let before = count();
     let unstored = entry(stored.log.last_index() + 1, TERM);
     store.write(&unstored).unwrap();
@@ -223,23 +223,23 @@ fn write_next(store: &mut Store<Folder>, folder: &Path, stored: &mut Stored) -> 
 #[test]
 fn r44_a_segment_that_is_made_in_advance_is_used_ignored_or_made_again() {
     for fate in ["used", "deleted", "left by a crash"] {
-        let (folder, mut store, mut stored) = filled();
+        let (directory, mut store, mut stored) = filled();
         store.set_segment_bytes(64 << 10);
-        write_next(&mut store, folder.path(), &mut stored);
+        write_next(&mut store, directory.path(), &mut stored);
         store.sync_and_prepare().unwrap();
         let (_, last) = store.segments();
-        let next = segment_path(folder.path(), last + 1);
+        let next = segment_path(directory.path(), last + 1);
         assert!(next.exists());
         if fate == "deleted" {
             fs::remove_file(next).unwrap();
         }
         if fate != "left by a crash" {
-            let created = write_next(&mut store, folder.path(), &mut stored);
+            let created = write_next(&mut store, directory.path(), &mut stored);
             store.sync().unwrap();
             assert_eq!((created, store.segments().1), (usize::from(fate == "deleted"), last + 1));
         }
         drop(store);
-        let (_, opened) = open(folder.path()).unwrap();
+        let (_, opened) = open(directory.path()).unwrap();
         assert_eq!((opened.stored.log, opened.torn), (stored.log, None), "{fate}");
     }
 }
@@ -247,7 +247,7 @@ fn r44_a_segment_that_is_made_in_advance_is_used_ignored_or_made_again() {
 #[test]
 fn r44_a_power_loss_can_leave_an_empty_segment_before_a_half_made_one() {
     for has_header in [false, true] {
-        let (folder, mut store, stored) = filled();
+        let (directory, mut store, stored) = filled();
         store.begin_segment(1_000).unwrap();
         let (_, last) = store.segments();
         let as_new = last_segment(&mut store);
@@ -259,18 +259,18 @@ fn r44_a_power_loss_can_leave_an_empty_segment_before_a_half_made_one() {
         }
         repair_from_parity(store.files(), &owner(1)).unwrap();
         drop(store);
-        let (store, opened) = open(folder.path()).unwrap();
+        let (store, opened) = open(directory.path()).unwrap();
         assert_eq!((opened.stored, store.segments().1), (stored, last));
     }
 }
 
-fn salvage(store: &mut Store<Folder>) -> Salvage {
+fn salvage(store: &mut Store<Directory>) -> Salvage {
     Salvage::read(store.files(), &owner(1), 0).unwrap().unwrap()
 }
 
 #[test]
 fn r67_only_a_damaged_segment_is_reported_and_kept_aside() {
-    let (_folder, mut store, _) = filled();
+    let (_directory, mut store, _) = filled();
     assert_eq!(repair_from_parity(store.files(), &owner(1)).unwrap().torn, None);
     store.overwrite(2, FIRST + 600, &[0xAA; 64]).unwrap();
     assert_eq!(salvage(&mut store).damaged_segments, [2]);
@@ -281,47 +281,47 @@ fn r67_only_a_damaged_segment_is_reported_and_kept_aside() {
 
 #[test]
 fn r67_a_log_has_its_beginning_only_with_the_segment_that_its_front_names() {
-    let (folder, mut store, stored) = filled();
+    let (directory, mut store, stored) = filled();
     let row = stored.log.range(30, 30)[0].clone();
     let front = store.snapshot(vec![(30, row)]).unwrap();
     front.write(store.files()).unwrap();
     assert!(salvage(&mut store).has_beginning);
-    fs::remove_file(segment_path(folder.path(), front.header.segment)).unwrap();
+    fs::remove_file(segment_path(directory.path(), front.header.segment)).unwrap();
     assert!(!salvage(&mut store).has_beginning);
 }
 
 #[test]
 fn r67_a_second_repair_keeps_the_entries_that_the_first_has_found() {
-    let (folder, store, _) = filled();
+    let (directory, store, _) = filled();
     drop(store);
-    fs::remove_file(segment_path(folder.path(), 2)).unwrap();
-    let (_, loss) = rebuilt(folder.path());
-    let (mut store, _) = open(folder.path()).unwrap();
+    fs::remove_file(segment_path(directory.path(), 2)).unwrap();
+    let (_, loss) = rebuilt(directory.path());
+    let (mut store, _) = open(directory.path()).unwrap();
     let again = salvage(&mut store).rebuild(Log::default(), 0).unwrap();
     let mut files: Box<dyn Files> = Box::new(store.into_files());
     again.write(&mut files, 0, 4_096).unwrap();
     drop(files);
-    assert_eq!(open(folder.path()).unwrap().0.read_loss(), loss);
+    assert_eq!(open(directory.path()).unwrap().0.read_loss(), loss);
 }
 
 #[test]
 fn r67_the_term_file_of_a_clean_stop_shows_a_shorter_log() {
-    let (_folder, mut store, _) = filled();
+    let (_directory, mut store, _) = filled();
     store.note_end().unwrap();
     let file = TermFile::read(store.files()).unwrap();
     let knows_more = [ENTRIES - 1, ENTRIES, ENTRIES + 1].map(|end| file.knows_more_than(1, end));
     assert_eq!(knows_more, [true, false, false]);
 }
 
-fn last_segment(store: &mut Store<Folder>) -> Vec<u8> {
+fn last_segment(store: &mut Store<Directory>) -> Vec<u8> {
     let (_, last) = store.segments();
     store.files().read(&SEGMENT.name(last)).unwrap()
 }
 
 #[test]
 fn r78_whole_batches_are_found_behind_a_damaged_batch() {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut store, _) = open(folder.path()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut store, _) = open(directory.path()).unwrap();
     fill(&mut store, (1..=5).map(|index| entry(index, TERM)));
     let mut content = last_segment(&mut store);
     assert_eq!(Chain::of(&store.header, &content).last_behind(&content), None);
@@ -332,13 +332,13 @@ fn r78_whole_batches_are_found_behind_a_damaged_batch() {
 
 #[test]
 fn r78_a_header_is_restored_after_a_kill_between_a_batch_and_its_parity() {
-    let (folder, mut store, mut stored) = filled();
+    let (directory, mut store, mut stored) = filled();
     store.set_segment_bytes(64 << 10);
     store.end_segment().unwrap();
     // Only a batch at the beginning of a page shares its parity with the header.
     while store.end < FIRST + 2 * PAGE_BYTES {
         let earlier = last_segment(&mut store);
-        write_next(&mut store, folder.path(), &mut stored);
+        write_next(&mut store, directory.path(), &mut stored);
         store.sync().unwrap();
         let killed = [&earlier[..FIRST], &last_segment(&mut store)[FIRST..]].concat();
         let mut content = killed.clone();
@@ -350,7 +350,7 @@ fn r78_a_header_is_restored_after_a_kill_between_a_batch_and_its_parity() {
 
 #[test]
 fn r88_a_conversion_keeps_a_last_segment_that_has_lost_its_header() {
-    let (_folder, mut store, _) = filled();
+    let (_directory, mut store, _) = filled();
     let (_, last) = store.segments();
     store.overwrite(last, 0, &[0; segment::HEADER_BYTES]).unwrap();
     let names = store.files().names().unwrap();
@@ -359,11 +359,11 @@ fn r88_a_conversion_keeps_a_last_segment_that_has_lost_its_header() {
 
 #[test]
 fn r88_a_file_that_cannot_be_opened_stops_a_conversion_only_if_the_log_may_need_it() {
-    let (folder, mut store, _) = filled();
+    let (directory, mut store, _) = filled();
     let (_, last) = store.segments();
     for (number, may_be_needed) in [(last + 2, false), (last + 1, true)] {
         // Not even root can open a link to itself.
-        let path = segment_path(folder.path(), number);
+        let path = segment_path(directory.path(), number);
         std::os::unix::fs::symlink(&path, &path).unwrap();
         let names = store.files().names().unwrap();
         assert_eq!(claims::of_log(store.files(), &names).is_err(), may_be_needed);

@@ -1,4 +1,4 @@
-//! A folder for several threads, which read parts of its files while others are written.
+//! A directory for several threads, which read parts of its files while others are written.
 
 use std::fs::{File, Metadata};
 use std::io;
@@ -10,7 +10,7 @@ use std::time::Instant;
 use rustix::process::{Resource, getrlimit};
 
 use super::blocks::Uncached;
-use super::files::{Files, Folder};
+use super::files::{Directory, Files};
 use super::room::Room;
 
 /// Tells a file from another that has taken its name, and shows whether it has become shorter.
@@ -45,16 +45,16 @@ pub trait ReadAt: Send + Sync {
     }
 }
 
-/// A folder for several threads. Each method can fail with any I/O error.
+/// A directory for several threads. Each method can fail with any I/O error.
 #[allow(clippy::missing_errors_doc, reason = "the same for all methods")]
 pub trait Volume: Send + Sync {
-    /// A handle for changing the files of this folder.
+    /// A handle for changing the files of this directory.
     fn files(&self) -> io::Result<Box<dyn Files>>;
 
     /// Opens a file for reading.
     fn open(&self, name: &str) -> io::Result<Arc<dyn ReadAt>>;
 
-    /// A handle to this folder whose reads come from the device, and not from a cache.
+    /// A handle to this directory whose reads come from the device, and not from a cache.
     fn uncached(&self) -> io::Result<Box<dyn Volume>>;
 
     /// How many files may stay open for reading.
@@ -90,7 +90,7 @@ static READS: AtomicU64 = AtomicU64::new(0);
 static READ_US: AtomicU64 = AtomicU64::new(0);
 static LONGEST_READ_US: AtomicU64 = AtomicU64::new(0);
 
-/// The reads that this process has made in all its [`Folder`]s since the last call.
+/// The reads that this process has made in all its [`Directory`]s since the last call.
 pub fn take_reads() -> Reads {
     let [count, time_us, longest_us] =
         [&READS, &READ_US, &LONGEST_READ_US].map(|sum| sum.swap(0, Ordering::Relaxed));
@@ -150,7 +150,7 @@ pub fn max_open_files() -> u64 {
     (getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / OPEN_FILES_DIVISOR).max(1)
 }
 
-impl Volume for Folder {
+impl Volume for Directory {
     fn files(&self) -> io::Result<Box<dyn Files>> {
         Ok(Box::new(self.beside().map_err(io::Error::other)?))
     }
@@ -179,7 +179,7 @@ impl Volume for Folder {
     }
 
     fn room(&self) -> io::Result<Room> {
-        Folder::room(self)
+        Directory::room(self)
     }
 
     fn path_of(&self, name: &str) -> String {
@@ -193,10 +193,10 @@ mod tests {
 
     #[test]
     fn r61_a_read_from_the_device_can_begin_and_end_anywhere() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let content = Vec::from_iter((0..10_000).map(|at| (at % 251) as u8));
-        std::fs::write(folder.path().join("file"), &content).unwrap();
-        let device = Folder::take(folder.path()).unwrap().uncached().unwrap();
+        std::fs::write(directory.path().join("file"), &content).unwrap();
+        let device = Directory::take(directory.path()).unwrap().uncached().unwrap();
         let file = device.open("file").unwrap();
         for part in [0..1, 4_095..4_097, 4_096..8_192, 5_000..10_000] {
             let mut found = vec![0; part.len()];
@@ -204,14 +204,14 @@ mod tests {
             assert_eq!(found, content[part]);
         }
         assert!(file.read_at(9_999, &mut [0; 2]).is_err());
-        let has_direct_reads = Uncached::open(&folder.path().join("file")).is_ok();
+        let has_direct_reads = Uncached::open(&directory.path().join("file")).is_ok();
         assert!(!has_direct_reads || !file.read_cached(0, &mut [0]));
     }
 
     #[test]
     fn the_free_space_is_a_part_of_the_disk() {
-        let folder = tempfile::tempdir().unwrap();
-        let room = Folder::take(folder.path()).unwrap().room().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let room = Directory::take(directory.path()).unwrap().room().unwrap();
         assert!((1..=room.size).contains(&room.free), "{room:?}");
     }
 }

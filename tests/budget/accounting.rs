@@ -7,7 +7,7 @@ use laconic_model::run_info::RunInfo;
 use laconic_raft::Member;
 use laconic_records::{Fact, Record, Sink};
 use laconic_sim::delays::Delays;
-use laconic_sim::folder::{Tuned, client_requests, run_json};
+use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::{COURSE, Scenario};
 use laconic_sim::virtual_time::{Keep, VirtualOptions, run};

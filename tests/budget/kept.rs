@@ -103,15 +103,15 @@ fn keep(name: &str) {
             "median_latency": [0.0002, 0.02, 0.1],
         }},
     });
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join(format!("{name}.json")), scenario.to_string()).unwrap();
-    fs::write(folder.path().join(format!("{name}.toml")), profile).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join(format!("{name}.json")), scenario.to_string()).unwrap();
+    fs::write(directory.path().join(format!("{name}.toml")), profile).unwrap();
     let words = format!("sim {name}.json --seed {seed} --profile {name}.toml --out {name}");
     let mut laconic = Command::new(env!("CARGO"));
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml");
     laconic.args(["run", "--quiet", "--manifest-path", manifest, "--"]);
-    let told = laconic.args(words.split(' ')).current_dir(folder.path()).output().unwrap();
-    let run = folder.path().join(name);
+    let told = laconic.args(words.split(' ')).current_dir(directory.path()).output().unwrap();
+    let run = directory.path().join(name);
     let mut files =
         vec![run.join("run.json"), run.join("history.jsonl"), run.join("simulator.bin")];
     let records = fs::read_dir(run.join("records"))
@@ -153,7 +153,7 @@ fn assert_counted(report: &BudgetReport, records: &[Record]) {
     assert_eq!((report.run.elections, report.run.puts), (elections, puts.len() as u64));
 }
 
-/// A saved run, read from its folder.
+/// A saved run, read from its directory.
 pub struct Kept {
     /// How it was done.
     pub info: RunInfo,
@@ -166,18 +166,18 @@ pub struct Kept {
 impl Kept {
     /// Reads a kept run.
     pub fn read(name: &str) -> Kept {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("records")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir(directory.path().join("records")).unwrap();
         let files: BTreeMap<String, Vec<u8>> =
             serde_json::from_str(&unpacked(&place(&format!("{name}.run.gz")))).unwrap();
         for (file, bytes) in files {
-            fs::write(folder.path().join(file), bytes).unwrap();
+            fs::write(directory.path().join(file), bytes).unwrap();
         }
-        let info = RunInfo::from_json(&read_run(folder.path()).unwrap()).unwrap();
-        let mut kept = RunRecords::open(folder.path()).unwrap();
+        let info = RunInfo::from_json(&read_run(directory.path()).unwrap()).unwrap();
+        let mut kept = RunRecords::open(directory.path()).unwrap();
         let records: Vec<Record> = kept.by_ref().collect();
         assert!(kept.problems().is_empty(), "{:?}", kept.problems());
-        Kept { info, records, requests: read_history(folder.path()).unwrap() }
+        Kept { info, records, requests: read_history(directory.path()).unwrap() }
     }
 
     /// The report of what it holds now.

@@ -34,10 +34,10 @@ impl Transcript {
 
     /// Compares the transcript with the file of its name.
     fn check(self) {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
-        let path = folder.join(format!("{}.txt", self.name));
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("transcripts");
+        let path = directory.join(format!("{}.txt", self.name));
         if std::env::var_os("UPDATE").is_some() {
-            fs::create_dir_all(&folder).expect("a folder");
+            fs::create_dir_all(&directory).expect("a directory");
             fs::write(&path, &self.text).expect("a transcript");
         }
         let held = fs::read_to_string(&path).unwrap_or_default();

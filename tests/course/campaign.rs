@@ -203,7 +203,7 @@ fn a_panic_is_a_violation_and_does_not_end_the_campaign() {
 #[ignore = "slow"]
 fn slow_shards_are_all_seeds_once_and_merge_to_the_whole() {
     let options = Options::embedded();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let whole = Plan { seeds: 1..BLOCK * 2 + 11, shard: Shard::WHOLE };
     let alone = run_all(&whole, &options, None, Vec::new(), &Nobody).unwrap();
     let mut paths: Vec<PathBuf> = Vec::new();
@@ -213,7 +213,7 @@ fn slow_shards_are_all_seeds_once_and_merge_to_the_whole() {
         let seeds: u64 = plan.blocks().map(|block| block.end - block.start).sum();
         assert_eq!(seeds, plan.count());
         counted += seeds;
-        let path = folder.path().join(format!("found.{number}-of-2.jsonl"));
+        let path = directory.path().join(format!("found.{number}-of-2.jsonl"));
         let (journal, done) = open(&path, &plan, false).unwrap();
         run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();
         paths.push(path);
@@ -234,8 +234,8 @@ fn slow_shards_are_all_seeds_once_and_merge_to_the_whole() {
 #[ignore = "slow"]
 fn slow_a_campaign_goes_on_from_what_it_has_kept() {
     let options = Options::embedded();
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("found.jsonl");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("found.jsonl");
     let plan = Plan { seeds: 1..BLOCK + 51, shard: Shard::WHOLE };
     let (journal, done) = open(&path, &plan, false).unwrap();
     let first = run_all(&plan, &options, Some(&journal), done, &Nobody).unwrap();

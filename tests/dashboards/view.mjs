@@ -34,9 +34,9 @@ if (paths.length === 0 || (flags.png && paths.length > 1)) {
 }
 
 async function readDashboards() {
-  const folder = join(ROOT, "dashboards/grafana");
-  const read = async (name) => JSON.parse(await readFile(join(folder, name)));
-  return Promise.all((await readdir(folder)).map(read));
+  const directory = join(ROOT, "dashboards/grafana");
+  const read = async (name) => JSON.parse(await readFile(join(directory, name)));
+  return Promise.all((await readdir(directory)).map(read));
 }
 
 const dashboards = await readDashboards();

@@ -3,7 +3,7 @@
     python3 tests/etcd/clusters.py target/release/laconic
 
 Needs etcd and tcpdump (Debian: etcd-server tcpdump), and the right to capture from the loopback
-interface. Ports are free ones, folders temporary; every process that is started here is ended.
+interface. Ports are free ones, directories temporary; every process that is started here is ended.
 """
 
 import base64
@@ -81,14 +81,14 @@ class Capture:
 class Cluster:
     """A cluster of its own, for as long as the block lasts. `peers` says how members speak."""
 
-    def __init__(self, folder, size, *flags, peers="http"):
-        self.folder, self.flags, self.scheme = folder, flags, peers
+    def __init__(self, directory, size, *flags, peers="http"):
+        self.directory, self.flags, self.scheme = directory, flags, peers
         ports = free_ports(size * 2)
         self.peers, self.clients = ports[:size], ports[size:]
 
     def __enter__(self):
         self.processes = []
-        self.folder.mkdir(exist_ok=True)
+        self.directory.mkdir(exist_ok=True)
         members = {f"m{rank}": port for rank, port in enumerate(self.peers)}
         for name, client in zip(members, self.clients):
             self.start(name, client, members, "new")
@@ -98,12 +98,12 @@ class Cluster:
         """Starts a member of a cluster of `members`, with their peer ports."""
         peers = {name: f"{self.scheme}://127.0.0.1:{port}" for name, port in members.items()}
         client = f"http://127.0.0.1:{client}"
-        command = ["etcd", "--name", name, "--data-dir", str(self.folder / name),
+        command = ["etcd", "--name", name, "--data-dir", str(self.directory / name),
                    "--listen-peer-urls", peers[name], "--initial-advertise-peer-urls", peers[name],
                    "--listen-client-urls", client, "--advertise-client-urls", client,
                    "--initial-cluster", ",".join("=".join(pair) for pair in peers.items()),
                    "--initial-cluster-state", state, *self.flags]
-        log = open(self.folder / f"{name}.log", "w")
+        log = open(self.directory / f"{name}.log", "w")
         self.processes.append(subprocess.Popen(command, stdout=log, stderr=log))
 
     def __exit__(self, *_):
@@ -192,36 +192,36 @@ def near(what, seen, expected, within):
     assert abs(seen - expected) <= within, what
 
 
-def measure(size, folder):
+def measure(size, directory):
     print(f"{size} members")
-    cluster = Cluster(folder, size)
-    with Capture(folder / "all.pcap", cluster.peers), cluster:
+    cluster = Cluster(directory, size)
+    with Capture(directory / "all.pcap", cluster.peers), cluster:
         leader = cluster.leader()
         time.sleep(1)
-        with Capture(folder / "idle.pcap", cluster.peers):
+        with Capture(directory / "idle.pcap", cluster.peers):
             time.sleep(5)
         put(leader, 300)
         get(leader, 300)
         put(cluster.clients[0], 50)
         put(cluster.clients[1], 50)
 
-    compare(folder / "all.pcap", folder / "run")
-    counts, seconds = imported(folder / "idle.pcap", folder / "idle")
+    compare(directory / "all.pcap", directory / "run")
+    counts, seconds = imported(directory / "idle.pcap", directory / "idle")
     tell("messages a second, idle", counts["messages"] / seconds, 20 * (size - 1))
 
 
-def measure_requests(size, folder):
+def measure_requests(size, directory):
     """The messages for each request, from captures that begin in the middle of every stream."""
-    cluster = Cluster(folder, size, *RARE_HEARTBEATS)
+    cluster = Cluster(directory, size, *RARE_HEARTBEATS)
     with cluster:
         leader = cluster.leader()
         time.sleep(1)
         for name, act in [("puts", put), ("gets", get)]:
-            with Capture(folder / f"{name}.pcap", cluster.peers):
+            with Capture(directory / f"{name}.pcap", cluster.peers):
                 act(leader, 300)
 
     for name, expected in [("puts", {3: 7.7, 5: 15.3}), ("gets", {3: 4.1, 5: 8.1})]:
-        counts, _ = imported(folder / f"{name}.pcap", folder / name)
+        counts, _ = imported(directory / f"{name}.pcap", directory / name)
         each = (counts["messages"] - counts["heartbeats"]) / 300
         near(f"messages for each of 300 {name}", each, expected[size], expected[size] * 0.1)
 
@@ -235,12 +235,12 @@ def told(run):
     return report, found
 
 
-def replace(folder):
+def replace(directory):
     """A learner comes, and a member takes the place of another: three vote all the time."""
     print("members that come and go")
-    cluster = Cluster(folder / "changed", 3, "--snapshot-count=20")
+    cluster = Cluster(directory / "changed", 3, "--snapshot-count=20")
     peer, client, later, last = free_ports(4)
-    with Capture(folder / "changed.pcap", [*cluster.peers, peer, later]), cluster:
+    with Capture(directory / "changed.pcap", [*cluster.peers, peer, later]), cluster:
         leader = cluster.leader()
         # etcd takes nobody in before all members were heard for five seconds.
         time.sleep(6)
@@ -261,53 +261,53 @@ def replace(folder):
         cluster.start("next", last, members | {"next": later}, "existing")
         time.sleep(3)
         put(leader, 60)
-    counts, _ = imported(folder / "changed.pcap", folder / "changed-run")
-    report, _ = told(folder / "changed-run")
+    counts, _ = imported(directory / "changed.pcap", directory / "changed-run")
+    report, _ = told(directory / "changed-run")
     assert report["run"]["replicas"] == 3, report["run"]
     assert counts["MsgApp without a vote"] > 0, counts
     print(f"  three votes, {counts['MsgApp without a vote']} appends to who had none")
 
 
-def encrypted(folder):
+def encrypted(directory):
     """What lengths tell of members that speak TLS is what they say without it."""
     print("members that speak TLS")
     shares = {}
     for scheme, flags in [("http", []), ("https", ["--peer-auto-tls"])]:
-        cluster = Cluster(folder / scheme, 3, *RARE_HEARTBEATS, *flags, peers=scheme)
+        cluster = Cluster(directory / scheme, 3, *RARE_HEARTBEATS, *flags, peers=scheme)
         with cluster:
             leader = cluster.leader()
             time.sleep(1)
-            with Capture(folder / f"{scheme}.pcap", cluster.peers):
+            with Capture(directory / f"{scheme}.pcap", cluster.peers):
                 # These heartbeats break the bounds if they are taken for entries or for reads.
                 time.sleep(25)
                 put(leader, 200)
                 get(leader, 100)
-        counts, _ = imported(folder / f"{scheme}.pcap", folder / f"{scheme}-run")
+        counts, _ = imported(directory / f"{scheme}.pcap", directory / f"{scheme}-run")
         shares[scheme] = counts
     for kind in ["append", "append_reply", "with entries", "for reads"]:
         near(f"{kind} over TLS", shares["https"][kind], shares["http"][kind],
              shares["http"][kind] * 0.1)
 
 
-def large_values(folder):
+def large_values(directory):
     """A write that spans several records of TLS is one entry."""
     print("large values over TLS")
-    cluster = Cluster(folder / "large", 3, "--peer-auto-tls", peers="https")
+    cluster = Cluster(directory / "large", 3, "--peer-auto-tls", peers="https")
     with cluster:
         leader = cluster.leader()
         time.sleep(1)
-        with Capture(folder / "large.pcap", cluster.peers):
+        with Capture(directory / "large.pcap", cluster.peers):
             for size in (5_000, 10_000, 100_000):
                 put(leader, 20, size)
-    counts, _ = imported(folder / "large.pcap", folder / "large-run")
+    counts, _ = imported(directory / "large.pcap", directory / "large-run")
     near("entries of 60 puts, to two followers", counts["entries"], 120, 12)
 
 
-def processor(folder):
+def processor(directory):
     """What a heartbeat or its answer costs: the advice on timers names that."""
     spent = {}
     for interval in (100, 10):
-        cluster = Cluster(folder / f"every{interval}", 3, f"--heartbeat-interval={interval}")
+        cluster = Cluster(directory / f"every{interval}", 3, f"--heartbeat-interval={interval}")
         with cluster:
             cluster.leader()
             time.sleep(2)
@@ -328,12 +328,12 @@ def seconds(process):
 
 if __name__ == "__main__":
     for size in (3, 5):
-        with tempfile.TemporaryDirectory() as folder:
-            measure(size, pathlib.Path(folder))
-            told(pathlib.Path(folder) / "idle")
-            measure_requests(size, pathlib.Path(folder) / "requests")
-    with tempfile.TemporaryDirectory() as folder:
-        replace(pathlib.Path(folder))
-        encrypted(pathlib.Path(folder))
-        large_values(pathlib.Path(folder))
-        processor(pathlib.Path(folder))
+        with tempfile.TemporaryDirectory() as directory:
+            measure(size, pathlib.Path(directory))
+            told(pathlib.Path(directory) / "idle")
+            measure_requests(size, pathlib.Path(directory) / "requests")
+    with tempfile.TemporaryDirectory() as directory:
+        replace(pathlib.Path(directory))
+        encrypted(pathlib.Path(directory))
+        large_values(pathlib.Path(directory))
+        processor(pathlib.Path(directory))

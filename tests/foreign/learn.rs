@@ -18,7 +18,7 @@ use laconic_records::{Fact, Record, SIMULATOR};
 
 pub const REPLICAS: usize = 5;
 
-/// The file `name` below this folder.
+/// The file `name` below this directory.
 pub fn place(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
 }

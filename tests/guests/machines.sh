@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Emulated machines m1 to m3 on a bridge. A case reads this file, and then runs in a new folder.
+# Emulated machines m1 to m3 on a bridge. A case reads this file, and then runs in a new directory.
 set -euo pipefail
 [ $$ = 1 ] || { echo "start a case with tests/guests/run" >&2 && exit 2; }
 
@@ -128,7 +128,7 @@ make_machines() {
     done
 }
 
-# `mount_disk MACHINE FOLDER` puts that folder on the second disk.
+# `mount_disk MACHINE DIR` puts that directory on the second disk.
 mount_disk() {
     on "$1" "mkfs.ext4 -qF /dev/vdb; echo '/dev/vdb $2 ext4 nofail 0 0' >>/etc/fstab
         systemctl daemon-reload; mount --mkdir $2"

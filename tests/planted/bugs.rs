@@ -32,9 +32,9 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The bugs of a `folder` beside this file, by name.
-pub fn read(folder: &str) -> Vec<Bug> {
-    let files = fs::read_dir(root().join("tests/planted").join(folder)).unwrap();
+/// The bugs of a `directory` beside this file, by name.
+pub fn read(directory: &str) -> Vec<Bug> {
+    let files = fs::read_dir(root().join("tests/planted").join(directory)).unwrap();
     let mut bugs: Vec<Bug> = files.map(|file| read_bug(&file.unwrap().path())).collect();
     bugs.sort_by(|one, other| one.name.cmp(&other.name));
     bugs
@@ -135,11 +135,11 @@ fn planted(mut source: String, mut arounds: Vec<Around>) -> String {
     source
 }
 
-/// Every file in or below a folder of `root`, as a path from there.
-fn files_below(root: &Path, folder: &Path) -> BTreeSet<PathBuf> {
+/// Every file in or below a directory of `root`, as a path from there.
+fn files_below(root: &Path, directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
-    for entry in fs::read_dir(root.join(folder)).into_iter().flatten() {
-        let path = folder.join(entry.unwrap().file_name());
+    for entry in fs::read_dir(root.join(directory)).into_iter().flatten() {
+        let path = directory.join(entry.unwrap().file_name());
         if root.join(&path).is_dir() {
             files.append(&mut files_below(root, &path));
         } else {

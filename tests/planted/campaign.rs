@@ -77,9 +77,9 @@ fn hunt(bug: &str) -> Option<Found> {
         assert_eq!(try_case(&shrunk.case, &options), Err(shrunk.violation.clone()));
         let (kind, left) = (violation.kind, size(&shrunk.case));
         println!("{bug}: {} seeds, {}, {left} left", seed + 1, kind.name());
-        if let Some(folder) = std::env::var_os("STORIES") {
+        if let Some(directory) = std::env::var_os("STORIES") {
             let text = story::tell(&shrunk.case, &shrunk.violation, &options);
-            std::fs::write(Path::new(&folder).join(format!("{bug}.txt")), text).unwrap();
+            std::fs::write(Path::new(&directory).join(format!("{bug}.txt")), text).unwrap();
         }
         Some(Found { seeds: seed + 1, kind, left })
     })

@@ -43,14 +43,14 @@ impl Drop for Replica {
 /// Three replicas with black boxes. The test is their network.
 struct Cluster {
     replicas: Vec<Replica>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 const IDS: [&str; 3] = ["0000", "0001", "0002"];
 
 impl Cluster {
     fn start() -> Cluster {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         // The leader hears nothing while the test reads the boxes. After two resend timeouts it
         // would take no put (rule R6), and later it would step down. So all timers are long.
         let patient = "base = 'fast'
@@ -59,13 +59,13 @@ impl Cluster {
             promise_us = 4_000_000
             election_timeout_min_us = 6_500_000
             election_timeout_max_us = 10_000_000";
-        fs::write(folder.path().join("patient.toml"), patient).unwrap();
-        let replicas = (0..3).map(|rank| launch(rank, folder.path())).collect();
-        Cluster { replicas, folder }
+        fs::write(directory.path().join("patient.toml"), patient).unwrap();
+        let replicas = (0..3).map(|rank| launch(rank, directory.path())).collect();
+        Cluster { replicas, directory }
     }
 
     fn read_box(&self, rank: usize) -> ReadBox {
-        read_box(&self.folder.path().join(format!("{}.box", IDS[rank]))).unwrap()
+        read_box(&self.directory.path().join(format!("{}.box", IDS[rank]))).unwrap()
     }
 
     /// Routes the messages that `may_pass` accepts, by sender, receiver and message, until a
@@ -164,9 +164,9 @@ fn last_sent(records: &[Record]) -> u64 {
     records.iter().rev().find_map(number).expect("something was sent")
 }
 
-fn postmortem(folder: &Path, json: bool) -> Output {
+fn postmortem(directory: &Path, json: bool) -> Output {
     let mut command = Command::new(PROGRAM);
-    command.arg("postmortem").arg(folder).args(json.then_some("--json")).output().unwrap()
+    command.arg("postmortem").arg(directory).args(json.then_some("--json")).output().unwrap()
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
         cluster.replicas[rank].end(Signal::TERM);
     }
 
-    let output = postmortem(cluster.folder.path(), true);
+    let output = postmortem(cluster.directory.path(), true);
     assert_eq!((output.status.code(), output.stderr.len()), (Some(0), 0));
     let found: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(found["failure"]["replica"], IDS[leader]);
@@ -246,7 +246,7 @@ fn a_leader_killed_with_requests_in_flight_leaves_their_fate_in_the_boxes() {
     );
     assert_eq!(brief[2], ["get", "0016", "reading", "lost"]);
 
-    let text = String::from_utf8(postmortem(cluster.folder.path(), false).stdout).unwrap();
+    let text = String::from_utf8(postmortem(cluster.directory.path(), false).stdout).unwrap();
     for words in [
         format!("Replica {} fell silent first", IDS[leader]),
         format!("It led in term {term}, elected"),
@@ -378,10 +378,10 @@ fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
     let mut cluster = Cluster::start();
     cluster.route_until(|_, _, _| true, |m| m["leader"] == m["src"]);
     cluster.replicas.iter_mut().for_each(|replica| replica.end(Signal::TERM));
-    let folder = cluster.folder.path();
-    let whole = fs::read(folder.join("0002.box")).unwrap();
+    let directory = cluster.directory.path();
+    let whole = fs::read(directory.join("0002.box")).unwrap();
     let refused = |words: &[&str]| {
-        let output = postmortem(folder, false);
+        let output = postmortem(directory, false);
         let lines = String::from_utf8(output.stderr).unwrap();
         assert_eq!(
             (output.status.code(), lines.lines().count()),
@@ -393,24 +393,24 @@ fn missing_foreign_and_truncated_boxes_are_a_line_each_and_the_rest_is_told() {
         }
         String::from_utf8(output.stdout).unwrap()
     };
-    fs::write(folder.join("0002.box"), &whole[..100_000]).unwrap();
+    fs::write(directory.join("0002.box"), &whole[..100_000]).unwrap();
     assert!(refused(&["0002.box: 63975 slots are damaged or cut off"]).contains("\n0002 "));
-    fs::write(folder.join("0002.box"), "something else").unwrap();
+    fs::write(directory.join("0002.box"), "something else").unwrap();
     let lines = ["0002.box: not a black box", "no black box of the replica of rank 2"];
     assert!(refused(&lines).contains("\n0001 "));
-    fs::remove_file(folder.join("0002.box")).unwrap();
+    fs::remove_file(directory.join("0002.box")).unwrap();
     assert!(refused(&["no black box of the replica of rank 2"]).contains("\n0000 "));
-    fs::remove_file(folder.join("0000.box")).unwrap();
-    fs::remove_file(folder.join("0001.box")).unwrap();
+    fs::remove_file(directory.join("0000.box")).unwrap();
+    fs::remove_file(directory.join("0001.box")).unwrap();
     assert_eq!(refused(&["holds no black boxes"]), "");
-    assert_eq!(postmortem(&folder.join("no-such"), false).status.code(), Some(2));
+    assert_eq!(postmortem(&directory.join("no-such"), false).status.code(), Some(2));
 }
 
 #[test]
-fn a_folder_that_cannot_be_written_is_a_line_and_the_replica_serves_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("file");
-    fs::write(&file, "no folder").unwrap();
+fn a_directory_that_cannot_be_written_is_a_line_and_the_replica_serves_on() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("file");
+    fs::write(&file, "no directory").unwrap();
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
     let port = socket.local_addr().unwrap().port().to_string();

@@ -280,7 +280,7 @@ fn written_files_are_named_with_how_to_open_them() {
     assert!(!workdir.run("sim simple-1 --seed 1").out.contains("Written"));
     assert!(!workdir.run("sim simple-1 --seed 1 --out run --force --json").out.contains("Written"));
     let several = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many").out;
-    let wanted = "Written: many, 2 folders (next: laconic budget FOLDER)";
+    let wanted = "Written: many, 2 directories (next: laconic budget DIR)";
     assert_eq!(several.lines().last(), Some(wanted));
     assert_eq!(workdir.run("budget run -o b.txt --seeds 0").out, "Written: b.txt\n");
 }
@@ -394,7 +394,7 @@ fn wrong_usage_has_status_2() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_written_is_named() {
+fn a_directory_that_cannot_be_written_is_named() {
     let workdir = Workdir::new();
     workdir.write("file", "");
     workdir.run("sim simple-2 --out file").assert_refused(4, &["file: ", "Not a directory"]);
@@ -580,10 +580,10 @@ fn a_check_that_fails_has_status_1_and_is_named() {
 fn of_several_runs_one_that_could_not_be_done_decides_the_status() {
     let workdir = Workdir::new();
     workdir.write("loud.json", too_loud());
-    // The second run cannot write its folder, and the first fails its check.
+    // The second run cannot write its directory, and the first fails its check.
     fs::create_dir(workdir.path().join("out")).unwrap();
     fs::create_dir(workdir.path().join("out/loud-seed-6")).unwrap();
-    workdir.write("out/loud-seed-6/records", "no folder");
+    workdir.write("out/loud-seed-6/records", "no directory");
     let done = workdir.run("sim loud.json --repeat 2 --out out");
     assert_eq!(done.status, 4, "{done:?}");
     assert!(done.err.contains("loud-seed-6") && done.err.lines().count() == 1, "{done:?}");

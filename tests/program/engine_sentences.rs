@@ -263,7 +263,7 @@ fn a_partition_is_recorded_by_its_majority_side_when_it_begins_and_ends() {
     assert_eq!(sides, [(10, 3), (15, 0), (23, 3), (28, 0)]);
 }
 
-/// A replica written in bash, with a folder for its notes.
+/// A replica written in bash, with a directory for its notes.
 struct Script(TempDir);
 
 impl Script {

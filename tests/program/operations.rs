@@ -1,5 +1,5 @@
 //! Runs the procedures of docs/reference/course-replica.md on real replicas under load. Also
-//! tests failures of folders, networks and disks.
+//! tests failures of directories, networks and disks.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ mod trouble;
 
 use cluster::Cluster;
 
-/// Copies the files of a folder.
+/// Copies the files of a directory.
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
@@ -57,7 +57,7 @@ fn a_replica_gets_a_new_disk() {
     let mut cluster = Cluster::of(3);
     cluster.serves();
     cluster.end(1, Signal::KILL);
-    fs::remove_dir_all(cluster.folder(1)).unwrap();
+    fs::remove_dir_all(cluster.directory(1)).unwrap();
     cluster.restart(1, 3, "--join");
     cluster.joined(1);
     cluster.end(0, Signal::KILL);
@@ -65,21 +65,21 @@ fn a_replica_gets_a_new_disk() {
 }
 
 #[test]
-fn a_damaged_folder_is_refused_and_a_copy_of_it_serves() {
+fn a_damaged_directory_is_refused_and_a_copy_of_it_serves() {
     let mut cluster = Cluster::of(3);
     cluster.serves();
     cluster.end(2, Signal::TERM);
-    let (folder, aside) = (cluster.folder(2), cluster.data.path().join("copy"));
-    copy(&folder, &aside);
-    let segment = folder.join("log-00000001");
+    let (directory, aside) = (cluster.directory(2), cluster.data.path().join("copy"));
+    copy(&directory, &aside);
+    let segment = directory.join("log-00000001");
     let mut bytes = fs::read(&segment).unwrap();
     bytes[200] ^= 4;
     fs::write(&segment, bytes).unwrap();
     let told = cluster.refusal(2, 3);
     assert!(told.contains("log-00000001: damaged at byte 128"), "{told}");
     cluster.serves();
-    fs::remove_dir_all(&folder).unwrap();
-    copy(&aside, &folder);
+    fs::remove_dir_all(&directory).unwrap();
+    copy(&aside, &directory);
     fs::remove_dir_all(aside).unwrap();
     cluster.restart(2, 3, "");
     cluster.end(0, Signal::KILL);

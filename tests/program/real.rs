@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::workdir::PATIENCE;
 
-/// A folder with the program in it, under the course's name.
+/// A directory with the program in it, under the course's name.
 struct Bench(TempDir);
 
 impl Bench {
@@ -123,7 +123,7 @@ fn kills_and_drops_are_survived_and_accounted_for() {
 }
 
 #[test]
-fn a_run_without_a_folder_has_its_table_all_the_same() {
+fn a_run_without_a_directory_has_its_table_all_the_same() {
     let bench = Bench::new();
     let mut scenario = scenario();
     scenario.requests = 20;

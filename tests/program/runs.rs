@@ -1,4 +1,4 @@
-//! What happens during a run: to its folder, and to its replicas when it is interrupted.
+//! What happens during a run: to its directory, and to its replicas when it is interrupted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::workdir::{Done, PROGRAM, Workdir, wait_until};
 
 #[test]
-fn a_folder_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
+fn a_directory_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
     let workdir = Workdir::new();
     assert_eq!(workdir.run("sim partition-1 --seed 1 --out run").status, 0);
     workdir.write("run/notes.txt", "mine");
@@ -34,12 +34,12 @@ fn a_folder_that_holds_a_run_is_refused_and_force_replaces_what_is_ours() {
         .output()
         .unwrap();
     assert!(same.status.success(), "{}", String::from_utf8_lossy(&same.stdout));
-    // Of several runs, the first folder that exists already is named before anything runs.
+    // Of several runs, the first directory that exists already is named before anything runs.
     assert_eq!(workdir.run("sim simple-1 --seed 2 --out many/simple-1-seed-2").status, 0);
     let refused = workdir.run("sim simple-1 --seed 1 --repeat 2 --out many");
     refused.assert_refused(2, &["many/simple-1-seed-2: holds a run"]);
     assert!(!workdir.path().join("many/simple-1-seed-1").exists());
-    assert_eq!(workdir.run("sim simple-2 --force").status, 2, "--force without a folder");
+    assert_eq!(workdir.run("sim simple-2 --force").status, 2, "--force without a directory");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_report_says_how_its_run_was_judged_and_how_to_run_it_again() {
     }
 }
 
-/// Files of other runs are put into a run's folder: every reader takes only the run's own files.
+/// Files of other runs are put into a run's directory: every reader takes only the run's own files.
 #[test]
 #[ignore = "slow"]
 fn slow_every_reader_takes_the_files_that_run_json_names() {
@@ -221,7 +221,7 @@ fn ctrl_c_in_a_real_run_leaves_all_that_happened_until_then() {
 /// The simulator is gone, so it can neither end the replicas nor say how the run ended.
 #[cfg(target_os = "linux")]
 #[test]
-fn after_sigkill_of_the_simulator_its_replicas_end_and_the_folder_is_read() {
+fn after_sigkill_of_the_simulator_its_replicas_end_and_the_directory_is_read() {
     let workdir = Workdir::new();
     let mut run = under_way(&workdir, "");
     let replicas = children_of(run.id());

@@ -75,33 +75,33 @@ fn spans_of(path: &Path) -> Vec<Span> {
 
 /// A short real run of five replicas.
 struct Run {
-    folder: TempDir,
+    directory: TempDir,
     spans: Vec<Vec<Span>>,
     records: Vec<Vec<Record>>,
 }
 
 impl Run {
     fn with(sampling: &str, profile: &str) -> Run {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let scenario = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/short.json");
         let mut command = Command::new(PROGRAM);
         command.arg("sim").arg(scenario).args(["--real", "--seed", "1", "--out", "run"]);
         command.args(["--profile", profile]);
-        command.env("LACONIC_SPANS", sampling).current_dir(folder.path());
+        command.env("LACONIC_SPANS", sampling).current_dir(directory.path());
         let output = command.output().unwrap();
         assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
-        let path = |what: &str, rank: u8| folder.path().join(format!("run/{what}/{rank:04X}"));
+        let path = |what: &str, rank: u8| directory.path().join(format!("run/{what}/{rank:04X}"));
         let spans = (0..5).map(|rank| spans_of(&path("spans", rank).with_extension("json")));
         let spans = spans.collect();
         let records = |rank| read_records(&path("records", rank).with_extension("bin")).unwrap();
         let records = (0..5).map(|rank| records(rank).records).collect();
-        Run { folder, spans, records }
+        Run { directory, spans, records }
     }
 
     /// All answered requests: the replica that answered, the MID, and whether it was a put answered
     /// ok.
     fn answered(&self) -> Vec<(usize, String, bool)> {
-        let history = fs::read_to_string(self.folder.path().join("run/history.jsonl")).unwrap();
+        let history = fs::read_to_string(self.directory.path().join("run/history.jsonl")).unwrap();
         let lines = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         let answered = lines.filter_map(|line| {
             let mid = line["mid"].as_str().unwrap().to_owned();
@@ -128,7 +128,7 @@ fn check_times_in_budget(run: &Run) {
         let mut command = Command::new(PROGRAM);
         command
             .args(["budget", "run", "--seeds", "0", "--full", "--format", format])
-            .current_dir(run.folder.path());
+            .current_dir(run.directory.path());
         String::from_utf8(command.output().unwrap().stdout).unwrap()
     };
     let reports: Value = serde_json::from_str(&budget("json")).unwrap();
@@ -245,18 +245,18 @@ fn a_sampled_request_is_whole_and_others_leave_nothing() {
 #[test]
 fn a_file_that_is_torn_is_drawn_up_to_there_and_a_foreign_one_is_named() {
     let run = Run::with("1", "course");
-    let folder = run.folder.path();
+    let directory = run.directory.path();
     // The election decides which replicas form the quorum. The others may see few requests.
     let mut ranks = Vec::from_iter(0..run.spans.len());
     let is_of_request = |span: &&Span| span.mids().next().is_some();
     ranks.sort_by_key(|rank| Reverse(run.spans[*rank].iter().filter(is_of_request).count()));
     let file = |place: usize| format!("spans/{:04X}.json", ranks[place]);
-    let path = |place: usize| folder.join("run").join(file(place));
+    let path = |place: usize| directory.join("run").join(file(place));
     let drawn = |status: i32| {
         let mut command = Command::new(PROGRAM);
-        let output = command.args(["trace", "run"]).current_dir(folder).output().unwrap();
+        let output = command.args(["trace", "run"]).current_dir(directory).output().unwrap();
         assert_eq!(output.status.code(), Some(status), "{output:?}");
-        let trace = fs::read(folder.join("trace.json")).unwrap();
+        let trace = fs::read(directory.join("trace.json")).unwrap();
         let trace: Value = serde_json::from_slice(&trace).unwrap();
         let events = trace["traceEvents"].as_array().unwrap();
         let of = |place: usize| {

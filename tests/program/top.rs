@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/top")
 }
 
@@ -25,8 +25,9 @@ fn folder() -> PathBuf {
 fn recorded(then: &str) -> Vec<Scrape> {
     let of = |rank: u16| {
         let name = format!("{rank:04X}");
-        let read =
-            |ending: &str| fs::read_to_string(folder().join(then).join(format!("{name}.{ending}")));
+        let read = |ending: &str| {
+            fs::read_to_string(directory().join(then).join(format!("{name}.{ending}")))
+        };
         let reading = match (read("json"), read("prom")) {
             (Ok(status), Ok(metrics)) => Reading::parse(&status, &metrics),
             _ => Err("connection refused".to_owned()),
@@ -73,7 +74,7 @@ fn five_replicas_with_one_dead_look_like_this() {
 
 /// Compares what `screen` shows with a file that `UPDATE=1` rewrites.
 fn assert_golden(name: &str, drawn: &str) {
-    let path = folder().join(name);
+    let path = directory().join(name);
     if std::env::var_os("UPDATE").is_some() {
         fs::write(&path, drawn).unwrap();
     }
@@ -232,8 +233,8 @@ fn a_port_with_another_program_is_gone_and_a_bad_discovery_file_is_named() {
     let target = Target { name: "0001".into(), address: "127.0.0.1:1".into() };
     assert!(scrape(&target).reading.is_err());
     assert!(Reading::parse("<html>", "").unwrap_err().starts_with("/status: "));
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("targets.json");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("targets.json");
     assert!(targets_of(&path).unwrap_err().contains("targets.json: No such file"));
     fs::write(&path, "{").unwrap();
     assert!(targets_of(&path).unwrap_err().contains("not a service discovery file"));

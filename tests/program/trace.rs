@@ -15,11 +15,11 @@ use tempfile::TempDir;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 
-fn laconic(folder: &Path, words: &str) -> Output {
+fn laconic(directory: &Path, words: &str) -> Output {
     let mut command = Command::new(PROGRAM);
     // Replicas of real runs also write spans.
     command.env("LACONIC_SPANS", "1");
-    command.args(words.split(' ')).current_dir(folder).output().unwrap()
+    command.args(words.split(' ')).current_dir(directory).output().unwrap()
 }
 
 /// The `name` of a row or a counter, without the replica's ID that it may begin with.
@@ -29,7 +29,7 @@ fn without_id(name: &str) -> &str {
 
 /// A kept run and its trace.
 struct Kept {
-    folder: TempDir,
+    directory: TempDir,
     counts: Value,
     messages: Value,
     trace: Trace,
@@ -37,16 +37,16 @@ struct Kept {
 
 impl Kept {
     fn of(scenario: &str) -> Kept {
-        let folder = tempfile::tempdir().unwrap();
-        let output = laconic(folder.path(), &format!("sim {scenario} --out run"));
+        let directory = tempfile::tempdir().unwrap();
+        let output = laconic(directory.path(), &format!("sim {scenario} --out run"));
         assert!(matches!(output.status.code(), Some(0 | 1)), "{output:?}");
-        let output = laconic(folder.path(), "trace run -o trace.json");
+        let output = laconic(directory.path(), "trace run -o trace.json");
         assert_eq!((output.status.code(), output.stderr.len()), (Some(0), 0), "{output:?}");
-        let run = fs::read_to_string(folder.path().join("run/run.json")).unwrap();
+        let run = fs::read_to_string(directory.path().join("run/run.json")).unwrap();
         let mut run: Value = serde_json::from_str(&run).unwrap();
-        let trace = read_trace(&folder.path().join("trace.json"));
+        let trace = read_trace(&directory.path().join("trace.json"));
         let [counts, messages] = ["counts", "messages"].map(|key| run["outcome"][key].take());
-        Kept { folder, counts, messages, trace: Trace::parse(&trace) }
+        Kept { directory, counts, messages, trace: Trace::parse(&trace) }
     }
 
     /// Each message that the simulator counted, and each that it never read, is an arrow. The
@@ -385,7 +385,7 @@ fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
         .flat_map(|(_, slices)| slices)
         .map(|slice| slice.args["facts"].as_array().unwrap().len())
         .sum();
-    let lines = laconic(kept.folder.path(), "records run").stdout;
+    let lines = laconic(kept.directory.path(), "records run").stdout;
     let by_replicas = |line: &&str| !line.contains(r#""source":"simulator""#);
     let lines = std::str::from_utf8(&lines).unwrap().lines().filter(by_replicas).count();
     assert_eq!(facts, lines, "every record is in one slice");
@@ -395,7 +395,7 @@ fn a_quiet_run_is_all_arrows_that_arrive_and_every_put_can_be_followed() {
 fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reason() {
     let kept = Kept::of("simple-2 --seed 1 --profile adaptive");
     kept.assert_accounts();
-    let lines = laconic(kept.folder.path(), "records run --text").stdout;
+    let lines = laconic(kept.directory.path(), "records run --text").stdout;
     let lines = String::from_utf8(lines).unwrap();
     // "turns linger_us from 0 to 187: arrivals, 500"
     let turned: Vec<&str> =
@@ -411,8 +411,8 @@ fn a_controllers_decision_is_a_counter_of_its_replica_and_a_moment_with_the_reas
         assert!(kept.trace.counters.contains(&format!("{knob}, {unit}")), "{knob}");
     }
     // The part after the last decision begins with the values that the knobs have by then.
-    laconic(kept.folder.path(), "trace run --from 20 --to 21 -o part.json");
-    let part = Trace::parse(&read_trace(&kept.folder.path().join("part.json")));
+    laconic(kept.directory.path(), "trace run --from 20 --to 21 -o part.json");
+    let part = Trace::parse(&read_trace(&kept.directory.path().join("part.json")));
     assert_eq!(part.counters, kept.trace.counters);
     assert!(!part.moments.iter().any(|moment| moment.contains("linger")), "{:?}", part.moments);
 }
@@ -445,7 +445,7 @@ fn syncs_are_slices_and_what_waited_for_them_leaves_at_their_end() {
     let kept = Kept::of(&format!("{} --seed 1", scenario.display()));
     kept.assert_accounts();
     let trace = &kept.trace;
-    let lines = laconic(kept.folder.path(), "records run").stdout;
+    let lines = laconic(kept.directory.path(), "records run").stdout;
     let records = std::str::from_utf8(&lines).unwrap().lines();
     let records = records.map(|line| serde_json::from_str::<Value>(line).unwrap());
     let stored = records.filter(|record| record["fact"] == "stored");
@@ -487,7 +487,7 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
     assert_eq!(trace.tracks[place].len(), 2);
     assert_eq!(trace.moments.iter().filter(|name| name.contains("partition")).count(), 4);
 
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let scenario = json!({
         "lifetime": 5, "replicas": 3, "requests": 200, "mix": 0.3, "seed": 1,
         "network": {"duplicates": 0.2, "delayed": 0.1, "delay_max_ms": 30},
@@ -497,7 +497,7 @@ fn drops_partitions_copies_delays_and_clocks_that_drift_keep_the_rules_and_the_s
             "median_latency": [1, 2, 3],
         }},
     });
-    let path = folder.path().join("drifting.json");
+    let path = directory.path().join("drifting.json");
     fs::write(&path, scenario.to_string()).unwrap();
     let kept = Kept::of(path.to_str().unwrap());
     kept.assert_accounts();
@@ -532,15 +532,15 @@ fn a_coarse_clock_loses_no_arrow_of_an_imported_run() {
 }
 
 fn assert_imported_arrows_arrive(capture: &[u8]) {
-    let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join("three.pcap"), capture).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("three.pcap"), capture).unwrap();
 
     for command in ["import etcd three.pcap -o run", "trace run -o trace.json"] {
-        let output = laconic(folder.path(), command);
+        let output = laconic(directory.path(), command);
         assert!(output.status.success(), "{output:?}");
     }
 
-    let trace = Trace::parse(&read_trace(&folder.path().join("trace.json")));
+    let trace = Trace::parse(&read_trace(&directory.path().join("trace.json")));
     for (category, row) in [("message", "handling"), ("request", "handling"), ("answer", "client")]
     {
         let ends = trace.ends_of(category);
@@ -571,10 +571,10 @@ fn a_real_run_keeps_the_rules_and_the_sum() {
 fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
     let kept = Kept::of("crash-4 --seed 1");
     let (from, to) = (13_000_000_000, 14_500_000_000);
-    let output = laconic(kept.folder.path(), "trace run --from 13 --to 14.5 -o part.json");
+    let output = laconic(kept.directory.path(), "trace run --from 13 --to 14.5 -o part.json");
     assert!(output.status.success(), "{output:?}");
     // Parsing also checks all rules on the part.
-    let part = Trace::parse(&read_trace(&kept.folder.path().join("part.json")));
+    let part = Trace::parse(&read_trace(&kept.directory.path().join("part.json")));
     let slices = part.tracks.values().flatten();
     assert!(slices.clone().all(|slice| slice.begin >= from && slice.end <= to + 20_000));
     let began = |trace: &Trace| {
@@ -592,11 +592,11 @@ fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
     // The leader from before the window leads at its beginning, and counters keep their values.
     assert!(slices.clone().any(|slice| slice.begin == from && slice.name == "leader of term 1"));
     assert_eq!(part.counters, kept.trace.counters);
-    let refused = laconic(kept.folder.path(), "trace run --from 5 --to 5");
+    let refused = laconic(kept.directory.path(), "trace run --from 5 --to 5");
     let printed = String::from_utf8(refused.stderr).unwrap();
     let wanted = "laconic: --from must be less than --to: nothing would be drawn\n";
     assert_eq!((refused.status.code(), printed.as_str()), (Some(2), wanted));
-    let refused = laconic(kept.folder.path(), "trace run --from early");
+    let refused = laconic(kept.directory.path(), "trace run --from early");
     let printed = String::from_utf8(refused.stderr).unwrap();
     assert_eq!((refused.status.code(), printed.lines().count()), (Some(2), 1), "{printed}");
 }
@@ -605,9 +605,9 @@ fn a_window_holds_what_begins_in_it_and_its_arrows_have_both_ends() {
 #[ignore = "slow"]
 fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
     let kept = Kept::of("simple-1 --seed 1");
-    let path = |name: &str| kept.folder.path().join(name);
+    let path = |name: &str| kept.directory.path().join(name);
     for words in ["trace run -o small.json.gz", "trace run --gzip -o small.bin"] {
-        assert!(laconic(kept.folder.path(), words).status.success());
+        assert!(laconic(kept.directory.path(), words).status.success());
     }
     let sizes = ["trace.json", "small.json.gz", "small.bin"]
         .map(|name| fs::metadata(path(name)).unwrap().len());
@@ -618,42 +618,43 @@ fn slow_a_compressed_trace_says_the_same_in_a_fifth_of_the_room() {
 #[test]
 fn sim_draws_the_same_and_leaves_nothing_else() {
     let kept = Kept::of("simple-1 --seed 1");
-    let folder = kept.folder.path().join("elsewhere");
-    fs::create_dir(&folder).unwrap();
-    let output = laconic(&folder, "sim simple-1 --seed 1 --trace again.json --json");
+    let directory = kept.directory.path().join("elsewhere");
+    fs::create_dir(&directory).unwrap();
+    let output = laconic(&directory, "sim simple-1 --seed 1 --trace again.json --json");
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     let outcome: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(outcome["counts"], kept.counts);
-    let names: Vec<_> = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().file_name()).collect();
+    let names: Vec<_> =
+        fs::read_dir(&directory).unwrap().map(|it| it.unwrap().file_name()).collect();
     assert_eq!(names, ["again.json"]);
     let read = |path: &Path| fs::read(path).unwrap();
-    assert!(read(&folder.join("again.json")) == read(&kept.folder.path().join("trace.json")));
+    assert!(read(&directory.join("again.json")) == read(&kept.directory.path().join("trace.json")));
     for words in ["sim all --trace x.json", "sim simple-1 --repeat 2 --trace x.json"] {
-        assert_eq!(laconic(&folder, words).status.code(), Some(2), "{words}");
+        assert_eq!(laconic(&directory, words).status.code(), Some(2), "{words}");
     }
-    assert!(!folder.join("x.json").exists());
+    assert!(!directory.join("x.json").exists());
 }
 
 #[test]
 fn bad_input_is_one_line_and_the_rest_is_drawn() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let refused = |words: &str, status: i32, named: &str| {
-        let output = laconic(folder.path(), words);
+        let output = laconic(directory.path(), words);
         let printed = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(status), "{printed}");
         assert_eq!(printed.lines().count(), 1, "{printed}");
         assert!(printed.starts_with("laconic: ") && printed.contains(named), "{printed}");
     };
     refused("trace run", 2, "run: No such file");
-    laconic(folder.path(), "sim simple-1 --seed 1 --out run");
-    refused("trace run -o no-such-folder/trace.json", 4, "no-such-folder/trace.json");
-    let history = folder.path().join("run/history.jsonl");
+    laconic(directory.path(), "sim simple-1 --seed 1 --out run");
+    refused("trace run -o no-such-directory/trace.json", 4, "no-such-directory/trace.json");
+    let history = directory.path().join("run/history.jsonl");
     let text = fs::read_to_string(&history).unwrap();
     fs::write(&history, text.replacen("\"client\":\"", "\"client\":\"x", 2)).unwrap();
     refused("trace run", 2, "history.jsonl: line 1: an ID is four hex digits");
-    let trace = Trace::parse(&fs::read_to_string(folder.path().join("trace.json")).unwrap());
+    let trace = Trace::parse(&fs::read_to_string(directory.path().join("trace.json")).unwrap());
     assert!(trace.ends_of("message")["handling"] > 100);
-    fs::remove_dir_all(folder.path().join("run/records")).unwrap();
+    fs::remove_dir_all(directory.path().join("run/records")).unwrap();
     refused("trace run", 2, "its replicas have left no records");
 }
 
@@ -675,27 +676,28 @@ fn perfetto_takes_a_members_own_file_and_the_merged_trace() {
     use std::io::{BufRead, BufReader};
     use std::process::Stdio;
 
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     // These ports are below those that the kernel hands out to other tests.
     let words = "cluster data --chrome-trace --port 21790 -- --spans 1/1";
     let mut command = Command::new(PROGRAM);
-    command.args(words.split(' ')).current_dir(folder.path()).stdout(Stdio::piped());
+    command.args(words.split(' ')).current_dir(directory.path()).stdout(Stdio::piped());
     let mut cluster = command.spawn().unwrap();
     let mut banner = BufReader::new(cluster.stdout.take().unwrap()).lines();
     let is_ready = banner.any(|line| line.unwrap().contains("laconic trace data"));
     let pid = rustix::process::Pid::from_child(&cluster);
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     assert!(cluster.wait().unwrap().success() && is_ready);
-    assert!(laconic(folder.path(), "trace data").status.success());
+    assert!(laconic(directory.path(), "trace data").status.success());
 
-    let found = in_perfetto(&folder.path().join("trace.json"));
+    let found = in_perfetto(&directory.path().join("trace.json"));
     assert!(found["flows"].as_u64() > Some(0), "{found}");
     let merged = found["rows"].to_string();
     for row in ["3 members · row 1", "m2 role · row 5", "append (replicate) · row"] {
         assert!(merged.contains(row), "{merged}");
     }
     // A batch goes to only one follower, so the other follower may not have seen any.
-    let files = ["m1", "m2", "m3"].map(|it| folder.path().join(format!("data/traces/{it}.json")));
+    let files =
+        ["m1", "m2", "m3"].map(|it| directory.path().join(format!("data/traces/{it}.json")));
     let has_led =
         |file: &Path| fs::read_to_string(file).unwrap().contains("send append (replicate)");
     let own = in_perfetto(files.iter().find(|file| has_led(file)).unwrap())["rows"].to_string();
@@ -716,7 +718,7 @@ fn perfettos_own_trace_processor_takes_all_of_it() {
         // The script follows direct sends.
         let kept = Kept::of(&format!("{scenario} --profile fast"));
         kept.assert_accounts();
-        let trace = kept.folder.path().join("trace.json");
+        let trace = kept.directory.path().join("trace.json");
         let found = in_perfetto(&trace);
         assert_eq!(found["flows"], json!(kept.trace.arrows.len()));
         let number = |key: &str| found[key].as_u64().unwrap();

@@ -86,9 +86,9 @@ fn desk_with_short() -> Workdir {
     workdir
 }
 
-/// The files of a front in a folder, as one text.
-fn front_of(workdir: &Workdir, folder: &str) -> String {
-    let read = |name: &str| fs::read_to_string(workdir.path().join(folder).join(name)).unwrap();
+/// The files of a front in a directory, as one text.
+fn front_of(workdir: &Workdir, directory: &str) -> String {
+    let read = |name: &str| fs::read_to_string(workdir.path().join(directory).join(name)).unwrap();
     ["front.csv", "front.json", "front.svg", "front.html"].map(read).concat()
 }
 
@@ -130,7 +130,7 @@ fn slow_a_search_gives_the_same_whatever_the_threads_and_wherever_it_was_torn() 
 }
 
 #[test]
-fn a_search_in_a_folder_where_another_one_works_is_refused_at_once() {
+fn a_search_in_a_directory_where_another_one_works_is_refused_at_once() {
     let workdir = desk_with_short();
     let words = "tune short.json --runs 100000 --out long";
     let mut command = workdir.command(words);
@@ -180,8 +180,8 @@ fn slow_shards_are_merged_into_one_front_if_all_are_there() {
     assert_eq!(first.out, left);
     let merge = "tune merge --validate 3 --out all all/shard-1-of-2";
     workdir.run(merge).assert_refused(2, &["all/shard-1-of-2: shard 2 of 2 is missing"]);
-    let words_of_folder = "all: holds no finished shard: there is no finalists.json";
-    workdir.run("tune merge all").assert_refused(2, &[words_of_folder]);
+    let words_of_directory = "all: holds no finished shard: there is no finalists.json";
+    workdir.run("tune merge all").assert_refused(2, &[words_of_directory]);
     // The environment of a Slurm array job, numbered from 10 in steps of 5.
     let mut command = workdir.command(words);
     for (name, value) in [("ID", "15"), ("MIN", "10"), ("STEP", "5"), ("COUNT", "2")] {

@@ -270,12 +270,12 @@ fn a_run_through_the_codec_gives_identical_records() {
 #[test]
 fn keeping_records_changes_nothing() {
     let scenario = scenario("advanced-1");
-    let folder = tempfile::tempdir().unwrap();
-    let kept = VirtualOptions { records: Keep::Folder(folder.path().to_owned()), ..options(5) };
+    let directory = tempfile::tempdir().unwrap();
+    let kept = VirtualOptions { records: Keep::Folder(directory.path().to_owned()), ..options(5) };
     let (bare, kept) = (run_judged(&scenario, &options(5)), run_judged(&scenario, &kept));
     assert_eq!(bare.messages, kept.messages);
     assert_eq!(bare.conclusion.counts, kept.conclusion.counts);
-    assert!(folder.path().join("records/0000.bin").is_file());
+    assert!(directory.path().join("records/0000.bin").is_file());
 }
 
 /// A scenario with a harsh network: `shared_keys`, delays, duplicates, and clocks that differ.

@@ -1,4 +1,4 @@
-//! A folder to work in, the program run in that folder, and how it ended.
+//! A directory to work in, the program run in that directory, and how it ended.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use tempfile::TempDir;
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_laconic");
 pub const PATIENCE: Duration = Duration::from_secs(90);
 
-/// A folder to work in.
+/// A directory to work in.
 pub struct Workdir(TempDir);
 
 impl Workdir {

@@ -13,8 +13,8 @@ const MAX_LINES: usize = 700;
 /// The most columns of a line. rustfmt does not shorten comments and strings.
 const MAX_COLUMNS: usize = 100;
 
-/// Every file in or below `places`, which are files or folders of the project. What cargo builds of
-/// a crate of its own, as `tests/mutants` is one, is left out.
+/// Every file in or below `places`, which are files or directories of the project. What cargo
+/// builds of a crate of its own, as `tests/mutants` is one, is left out.
 pub fn files_below(places: &[&str]) -> Vec<PathBuf> {
     fn walk(place: PathBuf, files: &mut Vec<PathBuf>) {
         if place.is_dir() {
@@ -40,29 +40,29 @@ fn sources() -> Vec<PathBuf> {
     files_below(&["src"]).into_iter().filter(|path| is_rust(path)).collect()
 }
 
-/// Every folder below `src`, as the path of its module.
-fn folders() -> BTreeSet<Vec<String>> {
+/// Every directory below `src`, as the path of its module.
+fn directories() -> BTreeSet<Vec<String>> {
     let below = sources().into_iter().filter_map(|file| {
-        let folder = file.parent()?.strip_prefix(root().join("src")).ok()?.to_owned();
-        Some(folder.iter().map(|name| name.to_string_lossy().into_owned()).collect())
+        let directory = file.parent()?.strip_prefix(root().join("src")).ok()?.to_owned();
+        Some(directory.iter().map(|name| name.to_string_lossy().into_owned()).collect())
     });
     below.filter(|path: &Vec<String>| path.last().is_some_and(|name| name != "tests")).collect()
 }
 
 #[test]
-fn no_files_of_a_folder_use_each_other_in_a_cycle() {
-    let folders = folders();
-    assert!(folders.iter().any(|path| path == &["course", "sim", "virtual_time"]));
+fn no_files_of_a_directory_use_each_other_in_a_cycle() {
+    let directories = directories();
+    assert!(directories.iter().any(|path| path == &["course", "sim", "virtual_time"]));
     let mut used = 0;
-    let found: Vec<String> = folders
+    let found: Vec<String> = directories
         .iter()
         .filter_map(|path| {
-            // Paths start at the root of the crate that the folder belongs to.
+            // Paths start at the root of the crate that the directory belongs to.
             let src = root().join("src");
-            let folder = |depth: usize| src.join(path[..depth].join("/"));
-            let is_crate = |depth: &usize| folder(*depth).join("Cargo.toml").exists();
+            let directory = |depth: usize| src.join(path[..depth].join("/"));
+            let is_crate = |depth: &usize| directory(*depth).join("Cargo.toml").exists();
             let depth = (1..=path.len()).rfind(is_crate).unwrap_or(0);
-            let uses = cycles::uses_within(&folder(depth), &path[depth..]);
+            let uses = cycles::uses_within(&directory(depth), &path[depth..]);
             used += uses.values().map(BTreeSet::len).sum::<usize>();
             let cycle = cycles::cycle(&uses)?.join(" uses ");
             Some(format!("src/{}: {cycle}", path.join("/")))
@@ -88,7 +88,7 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         "metrics::",
         "rustix",
         "wal::Store",
-        "Folder",
+        "Directory",
         "archive::",
         "MonotonicClock::",
         "RandomState",
@@ -142,7 +142,7 @@ fn lines_are_of_a_width_that_can_be_read() {
     }
 }
 
-/// The files and folders whose citations are checked.
+/// The files and directories whose citations are checked.
 const CITING: &[&str] = &[
     "src",
     "tests",

@@ -1,16 +1,16 @@
-//! Cycles of files. The text of each file in a folder shows which other files it uses, and a test
-//! finds out whether these uses lead back to where they began. A subfolder counts as one file with
-//! all that is in it. What `mod.rs` itself holds or re-exports counts as `mod`.
+//! Cycles of files. The text of each file in a directory shows which other files it uses, and a
+//! test finds out whether these uses lead back to where they began. A subdirectory counts as one
+//! file with all that is in it. What `mod.rs` itself holds or re-exports counts as `mod`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// For each file of a folder, the other files that it uses.
+/// For each file of a directory, the other files that it uses.
 pub type Uses = BTreeMap<String, BTreeSet<String>>;
 
-/// The name for the folder's own items, which are in its `mod.rs` or in the file with its name.
-const FOLDER: &str = "mod";
+/// The name for the directory's own items, which are in its `mod.rs` or in the file with its name.
+const DIRECTORY: &str = "mod";
 
 /// The code that is built: without comment lines, and without the tests at the end of a file.
 pub fn built(text: &str) -> String {
@@ -87,18 +87,18 @@ fn named_from(module: &[String], children: &BTreeSet<String>, text: &str) -> Vec
     found
 }
 
-/// Adds to `uses` what `file`, the module `module`, uses of `folder`. The user is named `node`.
-fn note(uses: &mut Uses, folder: &[String], node: &str, file: &Path, module: &[String]) {
-    let is_folder = node == FOLDER;
+/// Adds to `uses` what `file`, the module `module`, uses of `directory`. The user is named `node`.
+fn note(uses: &mut Uses, directory: &[String], node: &str, file: &Path, module: &[String]) {
+    let is_directory = node == DIRECTORY;
     let nodes: BTreeSet<String> = uses.keys().cloned().collect();
-    let children = if is_folder { nodes.clone() } else { BTreeSet::new() };
+    let children = if is_directory { nodes.clone() } else { BTreeSet::new() };
     let text = built(&fs::read_to_string(file).unwrap());
     for path in named_from(module, &children, &text) {
-        let Some(below) = path.strip_prefix(folder) else {
+        let Some(below) = path.strip_prefix(directory) else {
             continue;
         };
         let used = below.first().filter(|name| nodes.contains(*name));
-        let used = used.map_or(FOLDER, String::as_str);
+        let used = used.map_or(DIRECTORY, String::as_str);
         if used != node && !below.is_empty() {
             uses.entry(node.to_owned()).or_default().insert(used.to_owned());
         }
@@ -109,7 +109,8 @@ fn is_test(name: &str) -> bool {
     name == "tests" || name == "tests.rs"
 }
 
-/// All files of `place`, a file or a folder whose module is `module`, each with its module's path.
+/// All files of `place`, a file or a directory whose module is `module`, each with its module's
+/// path.
 fn files(place: &Path, module: &[String], found: &mut Vec<(PathBuf, Vec<String>)>) {
     if !place.is_dir() {
         return found.push((place.to_owned(), module.to_vec()));
@@ -127,16 +128,16 @@ fn files(place: &Path, module: &[String], found: &mut Vec<(PathBuf, Vec<String>)
     }
 }
 
-/// Which files of the folder `path` of the sources use which other ones.
+/// Which files of the directory `path` of the sources use which other ones.
 pub fn uses_within(sources: &Path, path: &[String]) -> Uses {
     let mut below = Vec::new();
-    let folder = path.iter().fold(sources.to_owned(), |place, name| place.join(name));
-    files(&folder, path, &mut below);
-    let named_like_it = folder.with_extension("rs");
+    let directory = path.iter().fold(sources.to_owned(), |place, name| place.join(name));
+    files(&directory, path, &mut below);
+    let named_like_it = directory.with_extension("rs");
     if named_like_it.exists() {
         below.push((named_like_it, path.to_vec()));
     }
-    let node = |module: &[String]| module.get(path.len()).cloned().unwrap_or(FOLDER.to_owned());
+    let node = |module: &[String]| module.get(path.len()).cloned().unwrap_or(DIRECTORY.to_owned());
     let mut uses: Uses = below.iter().map(|(_, module)| (node(module), BTreeSet::new())).collect();
     for (file, module) in &below {
         note(&mut uses, path, &node(module), file, module);
@@ -180,21 +181,28 @@ mod tests {
 
     fn named(text: &str) -> Vec<String> {
         let children = BTreeSet::from(["child".to_owned()]);
-        let found = named_from(&module("folder::file"), &children, &built(text));
+        let found = named_from(&module("directory::file"), &children, &built(text));
         found.into_iter().map(|path| path.join("::")).collect()
     }
 
     #[test]
     fn a_path_is_found_in_every_form_that_it_has() {
-        assert_eq!(named("use super::x;"), ["folder::x"]);
+        assert_eq!(named("use super::x;"), ["directory::x"]);
         assert_eq!(named("use super::super::y::Z;"), ["y::Z"]);
-        assert_eq!(named("use crate::folder::x::Y;"), ["folder::x::Y"]);
-        assert_eq!(named("let y = super::x::y(1);"), ["folder::x::y"]);
-        assert_eq!(named("use super::{x as y};"), ["folder::x"]);
-        assert_eq!(named("use super::x as y;"), ["folder::x"]);
-        assert_eq!(named("pub use child::Y;"), ["folder::file::child::Y"]);
-        let braced = "use crate::folder::{\n    a::{B, c},\n    d,\n};\nuse super::{e::F as G, h};";
-        let all = ["folder::a::B", "folder::a::c", "folder::d", "folder::e::F", "folder::h"];
+        assert_eq!(named("use crate::directory::x::Y;"), ["directory::x::Y"]);
+        assert_eq!(named("let y = super::x::y(1);"), ["directory::x::y"]);
+        assert_eq!(named("use super::{x as y};"), ["directory::x"]);
+        assert_eq!(named("use super::x as y;"), ["directory::x"]);
+        assert_eq!(named("pub use child::Y;"), ["directory::file::child::Y"]);
+        let braced =
+            "use crate::directory::{\n    a::{B, c},\n    d,\n};\nuse super::{e::F as G, h};";
+        let all = [
+            "directory::a::B",
+            "directory::a::c",
+            "directory::d",
+            "directory::e::F",
+            "directory::h",
+        ];
         assert_eq!(named(braced), all);
         assert_eq!(named("use std::x;\n/// [`super::x`]\n// super::x\nmod child;"), [""; 0]);
         assert_eq!(named("#[cfg(test)]\nmod tests {\n    use super::x;\n}"), [""; 0]);

@@ -219,8 +219,8 @@ fn every_dependency_stands_below_its_reason() {
 fn no_test_hides_in_a_target_that_is_not_tested() {
     let targets = packages().into_iter().flat_map(|it| it["targets"].as_array().unwrap().clone());
     for target in targets.filter(|it| it["kind"][0] == "lib" && it["test"] == false) {
-        let folder = Path::new(target["src_path"].as_str().unwrap()).parent().unwrap();
-        for file in files_below(&[folder.to_str().unwrap()]) {
+        let directory = Path::new(target["src_path"].as_str().unwrap()).parent().unwrap();
+        for file in files_below(&[directory.to_str().unwrap()]) {
             let has_test = fs::read_to_string(&file).unwrap().contains("test]");
             assert!(!has_test, "{}: remove `test = false` from its Cargo.toml", file.display());
         }
@@ -260,10 +260,10 @@ fn the_crate_graph_is_documented_and_has_no_cycle() {
     assert!(read("docs/internals/build.md").contains(&graph), "the graph is now:\n{graph}");
 }
 
-/// The part of the source that a manifest or a crate's folder belongs to.
+/// The part of the source that a manifest or a crate's directory belongs to.
 fn front_end(path: &Value) -> Option<&'static str> {
     let path = Path::new(path.as_str()?).strip_prefix(root().join("src")).ok()?;
-    ["course", "store"].into_iter().find(|folder| path.starts_with(folder))
+    ["course", "store"].into_iter().find(|directory| path.starts_with(directory))
 }
 
 /// Only the program stands above both front ends. The lab and the test packages use the course.

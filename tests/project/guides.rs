@@ -64,11 +64,11 @@ fn steps(page: &str, blocks: Blocks) -> Vec<Step<'_>> {
     steps
 }
 
-/// Runs `script` in a new folder that stands in for the repository's root. Returns its output, and
-/// the status and text of each command that failed.
+/// Runs `script` in a new directory that stands in for the repository's root. Returns its output,
+/// and the status and text of each command that failed.
 fn run(script: &str, blocks: Blocks) -> (String, String) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name| folder.path().join(name);
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name| directory.path().join(name);
     for name in ["laconic", "4730kvstore"] {
         symlink(PROGRAM, path(name)).unwrap();
     }
@@ -85,8 +85,8 @@ fn run(script: &str, blocks: Blocks) -> (String, String) {
     }
     let trap = r#"trap 'echo "$? $BASH_COMMAND" >>failed' ERR"#;
     bash.arg("-c").arg(format!("exec >output 2>&1; : >failed; {trap}\n{setup}\n{script}"));
-    bash.env("PATH", format!("{}:{}", folder.path().display(), env::var("PATH").unwrap()));
-    assert!(bash.env("COLUMNS", "80").current_dir(&folder).status().unwrap().success());
+    bash.env("PATH", format!("{}:{}", directory.path().display(), env::var("PATH").unwrap()));
+    assert!(bash.env("COLUMNS", "80").current_dir(&directory).status().unwrap().success());
     (fs::read_to_string(path("output")).unwrap(), fs::read_to_string(path("failed")).unwrap())
 }
 

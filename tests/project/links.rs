@@ -10,9 +10,10 @@ use crate::root;
 
 /// The project's text files, without what tools have installed or earlier releases have written.
 fn texts() -> Vec<(PathBuf, String)> {
-    let folders = ".cargo .ci .github benches dashboards deploy docs examples profiles src tests";
+    let directories =
+        ".cargo .ci .github benches dashboards deploy docs examples profiles src tests";
     let files = "CHANGELOG.md CONTRIBUTING.md Cargo.toml Makefile README.md SECURITY.md build.rs";
-    let places = Vec::from_iter(folders.split(' ').chain(files.split(' ')));
+    let places = Vec::from_iter(directories.split(' ').chain(files.split(' ')));
     let is_ours = |path: &PathBuf| {
         let released = path.strip_prefix(root().join("tests/released"));
         !released.is_ok_and(|rest| rest.iter().count() > 1)
@@ -120,17 +121,17 @@ fn the_index_lists_every_page_of_the_manual() {
     assert!(missing.is_empty(), "{missing:#?}");
 }
 
-/// A path between code marks that starts with one of the project's folders must exist.
+/// A path between code marks that starts with one of the project's directories must exist.
 #[test]
 fn every_path_that_a_page_names_exists() {
-    const FOLDERS: [&str; 7] =
+    const DIRECTORIES: [&str; 7] =
         ["src/", "tests/", "docs/", "benches/", "profiles/", "scenarios/", "dashboards/"];
     let (mut count, mut broken) = (0, Vec::new());
     for (page, text) in pages() {
         for name in prose(&text).split('`').skip(1).step_by(2) {
             // A name with a choice or a blank in it stands for several files, or for a file of the
             // reader.
-            let is_path = FOLDERS.iter().any(|folder| name.starts_with(folder))
+            let is_path = DIRECTORIES.iter().any(|directory| name.starts_with(directory))
                 && name.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
                 && !name.contains("NAME");
             count += usize::from(is_path);

@@ -50,10 +50,10 @@ fn the_metrics_are_those_that_the_code_declares() {
     check_generated("docs/reference/metrics.md", &parts);
 }
 
-/// The name of each span that the code in `folder` opens with one of `macros`.
-fn spans(folder: &str, macros: &[&str]) -> BTreeSet<String> {
+/// The name of each span that the code in `directory` opens with one of `macros`.
+fn spans(directory: &str, macros: &[&str]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for file in files_below(&[folder]) {
+    for file in files_below(&[directory]) {
         let source = fs::read_to_string(file).unwrap();
         let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let calls = macros.iter().flat_map(|name| source.split(name).skip(1));

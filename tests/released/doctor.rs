@@ -50,14 +50,14 @@ fn a_saved_file_about_a_full_etcd_has_the_same_diagnosis() {
 fn the_histories_of_three_members_have_the_same_diagnosis() {
     for commit in COMMITS {
         let parent = tempfile::tempdir().unwrap();
-        let folders = ["m1", "m2", "m3"].map(|name| {
-            let folder = parent.path().join(name);
-            unpack(&of(commit, &format!("doctor/{name}")), &folder);
-            folder.display().to_string()
+        let directories = ["m1", "m2", "m3"].map(|name| {
+            let directory = parent.path().join(name);
+            unpack(&of(commit, &format!("doctor/{name}")), &directory);
+            directory.display().to_string()
         });
         assert_same_diagnosis(
             commit,
-            &folders.each_ref().map(String::as_str),
+            &directories.each_ref().map(String::as_str),
             "doctor/history.json",
             &TROUBLES,
         );

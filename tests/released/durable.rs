@@ -1,5 +1,5 @@
-//! What replicas of `c8273dd` stored and sent to each other: folders are opened, and a cluster can
-//! be upgraded one replica at a time.
+//! What replicas of `c8273dd` stored and sent to each other: directories are opened, and a cluster
+//! can be upgraded one replica at a time.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,15 +22,15 @@ fn members(me: u16) -> Membership {
     Membership::new(Address(me), &others).unwrap()
 }
 
-/// The folder was left by replica 1 after its log had been cleaned.
+/// The directory was left by replica 1 after its log had been cleaned.
 #[test]
-fn a_durable_folder_of_then_opens_with_all_that_was_put() {
-    let folder = tempfile::tempdir().unwrap();
+fn a_durable_directory_of_then_opens_with_all_that_was_put() {
+    let directory = tempfile::tempdir().unwrap();
     for file in fs::read_dir(of(COMMIT, "data/0001")).unwrap().map(|entry| entry.unwrap().path()) {
-        fs::write(folder.path().join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
+        fs::write(directory.path().join(file.file_stem().unwrap()), unpacked(&file)).unwrap();
     }
     let open = || {
-        let files = Folder::take(folder.path()).unwrap();
+        let files = Folder::take(directory.path()).unwrap();
         Store::open(files, &Owner::of(&members(1)), (9, None), SEGMENT_BYTES).unwrap()
     };
     let values = read_json(COMMIT, "data/values.json");

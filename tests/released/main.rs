@@ -1,10 +1,10 @@
 //! What is promised to those who build on this program (`docs/reference/promises.md`), held by what
-//! the released commits wrote and offered. The folder of each has a scenario and a profile with
+//! the released commits wrote and offered. The directory of each has a scenario and a profile with
 //! every key of then, the run that they gave in virtual time (`sim scenario.json --profile
 //! profile.toml --seed 1 --out run`), the black boxes of a real one, and what that program said of
 //! both as JSON; its commands with their flags, and the series of its metrics. Of `c8273dd` there
-//! is also what a replica had in its folder, with the last value of each key, and messages between
-//! replicas. None of that is ever written anew.
+//! is also what a replica had in its directory, with the last value of each key, and messages
+//! between replicas. None of that is ever written anew.
 
 #[cfg(feature = "top")]
 #[path = "3281029/api.rs"]
@@ -82,7 +82,7 @@ fn unpacked(path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// Creates the folder `to` with the unpacked files of `from`.
+/// Creates the directory `to` with the unpacked files of `from`.
 #[cfg(feature = "serve")]
 fn unpack(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
@@ -172,8 +172,8 @@ fn kept_runs_open_everywhere_and_their_figures_are_those_of_then() {
         let messages = records.lines().filter(|line| line.contains("\"fact\":\"routed\"")).count();
         assert_eq!(messages as u64, report[0]["run"]["messages"], "{commit}");
         assert!(records.lines().all(|line| line.contains("\"teller\":")), "{commit}");
-        let folder = tempfile::tempdir().unwrap();
-        let trace = folder.path().join("trace.json").display().to_string();
+        let directory = tempfile::tempdir().unwrap();
+        let trace = directory.path().join("trace.json").display().to_string();
         assert!(told(&["trace", run, "-o", &trace]).contains(&format!("{messages} messages")));
     }
     assert!(told(&["budget", "diff", &runs[0], &runs[1]]).contains("What changed"));
@@ -195,13 +195,13 @@ fn what_needs_the_same_run_again_says_so_if_it_is_another() {
 #[test]
 fn black_boxes_tell_of_the_failure_what_they_told_then() {
     for commit in RELEASED {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for packed in fs::read_dir(of(commit, "boxes")).unwrap().map(|entry| entry.unwrap().path())
         {
             let name = packed.file_stem().unwrap();
-            fs::write(folder.path().join(name), unpacked(&packed)).unwrap();
+            fs::write(directory.path().join(name), unpacked(&packed)).unwrap();
         }
-        let boxes = folder.path().display().to_string();
+        let boxes = directory.path().display().to_string();
         let mut then = read_json(commit, "postmortem.json");
         let now = serde_json::from_str(&told(&["postmortem", &boxes, "--json"])).unwrap();
         // Records are counted as today's, of which there are more.
@@ -216,8 +216,8 @@ fn black_boxes_tell_of_the_failure_what_they_told_then() {
 #[cfg(feature = "serve")]
 fn the_chrome_traces_of_three_members_are_merged() {
     for commit in ["9f5f770", "d9ea5af"] {
-        let folder = tempfile::tempdir().unwrap();
-        let [traces, merged] = ["traces", "merged.json"].map(|name| folder.path().join(name));
+        let directory = tempfile::tempdir().unwrap();
+        let [traces, merged] = ["traces", "merged.json"].map(|name| directory.path().join(name));
         unpack(&of(commit, "traces"), &traces);
         told(&["trace", traces.to_str().unwrap(), "-o", merged.to_str().unwrap()]);
 
@@ -265,8 +265,8 @@ fn scenarios_with_every_key_of_then_are_read_and_say_the_same() {
 /// Both went on where they had stopped: what is done is not done again.
 #[test]
 fn journals_of_campaigns_and_searches_go_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name).display().to_string();
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).display().to_string();
     fs::copy(of("8602ab7", "campaign.jsonl"), path("campaign.jsonl")).unwrap();
     let found = told(&["campaign", "merge", &path("campaign.jsonl")]);
     assert!(found.contains("40 runs good, 0 wrong"), "{found}");
@@ -306,9 +306,9 @@ fn every_command_flag_and_variable_of_then_is_there() {
 
 #[test]
 fn every_series_of_then_is_served() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for commit in RELEASED {
-        let served = folder.path().join(commit).display().to_string();
+        let served = directory.path().join(commit).display().to_string();
         let (scenario, profile) = (of(commit, "scenario.json"), of(commit, "profile.toml"));
         let (scenario, profile) = (scenario.to_str().unwrap(), profile.to_str().unwrap());
         told(&["sim", scenario, "--profile", profile, "--seed", "1", "--open-metrics", &served]);

@@ -1,4 +1,4 @@
-//! The data folders and the backup that `laconic serve` of `3281029` wrote.
+//! The data directories and the backup that `laconic serve` of `3281029` wrote.
 //!
 //! Each cluster got puts, a lease, a transaction, a deletion and a compaction. `expected.json` has
 //! what that program answered before it stopped.
@@ -59,43 +59,44 @@ fn check_and_continue(members: &mut [Member], case: &str) {
 }
 
 fn open(case: &str, members: &[(&str, String)]) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut members = Vec::from_iter(members.iter().map(|(name, peer_address)| {
-        unpack(&of(COMMIT, &format!("served/{case}/{name}")), &folder.path().join(name));
-        Member::start(folder.path(), name, peer_address, &[])
+        unpack(&of(COMMIT, &format!("served/{case}/{name}")), &directory.path().join(name));
+        Member::start(directory.path(), name, peer_address, &[])
     }));
     check_and_continue(&mut members, case);
 }
 
 #[test]
-fn a_folder_with_only_a_log_opens() {
+fn a_directory_with_only_a_log_opens() {
     open("log", &[("m1", free_address())]);
 }
 
 #[test]
-fn a_folder_with_a_snapshot_opens() {
+fn a_directory_with_a_snapshot_opens() {
     open("snapshot", &[("m1", free_address())]);
 }
 
 #[test]
-fn the_folder_of_a_killed_member_opens() {
+fn the_directory_of_a_killed_member_opens() {
     open("killed", &[("m1", free_address())]);
 }
 
 #[test]
-fn a_folder_that_was_restored_from_a_backup_opens() {
+fn a_directory_that_was_restored_from_a_backup_opens() {
     open("restored", &[("m1", free_address())]);
 }
 
 /// `m2` joined, got a snapshot, and stayed when the founder was removed.
 #[test]
-fn a_folder_after_a_membership_change_opens() {
+fn a_directory_after_a_membership_change_opens() {
     open("joined", &[("m2", free_address())]);
 }
 
 #[test]
-fn the_folders_of_three_killed_members_form_their_cluster_again() {
-    // The folders contain the peer addresses, so only one run of this test can use them at a time.
+fn the_directories_of_three_killed_members_form_their_cluster_again() {
+    // The directories contain the peer addresses, so only one run of this test can use them at a
+    // time.
     let lock = std::env::temp_dir().join("laconic-released-addresses.lock");
     let lock = File::open(&lock).or_else(|_| File::create(&lock)).unwrap();
     flock(&lock, FlockOperation::LockExclusive).unwrap();
@@ -105,12 +106,12 @@ fn the_folders_of_three_killed_members_form_their_cluster_again() {
 
 #[test]
 fn a_backup_restores() {
-    let folder = tempfile::tempdir().unwrap();
-    let backup = folder.path().join("backup");
+    let directory = tempfile::tempdir().unwrap();
+    let backup = directory.path().join("backup");
     fs::write(&backup, unpacked(&of(COMMIT, "served/backup/backup.gz"))).unwrap();
     let flags = ["--restore", backup.to_str().unwrap()];
     check_and_continue(
-        &mut [Member::start(folder.path(), "m1", &free_address(), &flags)],
+        &mut [Member::start(directory.path(), "m1", &free_address(), &flags)],
         "backup",
     );
 }

@@ -1,4 +1,4 @@
-//! The data folders and backups of the releases that have users, and a live budget.
+//! The data directories and backups of the releases that have users, and a live budget.
 //!
 //! Each store got users and roles, values of up to 1 MB, leases and a compaction. `answers.json`
 //! has requests to the JSON gateway, and what that program answered before it stopped. A password
@@ -98,10 +98,10 @@ fn check_and_continue(member: &mut Member, commit: &str, case: &str) {
 
 fn open(case: &str, name: &str) {
     for commit in COMMITS {
-        let folder = tempfile::tempdir().unwrap();
-        unpack(&of(commit, &format!("served/{case}/data")), &folder.path().join(name));
+        let directory = tempfile::tempdir().unwrap();
+        unpack(&of(commit, &format!("served/{case}/data")), &directory.path().join(name));
         check_and_continue(
-            &mut Member::start(folder.path(), name, &free_address(), &[]),
+            &mut Member::start(directory.path(), name, &free_address(), &[]),
             commit,
             case,
         );
@@ -109,35 +109,35 @@ fn open(case: &str, name: &str) {
 }
 
 #[test]
-fn the_folder_of_a_killed_member_with_only_a_log_opens() {
+fn the_directory_of_a_killed_member_with_only_a_log_opens() {
     open("log", "m1");
 }
 
 /// Its values are in the log, and in a file that a clean-up wrote. Entries follow its snapshot.
 #[test]
-fn the_folder_of_a_killed_member_with_a_snapshot_opens() {
+fn the_directory_of_a_killed_member_with_a_snapshot_opens() {
     open("cleaned", "m1");
 }
 
 #[test]
-fn a_folder_that_was_restored_from_a_backup_opens() {
+fn a_directory_that_was_restored_from_a_backup_opens() {
     open("restored", "m1");
 }
 
 /// `m2` joined, got a snapshot, and stayed when the founder was removed.
 #[test]
-fn a_folder_after_a_membership_change_opens() {
+fn a_directory_after_a_membership_change_opens() {
     open("joined", "m2");
 }
 
 #[test]
 fn a_backup_restores() {
     for commit in COMMITS {
-        let folder = tempfile::tempdir().unwrap();
-        let backup = folder.path().join("backup");
+        let directory = tempfile::tempdir().unwrap();
+        let backup = directory.path().join("backup");
         fs::write(&backup, unpacked(&of(commit, "served/backup/backup.gz"))).unwrap();
         let flags = ["--restore", backup.to_str().unwrap()];
-        let mut member = Member::start(folder.path(), "m1", &free_address(), &flags);
+        let mut member = Member::start(directory.path(), "m1", &free_address(), &flags);
         check_and_continue(&mut member, commit, "backup");
     }
 }

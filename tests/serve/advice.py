@@ -25,14 +25,14 @@ class Operator:
     """`settings` are etcdctl's variables, which the doctor takes too, as in `user="root:ROOT"`."""
 
     def __init__(self, *members: Member, **settings: object) -> None:
-        self.folder = members[0].lab.folder
+        self.directory = members[0].lab.directory
         settings["endpoints"] = ",".join(member.url for member in members)
         variables = {f"ETCDCTL_{name.upper()}": str(value) for name, value in settings.items()}
         self.variables = os.environ | variables
 
     def shell(self, script: str, status: int | None = 0) -> str:
         script = f'laconic() {{ "{LACONIC}" "$@"; }}\n{script}'
-        return run("bash", "-ec", script, status=status, env=self.variables, cwd=self.folder)
+        return run("bash", "-ec", script, status=status, env=self.variables, cwd=self.directory)
 
     def troubles(self) -> list[Report]:
         words = [LACONIC, "doctor", "--json"]

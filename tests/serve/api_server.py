@@ -12,8 +12,8 @@ MAPS = "/api/v1/namespaces/default/configmaps"
 
 
 def start_api_server(lab: Lab, urls: list[str], port: int, *more: str) -> Process:
-    run("openssl", "genrsa", "-out", lab.folder / "key", "2048")
-    (lab.folder / "tokens").write_text('secret,admin,admin,"system:masters"\n')
+    run("openssl", "genrsa", "-out", lab.directory / "key", "2048")
+    (lab.directory / "tokens").write_text('secret,admin,admin,"system:masters"\n')
     flags = f"""--etcd-servers={",".join(urls)} --secure-port={port}
         --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --cert-dir=certs
         --service-cluster-ip-range=10.96.0.0/16 --endpoint-reconciler-type=none
@@ -33,7 +33,7 @@ def start_controllers(lab: Lab, port: int) -> None:
         "users": [{"name": "u", "user": {"token": "secret"}}],
         "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
     }
-    (lab.folder / "config").write_text(json.dumps(config))
+    (lab.directory / "config").write_text(json.dumps(config))
     flags = "--kubeconfig=config", "--secure-port=0"
     programs = f"{os.environ['KUBERNETES']}/bin"
     key = "--service-account-private-key-file=key"

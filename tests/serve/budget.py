@@ -21,7 +21,7 @@ Report = dict[str, Any]
 def observed(lab: Lab, member: Member, *flags: object) -> Iterator[Report]:
     """The budget of the block. The result is filled when the block ends."""
     name = f"budget{next(lab.numbers)}"
-    file = lab.folder / f"{name}.json"
+    file = lab.directory / f"{name}.json"
     words = f"--endpoints={member.url}", "--for=1h", "--format=json", "-o", file, "--out", name
     process = lab.spawn(name, LACONIC, "budget", *words, *flags)
     process.wait_for("observing")
@@ -29,7 +29,10 @@ def observed(lab: Lab, member: Member, *flags: object) -> Iterator[Report]:
     yield report
     process.signal(signal.SIGINT)
     status = process.wait()
-    report |= json.loads(file.read_text())[0] | {"status": status, "folder": lab.folder / name}
+    report |= json.loads(file.read_text())[0] | {
+        "status": status,
+        "directory": lab.directory / name,
+    }
 
 
 def names(rows: Sequence[Report]) -> list[str]:
@@ -60,7 +63,7 @@ def independent_writes(member: Member, count: int, per_second: float, burst: int
 
 def trace_syncs(lab: Lab, member: Member, *options: str) -> tuple[Process, Path]:
     """Attaches strace, which writes a line for each sync into the file."""
-    file, pid = lab.folder / f"{member.name}.syncs", member.process.child.pid
+    file, pid = lab.directory / f"{member.name}.syncs", member.process.child.pid
     words = "strace", "-f", "-o", file, "-e", "trace=fsync,fdatasync", *options, "-p", pid
     process = lab.spawn(f"strace-{member.name}", *words)
     process.wait_for("attached")

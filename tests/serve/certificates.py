@@ -15,12 +15,12 @@ class Authority:
 
     def __init__(self, lab: Lab, name: str, host: str = "127.0.0.1") -> None:
         self.lab = lab
-        self.ca, self.ca_key = lab.folder / f"{name}.ca", lab.folder / f"{name}.ca-key"
+        self.ca, self.ca_key = lab.directory / f"{name}.ca", lab.directory / f"{name}.ca-key"
         run(*REQUEST, "-subj", f"/CN={name}", "-out", self.ca, "-keyout", self.ca_key)
         self.cert, self.key = self.issue(name, host)
 
     def issue(self, name: str, host: str | None) -> tuple[Path, Path]:
-        cert, key = self.lab.folder / f"{name}.cert", self.lab.folder / f"{name}.key"
+        cert, key = self.lab.directory / f"{name}.cert", self.lab.directory / f"{name}.key"
         request = [*REQUEST, "-subj", "/CN=member", "-addext", "basicConstraints=CA:FALSE"]
         if host:
             kind = "DNS" if host[0].isalpha() else "IP"

@@ -75,7 +75,7 @@ def pytest_runtest_makereport(
     """Adds the end of each log to a failure."""
     report = yield
     if report.failed and isinstance(lab := (item.funcargs or {}).get("lab"), Lab):
-        for log in sorted(lab.folder.rglob("*.log")):
+        for log in sorted(lab.directory.rglob("*.log")):
             lines = log.read_text(errors="replace").splitlines()
             report.sections.append((log.name, "\n".join(lines[-12:])))
     return report

@@ -21,7 +21,7 @@ class Database:
         home = Path(tempfile.mkdtemp())
         lab.cleanup.callback(shutil.rmtree, home)
         shutil.chown(home, "postgres")
-        self.folder, self.port = home / name, next(PORTS)
+        self.directory, self.port = home / name, next(PORTS)
         address, api = f"127.0.0.1:{self.port}", f"127.0.0.1:{self.port + 1}"
         settings = {
             "scope": "main",
@@ -34,7 +34,7 @@ class Database:
             "postgresql": {
                 "listen": address,
                 "connect_address": address,
-                "data_dir": str(self.folder),
+                "data_dir": str(self.directory),
                 "pgpass": str(home / f"{name}.pgpass"),
                 "bin_dir": max(glob.glob("/usr/lib/postgresql/*/bin")),
                 "basebackup": ["no-sync", {"checkpoint": "fast"}],
@@ -54,7 +54,7 @@ class Database:
 
     def crash(self) -> None:
         self.patroni.kill()
-        if (file := self.folder / "postmaster.pid").exists():
+        if (file := self.directory / "postmaster.pid").exists():
             server = psutil.Process(int(file.read_text().split()[0]))
             server.send_signal(signal.SIGQUIT)
             until(lambda: not file.exists())

@@ -1,4 +1,4 @@
-"""Zeroes each page of a small folder in turn, and prints the outcomes.
+"""Zeroes each page of a small directory in turn, and prints the outcomes.
 
 tests/README.md has the table.
 """
@@ -36,14 +36,14 @@ def fill(members: list[Member]) -> None:
             member.client.call("Defragment")
 
 
-def pages_of(folder: Path) -> list[tuple[Path, int]]:
+def pages_of(directory: Path) -> list[tuple[Path, int]]:
     """The pages that zeros would change."""
     pages = []
-    for file in sorted(file for file in folder.rglob("*") if file.is_file()):
+    for file in sorted(file for file in directory.rglob("*") if file.is_file()):
         content = file.read_bytes()
         for at in range(0, used_bytes(file), PAGE):
             if any(content[at : at + PAGE]):
-                pages.append((file.relative_to(folder), at))
+                pages.append((file.relative_to(directory), at))
     return pages
 
 
@@ -79,19 +79,19 @@ def test_each_page_in_turn(lab: Lab, store: Store, size: int) -> None:
     victim = members[0]
     fill(members)
     stop(*members)
-    saved = {member: member.folder.rename(f"{member.folder}.saved") for member in members}
+    saved = {member: member.directory.rename(f"{member.directory}.saved") for member in members}
     outcomes: Counter[str] = Counter()
     for name, at in pages_of(saved[victim]):
         for member in members:
-            run("cp", "--archive", "--sparse=always", saved[member], member.folder)
-        zero(victim.folder / name, at)
+            run("cp", "--archive", "--sparse=always", saved[member], member.directory)
+        zero(victim.directory / name, at)
         for member in members:
             member.start()
         outcomes[found := outcome(victim)] += 1
         print(f"{name} at {at}: {found}")
         stop(*members)
         for member in members:
-            shutil.rmtree(member.folder)
+            shutil.rmtree(member.directory)
     print(f"{store}, {size} members: {dict(outcomes)}")
     if store == "laconic":
         alone = {"names the lost keys"} if size == 1 else set()

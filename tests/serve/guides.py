@@ -48,21 +48,21 @@ class Machines:
     """Each has its own address, /etc, /var/lib, /run and /usr/local/bin."""
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, folder = lab, lab.folder
+        self.lab, directory = lab, lab.directory
         hosts = [
             f"10.1.0.{rank + 1} {name} laconic-{rank}.laconic.default.svc"
             for rank, name in enumerate(NAMES)
         ]
-        (folder / "hosts").write_text("\n".join(["127.0.0.1 localhost", *hosts, ""]))
-        run("mount", "--bind", folder / "hosts", "/etc/hosts")
+        (directory / "hosts").write_text("\n".join(["127.0.0.1 localhost", *hosts, ""]))
+        run("mount", "--bind", directory / "hosts", "/etc/hosts")
         lab.cleanup.callback(run, "umount", "--lazy", "/etc/hosts")
         run("ip", "link", "add", "name", "machines", "up", "type", "bridge")
         lab.cleanup.callback(run, "ip", "link", "delete", "machines")
         run("ip", "address", "add", "10.1.0.254/24", "dev", "machines")
-        (folder / "laconic").symlink_to(LACONIC)
-        (folder / "deploy").symlink_to(ROOT / "deploy")
+        (directory / "laconic").symlink_to(LACONIC)
+        (directory / "deploy").symlink_to(ROOT / "deploy")
         path = f"{HERE}/machine:{os.environ['PATH']}"
-        self.variables = os.environ | {"PATH": path, "MACHINES": str(folder)}
+        self.variables = os.environ | {"PATH": path, "MACHINES": str(directory)}
         for rank, name in enumerate(NAMES):
             self.boot(name, f"10.1.0.{rank + 1}/24")
 
@@ -72,7 +72,7 @@ class Machines:
             install -d -m 700 -o etcd /var/lib/etcd; echo up; exec sleep 900"""
         holder = self.lab.spawn(f"machine-{name}", "unshare", "-nm", "sh", "-ec", script)
         holder.wait_for("up\n")
-        (self.lab.folder / f"{name}.pid").write_text(pid := str(holder.child.pid))
+        (self.lab.directory / f"{name}.pid").write_text(pid := str(holder.child.pid))
         pair = f"link add name {name} up master machines type veth peer name wire netns {pid}"
         run("ip", *pair.split())
         self.lab.cleanup.callback(run, "ip", "link", "delete", name)
@@ -92,14 +92,16 @@ class Machines:
     def shell(self, script: str) -> str:
         """Runs commands until one fails. Variables and functions last until the next call."""
         script = f"touch shell; . ./shell\n{script}\n{{ export -p; declare -f; }} >shell"
-        return run("bash", "-eo", "pipefail", "-c", script, cwd=self.lab.folder, env=self.variables)
+        return run(
+            "bash", "-eo", "pipefail", "-c", script, cwd=self.lab.directory, env=self.variables
+        )
 
     def with_faulty_ssh(self) -> dict[str, str]:
         """The variables for a script whose `ssh` is FAULTY_SSH."""
-        (folder := self.lab.folder / "faulty").mkdir()
-        (folder / "ssh").write_text(FAULTY_SSH)
-        (folder / "ssh").chmod(0o755)
-        return self.variables | {"PATH": f"{folder}:{self.variables['PATH']}"}
+        (directory := self.lab.directory / "faulty").mkdir()
+        (directory / "ssh").write_text(FAULTY_SSH)
+        (directory / "ssh").chmod(0o755)
+        return self.variables | {"PATH": f"{directory}:{self.variables['PATH']}"}
 
     def install(self, name: str, *programs: object) -> None:
         self.ssh(name, f"install {' '.join(map(str, programs))} /usr/local/bin")
@@ -119,13 +121,13 @@ class Machines:
 
     def kubeadm(self, *phases: str) -> None:
         """Runs phases of `kubeadm init` on m1, with the patches in its /etc/patches."""
-        (config := self.lab.folder / "kubeadm.yml").write_text(KUBEADM)
+        (config := self.lab.directory / "kubeadm.yml").write_text(KUBEADM)
         self.ssh("m1", "mkdir -p /etc/patches")
         for phase in phases:
             self.ssh("m1", f"{BIN}/kubeadm init phase {phase} --config {config}")
 
     def files(self) -> list[Path]:
-        return [self.lab.folder / "pki" / name for name in ("ca.crt", "root.key", "root.crt")]
+        return [self.lab.directory / "pki" / name for name in ("ca.crt", "root.key", "root.crt")]
 
     def client(self, name: str, port: int = 2379) -> Client:
         tls = grpc.ssl_channel_credentials(*(file.read_bytes() for file in self.files()))

@@ -45,7 +45,7 @@ def keep(name: str, members: list[Member]) -> None:
     KEPT.mkdir(exist_ok=True)
     with tarfile.open(KEPT / f"{name}.tar.gz", "w:gz") as archive:
         for member in members:
-            log = member.process.log().replace(str(member.lab.folder), "/var/lib/etcd")
+            log = member.process.log().replace(str(member.lab.directory), "/var/lib/etcd")
             assert not re.search("slow fdatasync|sync duration", log), "the machine is too busy"
             member.process.path.write_text(log)
             archive.add(member.process.path, member.process.path.name)

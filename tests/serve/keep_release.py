@@ -1,6 +1,6 @@
 """Makes the program write each kind of its files, and keeps those files in target/released.
 
-For a release, that folder becomes tests/released/COMMIT. The tests there then check that later
+For a release, that directory becomes tests/released/COMMIT. The tests there then check that later
 versions read the files, and give the answers that this version gave.
 """
 
@@ -45,14 +45,14 @@ QUESTIONS: list[tuple[str, str, Fields]] = [
 """The user, the path and the request. The puts are refused, so no request changes the store."""
 
 
-def empty_folder(name: str) -> Path:
+def empty_directory(name: str) -> Path:
     shutil.rmtree(KEPT / name, ignore_errors=True)
     (KEPT / name).mkdir(parents=True)
     return KEPT / name
 
 
 def pack(source: Path, target: Path) -> None:
-    """Copies a file or a folder, and compresses each file."""
+    """Copies a file or a directory, and compresses each file."""
     if source.is_dir():
         for child in source.iterdir():
             pack(child, target / child.name)
@@ -76,7 +76,7 @@ def normalised(answer: Any) -> Any:
     return answer
 
 
-def keep_answers(member: Member, folder: Path) -> None:
+def keep_answers(member: Member, directory: Path) -> None:
     rows = []
     for user, path, request in QUESTIONS:
         headers = {"Authorization": log_in(member.client, user).token}
@@ -84,14 +84,14 @@ def keep_answers(member: Member, folder: Path) -> None:
         assert (path, status) != ("kv/put", 200), request
         row = {"user": user, "path": path, "request": request, "status": status}
         rows.append(json.dumps({**row, "answer": normalised(answer)}))
-    (folder / "answers.json").write_text("[\n" + ",\n".join(rows) + "\n]\n")
+    (directory / "answers.json").write_text("[\n" + ",\n".join(rows) + "\n]\n")
 
 
 def keep_member(member: Member, case: str, how: int) -> None:
-    folder = empty_folder(f"served/{case}")
-    keep_answers(member, folder)
+    directory = empty_directory(f"served/{case}")
+    keep_answers(member, directory)
     stop(member, how=how)
-    pack(member.folder, folder / "data")
+    pack(member.directory, directory / "data")
 
 
 def limit(member: Member, *words: str) -> None:
@@ -138,24 +138,24 @@ def filled_member(lab: Lab, *flags: str, is_cleaned: bool) -> Member:
 
 
 @pytest.mark.parametrize("case", ["log", "cleaned"])
-def test_folder_of_a_killed_member(lab: Lab, case: str) -> None:
+def test_directory_of_a_killed_member(lab: Lab, case: str) -> None:
     keep_member(filled_member(lab, is_cleaned=case == "cleaned"), case, signal.SIGKILL)
 
 
-def test_backup_and_the_folder_that_it_restores(lab: Lab) -> None:
+def test_backup_and_the_directory_that_it_restores(lab: Lab) -> None:
     member = filled_member(lab, is_cleaned=True)
-    folder = empty_folder("served/backup")
-    keep_answers(member, folder)
+    directory = empty_directory("served/backup")
+    keep_answers(member, directory)
     backup = save(member, "--user=root:ROOT")
-    pack(backup, folder / "backup")
+    pack(backup, directory / "backup")
     # In a lab of its own, the restored member is called m1 too.
-    other = Lab(lab.folder / "other")
-    other.folder.mkdir()
+    other = Lab(lab.directory / "other")
+    other.directory.mkdir()
     with other.cleanup:
         keep_member(restored(other, "laconic", backup), "restored", signal.SIGTERM)
 
 
-def test_folder_of_a_member_that_joined(lab: Lab) -> None:
+def test_directory_of_a_member_that_joined(lab: Lab) -> None:
     founder = filled_member(lab, "--snapshot-count=5", is_cleaned=True)
     joiner = Member(lab)
     root = log_in(founder.client, "root")
@@ -198,23 +198,23 @@ def test_histories_and_evidence_of_a_crash_and_a_full_quota(lab: Lab) -> None:
     write_slowly(others[0])
     fill_quota(others[0])
 
-    folder = empty_folder("doctor")
-    run(LACONIC, "doctor", f"--endpoints={leader.url}", f"--out={folder}/evidence.gz", status=1)
-    keep_diagnosis(folder / "evidence.json", folder / "evidence.gz")
+    directory = empty_directory("doctor")
+    run(LACONIC, "doctor", f"--endpoints={leader.url}", f"--out={directory}/evidence.gz", status=1)
+    keep_diagnosis(directory / "evidence.json", directory / "evidence.gz")
     stop(*leader_first(members), how=signal.SIGTERM)
     for member in members:
-        pack(member.files / "history", folder / member.name / "laconic/history")
-    keep_diagnosis(folder / "history.json", *sorted(member.folder for member in members))
+        pack(member.files / "history", directory / member.name / "laconic/history")
+    keep_diagnosis(directory / "history.json", *sorted(member.directory for member in members))
 
 
 @pytest.mark.usefixtures("undisturbed")
 def test_evidence_of_a_full_etcd(lab: Lab) -> None:
     member = lab.single("--quota-backend-bytes=8000000", store="etcd")
     fill_quota(member)
-    folder = empty_folder("doctor-for-etcd")
-    flags = "--take-snapshot", "--for=2s", f"--out={folder}/evidence.gz"
+    directory = empty_directory("doctor-for-etcd")
+    flags = "--take-snapshot", "--for=2s", f"--out={directory}/evidence.gz"
     run(LACONIC, "doctor", f"--endpoints={member.url}", *flags, status=1)
-    keep_diagnosis(folder / "evidence.json", folder / "evidence.gz")
+    keep_diagnosis(directory / "evidence.json", directory / "evidence.gz")
 
 
 def test_chrome_traces(lab: Lab) -> None:
@@ -222,4 +222,4 @@ def test_chrome_traces(lab: Lab) -> None:
     for _ in range(5):
         members[1].client.put(b"/app/a")
     stop(*reversed(members), how=signal.SIGTERM)
-    pack(lab.folder / "traces", empty_folder("traces"))
+    pack(lab.directory / "traces", empty_directory("traces"))

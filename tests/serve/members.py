@@ -150,15 +150,15 @@ class Process:
 
 
 class Lab:
-    """A folder, and everything that a test has started in it."""
+    """A directory, and everything that a test has started in it."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
         self.cleanup = contextlib.ExitStack()
         self.numbers = itertools.count(1)
 
     def spawn(self, name: str, *command: object, **options: Any) -> Process:
-        process = Process(self.folder / f"{name}.log", *command, cwd=self.folder, **options)
+        process = Process(self.directory / f"{name}.log", *command, cwd=self.directory, **options)
         self.cleanup.callback(process.kill)
         return process
 
@@ -181,15 +181,15 @@ class Member:
         self, lab: Lab, store: Store = "laconic", host: str = "127.0.0.1", scheme: str = "http"
     ) -> None:
         self.lab, self.name, self.port = lab, f"m{next(lab.numbers)}", next(PORTS)
-        self.folder = lab.folder / self.name
-        self.files = self.folder / ("laconic" if store == "laconic" else "member")
-        """The subfolder that the member owns."""
+        self.directory = lab.directory / self.name
+        self.files = self.directory / ("laconic" if store == "laconic" else "member")
+        """The subdirectory that the member owns."""
         self.address, self.metrics = f"{host}:{self.port}", f"{host}:{self.port + 2}"
         self.url, self.peer_url = f"{scheme}://{self.address}", f"{scheme}://{host}:{self.port + 1}"
         self.client = lab.connect(self.address)
         self.command = COMMANDS[store] + [
             f"--name={self.name}",
-            f"--data-dir={self.folder}",
+            f"--data-dir={self.directory}",
             f"--listen-client-urls={self.url}",
             f"--advertise-client-urls={self.url}",
             f"--listen-peer-urls={self.peer_url}",
@@ -259,7 +259,7 @@ def stop(*members: Member, how: int = signal.SIGKILL) -> None:
         member.process.wait()
 
 
-def folder_bytes(member: Member) -> int:
+def directory_bytes(member: Member) -> int:
     """Counts again if the member removes a file meanwhile."""
     while True:
         try:

@@ -53,7 +53,7 @@ def host_of(member: Member) -> str:
 def use_name_servers(member: Member, *servers: str) -> None:
     """Also applies to a running member. A silent server takes longer than a call may."""
     lines = [f"nameserver {server}\n" for server in servers]
-    settings = member.lab.folder / f"{member.name}.resolv.conf"
+    settings = member.lab.directory / f"{member.name}.resolv.conf"
     settings.write_text("".join(lines) + "options timeout:4\n")
 
 

@@ -40,13 +40,13 @@ class Prometheus:
         rules = "laconic.rules.yml", "laconic.alerts-fast.yml"
         for name in rules:
             text = (DASHBOARDS / name).read_text()
-            (lab.folder / name).write_text(text.replace("[1m]", f"[{window}s]"))
+            (lab.directory / name).write_text(text.replace("[1m]", f"[{window}s]"))
         config = {
             "global": {"scrape_interval": f"{interval}s", "evaluation_interval": "1s"},
             "rule_files": rules,
             "scrape_configs": [{"job_name": job, "static_configs": [targets]}, *jobs],
         }
-        (lab.folder / "prometheus.yml").write_text(json.dumps(config))
+        (lab.directory / "prometheus.yml").write_text(json.dumps(config))
         self.start(lab, "prometheus.yml")
         until(lambda: self.values("sum(up)") == [len(members) + len(jobs)])
 
@@ -101,10 +101,11 @@ class Prometheus:
 
 
 class ShippedPrometheus(Prometheus):
-    """Has the unchanged `dashboards/prometheus.yml`. The lab's folder is the repository's root."""
+    """Has the unchanged `dashboards/prometheus.yml`. The lab's directory is the repository's
+    root."""
 
     def __init__(self, lab: Lab) -> None:
-        (folder := lab.folder / "dashboards").mkdir()
+        (directory := lab.directory / "dashboards").mkdir()
         for file in DASHBOARDS.glob("*.yml"):
-            shutil.copy(file, folder)
+            shutil.copy(file, directory)
         self.start(lab, "dashboards/prometheus.yml")

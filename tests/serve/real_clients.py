@@ -57,7 +57,7 @@ class Cluster:
                 ssh {name} cp $PWD/pki/{name}.key $PWD/pki/{name}.crt /etc/laconic
                 openssl s_client -connect {name}:2379 -cert pki/root.crt -key pki/root.key \\
                     </dev/null""")
-            assert (self.machines.lab.folder / f"pki/{name}.crt").read_text() in served
+            assert (self.machines.lab.directory / f"pki/{name}.crt").read_text() in served
 
     def kill_leader(self) -> None:
         leader = self.leader(*NAMES)
@@ -78,8 +78,8 @@ class Cluster:
         self.crash(name)
         until(lambda: self.members[leader].call("MemberAdd", peerURLs=[f"https://{name}:2380"]))
         joins = f"echo ETCD_INITIAL_CLUSTER_STATE=existing >>/etc/default/{self.unit}"
-        folder = "/var/lib/laconic" if self.unit == "laconic" else "/var/lib/etcd/default"
-        self.machines.ssh(name, f"rm -r {folder}/* && {joins}")
+        directory = "/var/lib/laconic" if self.unit == "laconic" else "/var/lib/etcd/default"
+        self.machines.ssh(name, f"rm -r {directory}/* && {joins}")
         self.start(name)
         assert self.members[name].call("Status").header.member_id != old
 

@@ -13,7 +13,7 @@ def id_of(member: Member) -> str:
 
 
 def records_of(member: Member) -> list[Record]:
-    file = member.lab.folder / f"run/records/{id_of(member)}.bin"
+    file = member.lab.directory / f"run/records/{id_of(member)}.bin"
     lines = run(LACONIC, "records", file, status=None).splitlines()
     return [json.loads(line) for line in lines if line.startswith("{")]
 

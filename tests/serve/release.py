@@ -74,7 +74,7 @@ def test_each_file_has_a_checksum() -> None:
 
 
 @each_architecture
-def test_a_program_names_its_version_and_no_folder_of_its_builder(
+def test_a_program_names_its_version_and_no_directory_of_its_builder(
     programs: Programs, architecture: str
 ) -> None:
     commit = run("git", "-c", "safe.directory=*", "-C", ROOT, "rev-parse", "--short=8", "HEAD")
@@ -133,7 +133,7 @@ def test_mixed_members_speak_tls(lab: Lab, programs: Programs) -> None:
 
 
 @each_direction
-def test_each_takes_over_the_folder_and_the_backup_of_the_other(
+def test_each_takes_over_the_directory_and_the_backup_of_the_other(
     lab: Lab, programs: Programs, first: str, second: str
 ) -> None:
     (member,) = found([use(Member(lab), programs[first])], CHEAP, "--snapshot-count=20")

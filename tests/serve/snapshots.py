@@ -22,7 +22,7 @@ def revision_of(file: Path, version: Store) -> int:
 
 
 def save(member: Member, *flags: str) -> Path:
-    member.etcdctl("snapshot", "save", file := member.lab.folder / f"{member.name}.db", *flags)
+    member.etcdctl("snapshot", "save", file := member.lab.directory / f"{member.name}.db", *flags)
     return file
 
 

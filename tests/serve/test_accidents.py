@@ -1,4 +1,4 @@
-"""Bad pages, old folders and outdated figures lose no write (rules R78 to R83)."""
+"""Bad pages, old directories and outdated figures lose no write (rules R78 to R83)."""
 
 import os
 import shutil
@@ -13,7 +13,7 @@ from members import (
     Lab,
     Member,
     assert_same_keys,
-    folder_bytes,
+    directory_bytes,
     found,
     initial_cluster,
     leader_first,
@@ -46,13 +46,13 @@ def settled(lab: Lab) -> list[Member]:
 
 
 def copy_of(member: Member) -> Path:
-    return Path(shutil.copytree(member.folder, f"{member.folder}.copy"))
+    return Path(shutil.copytree(member.directory, f"{member.directory}.copy"))
 
 
 def put_back(member: Member, copy: Path | None) -> None:
-    shutil.rmtree(member.folder)
+    shutil.rmtree(member.directory)
     if copy:
-        copy.rename(member.folder)
+        copy.rename(member.directory)
 
 
 def with_state_file(member: Member) -> Path:
@@ -93,7 +93,7 @@ def test_r78_a_lone_member_restores_its_state_file(lab: Lab) -> None:
 
 
 @pytest.mark.parametrize("is_empty", [False, True])
-def test_r80_an_outdated_folder_waits_and_catches_up(lab: Lab, is_empty: bool) -> None:
+def test_r80_an_outdated_directory_waits_and_catches_up(lab: Lab, is_empty: bool) -> None:
     keeper, victim, behind = members = settled(lab)
     stop(victim)
     copy = copy_of(victim)
@@ -111,7 +111,7 @@ def test_r80_an_outdated_folder_waits_and_catches_up(lab: Lab, is_empty: bool) -
         victim.start()
         until(victim.id)
     behind.start()
-    victim.process.wait_for("another member knows a later state of this folder")
+    victim.process.wait_for("another member knows a later state of this directory")
     keeper.start()
     assert [count(member) for member in members] == [KEYS] * 3
 
@@ -132,13 +132,13 @@ def test_r80_members_that_began_anew_stop_when_the_intact_one_returns(lab: Lab) 
     for member in others:
         assert member.process.wait() == 4
         assert "has been in use since" in run(*member.command, status=4)
-    keeper.process.wait_for("has an old or empty folder")
+    keeper.process.wait_for("has an old or empty directory")
     stop(keeper)
     keeper.start("--force-new-cluster")
     assert (count(keeper), keeper.client.get(b"k00")) == (KEYS, b"v" * 300)
 
 
-def test_r80_a_copy_of_another_members_folder_is_refused(lab: Lab) -> None:
+def test_r80_a_copy_of_another_members_directory_is_refused(lab: Lab) -> None:
     one, other = lab.cluster(size=2)
     stop(one, other)
     put_back(other, copy_of(one))
@@ -233,7 +233,7 @@ def test_r83_a_follower_decides_by_what_the_leader_has_answered(lab: Lab) -> Non
 
 @pytest.mark.parametrize("disk", ["ext4 with only its reserve", "ramfs"])
 def test_r83_a_clean_up_uses_the_room_that_it_really_has(lab: Lab, disk: str) -> None:
-    point, image = lab.folder / "disk", lab.folder / "image"
+    point, image = lab.directory / "disk", lab.directory / "image"
     point.mkdir()
     if disk == "ramfs":
         run("mount", "-t", "ramfs", "disk", point)
@@ -242,14 +242,14 @@ def test_r83_a_clean_up_uses_the_room_that_it_really_has(lab: Lab, disk: str) ->
         run("mount", "-o", "loop", image, point)
     lab.cleanup.callback(run, "umount", "--lazy", point)
     member = Member(lab)
-    member.folder.symlink_to(point)
+    member.directory.symlink_to(point)
     found([member])
     for number in range(20):
         member.client.call("Txn", success=[put(b"k%d" % number, os.urandom(MIB))])
     if disk != "ramfs":
         run("fallocate", "-l", shutil.disk_usage(point).free + 20 * MIB, point / "other")
     assert shutil.disk_usage(point).free == 0
-    before = folder_bytes(member)
+    before = directory_bytes(member)
     member.client.call("Compact", revision=member.client.call("DeleteRange", **ALL).header.revision)
     member.client.call("Defragment")
-    assert folder_bytes(member) < before - 15 * MIB
+    assert directory_bytes(member) < before - 15 * MIB

@@ -150,13 +150,13 @@ def test_an_old_alarm_is_disarmed(lab: Lab) -> None:
 
 @extended
 def test_a_full_disk_is_freed(lab: Lab) -> None:
-    run("mount", "-o", "remount,size=128m", lab.folder)
+    run("mount", "-o", "remount,size=128m", lab.directory)
     member = lab.single()
-    operator, other = Operator(member), lab.folder / "other"
+    operator, other = Operator(member), lab.directory / "other"
     # The member checks the free space only after some bytes.
     with running(lambda: member.client.put(b"/work/a", bytes(4_000))):
-        run("fallocate", f"--length={shutil.disk_usage(lab.folder).free - (8 << 20)}", other)
-        advice = operator.advice("disk_full", "outside the data folder")
+        run("fallocate", f"--length={shutil.disk_usage(lab.directory).free - (8 << 20)}", other)
+        advice = operator.advice("disk_full", "outside the data directory")
         other.unlink()
         operator.follow(advice)
         operator.sees_it_end(writer(member), rounds=30)
@@ -188,14 +188,14 @@ def test_deleted_keys_are_read_at_their_last_revision(lab: Lab) -> None:
 
 
 @extended
-def test_a_deleted_folder_is_saved_and_restored(lab: Lab) -> None:
+def test_a_deleted_directory_is_saved_and_restored(lab: Lab) -> None:
     member = lab.single()
     operator = Operator(member)
     member.client.put(b"a", b"kept")
-    shutil.rmtree(member.folder)
+    shutil.rmtree(member.directory)
     operator.follow(operator.advice("lost_folder"))
     stop(member)
-    new = restored(lab, "laconic", lab.folder / "backup.db")
+    new = restored(lab, "laconic", lab.directory / "backup.db")
     Operator(new).sees_it_end(writer(new))
     assert new.client.get(b"a") == b"kept"
 
@@ -336,18 +336,18 @@ def test_a_client_gets_the_files_that_fit_the_member(lab: Lab, wrong: str) -> No
 
 def age(authority: Authority, cert: Path, key: Path, left: timedelta) -> None:
     """Replaces `cert` by one that is a year old, and has this time `left`."""
-    folder, now = authority.lab.folder, datetime.now(UTC)
-    (folder / "index").touch()
-    (folder / "ca.cnf").write_text(
+    directory, now = authority.lab.directory, datetime.now(UTC)
+    (directory / "index").touch()
+    (directory / "ca.cnf").write_text(
         "[ca]\ndefault_ca=ca\ndatabase=index\nserial=serial\nnew_certs_dir=.\npolicy=policy\n"
         "default_md=sha256\nx509_extensions=leaf\n[policy]\nCN=supplied\n"
         "[leaf]\nbasicConstraints=CA:FALSE\nsubjectAltName=IP:127.0.0.1\n"
     )
-    run(*shlex.split("openssl req -new -subj /CN=member -out csr -key"), key, cwd=folder)
+    run(*shlex.split("openssl req -new -subj /CN=member -out csr -key"), key, cwd=directory)
     sign = shlex.split("openssl ca -batch -notext -config ca.cnf -rand_serial -in csr")
     sign += "-startdate", f"{now - timedelta(days=365):%y%m%d%H%M%S}Z"
     sign += "-enddate", f"{now + left:%y%m%d%H%M%S}Z"
-    run(*sign, "-cert", authority.ca, "-keyfile", authority.ca_key, "-out", cert, cwd=folder)
+    run(*sign, "-cert", authority.ca, "-keyfile", authority.ca_key, "-out", cert, cwd=directory)
 
 
 def with_old_certificate(ours: Authority, size: int, left: timedelta) -> Operator:

@@ -60,8 +60,8 @@ def test_a_member_that_was_removed_by_mistake_is_added_again(lab: Lab) -> None:
     operator = Operator(leader)
     operator.shell(f"etcdctl member remove {removed.id():x}")
     removed.process.wait()
-    assert "empty folder" in operator.advice("member_removed", "etcdctl member add")
-    shutil.rmtree(removed.folder)
+    assert "empty directory" in operator.advice("member_removed", "etcdctl member add")
+    shutil.rmtree(removed.directory)
     operator.join(removed)
     operator.sees_it_end(writer(removed))
     assert_same_keys(members)
@@ -71,14 +71,14 @@ def test_a_member_with_a_cluster_of_its_own_is_replaced(lab: Lab) -> None:
     leader, _, stray = members = lab.cluster()
     operator, old_id, command = Operator(leader), stray.id(), list(stray.command)
     stop(stray, how=signal.SIGTERM)
-    shutil.rmtree(stray.folder)
+    shutil.rmtree(stray.directory)
     found([stray])
     advice = operator.advice("split_cluster", "member add")
     stop(stray, how=signal.SIGTERM)
     assert "etcdctl member remove" in advice
     operator.shell(f"etcdctl member remove {old_id:x}")
     operator.add(stray)
-    shutil.rmtree(stray.folder)
+    shutil.rmtree(stray.directory)
     stray.command = command
     stray.start(*flags(advice))
     operator.sees_it_end(writer(stray))
@@ -197,12 +197,12 @@ def new_cgroup(member: Member, file: str, limit: int) -> Path:
     own = [path for _, names, path in lines if controller in names.split(",")]
     if not own or not os.access(parent := f"/sys/fs/cgroup/{controller}{own[0]}", os.W_OK):
         pytest.skip("needs writable cgroups of version 1")
-    folder = Path(tempfile.mkdtemp(prefix="laconic-", dir=parent))
-    member.lab.cleanup.callback(folder.rmdir)
-    (folder / file).write_text(str(limit))
-    enter = ["sh", "-ec", f'echo 0 >{folder}/cgroup.procs; exec "$@"', "sh"]
+    directory = Path(tempfile.mkdtemp(prefix="laconic-", dir=parent))
+    member.lab.cleanup.callback(directory.rmdir)
+    (directory / file).write_text(str(limit))
+    enter = ["sh", "-ec", f'echo 0 >{directory}/cgroup.procs; exec "$@"', "sh"]
     member.command = enter + member.command[member.command.index(LACONIC) :]
-    return folder / file
+    return directory / file
 
 
 def test_a_cpu_limit_is_removed(lab: Lab) -> None:

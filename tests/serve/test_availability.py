@@ -121,7 +121,7 @@ def test_clients_avoid_a_member_that_is_not_ready_but_can_back_it_up(lab: Lab) -
     network.cut = links(lonely, *others)
     lonely.start()
     assert until(lambda: lonely.client.call("Status")).errors == ["etcdserver: no leader"]
-    lonely.etcdctl("snapshot", "save", lab.folder / "backup")
+    lonely.etcdctl("snapshot", "save", lab.directory / "backup")
     with fails("UNAVAILABLE", ""):
         lab.connect(lonely.address).put(b"a")
 

@@ -13,18 +13,18 @@ METRIC = "laconic_last_backup_timestamp_seconds"
 
 def back_up(*members: Member, status: int = 0) -> str:
     endpoints = "--endpoints=" + ",".join(member.url for member in members)
-    folder = members[0].lab.folder / "backups"
-    return run(LACONIC, "backup", folder, "--keep=2", endpoints, status=status)
+    directory = members[0].lab.directory / "backups"
+    return run(LACONIC, "backup", directory, "--keep=2", endpoints, status=status)
 
 
 def revisions(lab: Lab) -> list[int]:
-    return sorted(revision_of(file, "etcd") for file in lab.folder.glob("backups/backup-2*.db"))
+    return sorted(revision_of(file, "etcd") for file in lab.directory.glob("backups/backup-2*.db"))
 
 
 def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> None:
     member, absent = lab.single(), Member(lab)
     back_up(member)
-    (own := lab.folder / "backups/backup-mine-r1.db").touch()
+    (own := lab.directory / "backups/backup-mine-r1.db").touch()
     for _ in range(4):
         member.client.put(b"a")
         back_up(absent, member)
@@ -42,20 +42,22 @@ def test_the_last_backups_stay_through_an_outage_and_a_wiped_store(lab: Lab) -> 
 
 
 @pytest.mark.parametrize("name", ["snapshot-20261229", "log-20261229"])
-def test_a_backup_in_the_data_folder_is_not_taken_for_a_damaged_file(lab: Lab, name: str) -> None:
+def test_a_backup_in_the_data_directory_is_not_taken_for_a_damaged_file(
+    lab: Lab, name: str
+) -> None:
     member = lab.single()
     revision = member.client.put(b"a", b"kept")
-    member.etcdctl("snapshot", "save", member.folder / name)
+    member.etcdctl("snapshot", "save", member.directory / name)
     member.restart()
     assert member.client.get(b"a") == b"kept"
-    assert revision_of(member.folder / name, "etcd") == revision
+    assert revision_of(member.directory / name, "etcd") == revision
 
 
 def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"a", bytes(600_000))
-    run("mount", "-m", "-t", "tmpfs", "-o", "size=1m", "disk", lab.folder / "backups")
-    lab.cleanup.callback(run, "umount", lab.folder / "backups")
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=1m", "disk", lab.directory / "backups")
+    lab.cleanup.callback(run, "umount", lab.directory / "backups")
     assert "free, and needs" in back_up(member, status=4)
     assert member.metric(METRIC) == 0
 
@@ -63,10 +65,10 @@ def test_a_backup_does_not_fill_its_disk(lab: Lab) -> None:
 def test_backups_that_have_filled_their_disk_are_named(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"a", bytes(300_000))
-    run("mount", "-m", "-t", "tmpfs", "-o", "size=900k", "disk", lab.folder / "backups")
-    lab.cleanup.callback(run, "umount", lab.folder / "backups")
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=900k", "disk", lab.directory / "backups")
+    lab.cleanup.callback(run, "umount", lab.directory / "backups")
     back_up(member)
-    (oldest,) = (lab.folder / "backups").glob("*.db")
+    (oldest,) = (lab.directory / "backups").glob("*.db")
     assert f"beginning with {oldest}" in back_up(member, status=4)
     oldest.unlink()
     back_up(member)
@@ -78,7 +80,7 @@ def test_a_backup_gives_up_on_a_member_that_hangs_and_tries_another(lab: Lab) ->
     # Its clients' thread still answers pings, so only the silence shows that it hangs.
     with hanging.process.thread_stopped("laconic"):
         endpoints = f"--endpoints={hanging.url},{working.url}"
-        assert "1 key," in run(LACONIC, "backup", lab.folder / "backups", endpoints)
+        assert "1 key," in run(LACONIC, "backup", lab.directory / "backups", endpoints)
 
 
 def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: Lab) -> None:
@@ -86,12 +88,13 @@ def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: La
     doctor = LACONIC, "doctor", "--full", f"--endpoints={member.url}"
     assert "No member remembers a backup" in run(*doctor, status=None)
     before = time.time()
-    run(LACONIC, "backup", lab.folder / "backups", f"--pid={member.process.child.pid}")
+    run(LACONIC, "backup", lab.directory / "backups", f"--pid={member.process.child.pid}")
     taken = until(lambda: member.metric(METRIC))
     assert before <= taken <= time.time()
     until(
         lambda: (
-            "sent the last backup" in run(LACONIC, "doctor", "--full", member.folder, status=None)
+            "sent the last backup"
+            in run(LACONIC, "doctor", "--full", member.directory, status=None)
         )
     )
     stop(member)
@@ -101,8 +104,8 @@ def test_the_doctor_and_a_metric_show_the_last_backup_also_after_a_crash(lab: La
 
 
 def test_a_backup_job_runs_with_our_etcdctl(lab: Lab) -> None:
-    member, file = lab.single(), lab.folder / "job.db"
-    (etcdctl := lab.folder / "etcdctl").symlink_to(LACONIC)
+    member, file = lab.single(), lab.directory / "job.db"
+    (etcdctl := lab.directory / "etcdctl").symlink_to(LACONIC)
     revision = member.client.put(b"a")
     assert "is healthy" in run(etcdctl, "--endpoints", member.address, "endpoint", "health")
     save = etcdctl, "snapshot", "save", file, f"--endpoints={member.url}", "--dial-timeout=100ms"

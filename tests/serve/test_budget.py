@@ -46,7 +46,7 @@ def test_costs_are_attributed_to_prefixes_and_operations_and_add_up(lab: Lab) ->
     assert minimum["requests at followers"] == 10 + 2 * 10
     assert all(row["spent"] >= row["minimum"] for row in report["costs"])
     assert report["storage"]["prefixes"][0][0] == "/app/users/"
-    assert not any("secret" in file.read_text() for file in report["folder"].rglob("*.json"))
+    assert not any("secret" in file.read_text() for file in report["directory"].rglob("*.json"))
 
 
 def rewrite(member: Member, is_bad: bool) -> None:
@@ -130,13 +130,13 @@ def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
     assert findings[0]["saved_syncs"] == pytest.approx(before - after, rel=0.2)
     replayed = findings[0]["verified"]["syncs"]
     assert replayed[1] == pytest.approx(after, rel=0.2)
-    diff = run(LACONIC, "budget", "diff", plain["folder"], waiting["folder"])
+    diff = run(LACONIC, "budget", "diff", plain["directory"], waiting["directory"])
     assert re.search(r"\n  syncs .* -\d\d %\n", diff), diff
     assert re.search(r"\n  mean of put .* \+\d+ %\n", diff), diff
     assert re.search(r"\n  a write may wait for others .* 50 ms", diff), diff
     assert waiting["latency"]["p50_us"] > plain["latency"]["p50_us"]
 
-    run(LACONIC, "budget", plain["folder"], "--save-profile", lab.folder / "mine.toml")
+    run(LACONIC, "budget", plain["directory"], "--save-profile", lab.directory / "mine.toml")
     advised = lab.single("--profile=mine.toml")
     with observed(lab, advised) as report:
         pass
@@ -146,13 +146,13 @@ def test_batch_wait_saves_the_syncs_that_the_budget_predicts(lab: Lab) -> None:
 
 def test_saved_profile_keeps_the_limits_and_frees_the_timers(lab: Lab) -> None:
     limits = '[budget]\nbytes_per_day = "900GB"\nmessages_per_commit = 900.5\n'
-    (lab.folder / "own.toml").write_text(f"latency_goal_ms = 700\n{limits}")
+    (lab.directory / "own.toml").write_text(f"latency_goal_ms = 700\n{limits}")
     pins = "--heartbeat-interval=100", "--election-timeout=1000"
     leader, *_ = lab.cluster("--profile=own.toml", "--budget-syncs-per-second=9000", *pins)
     with observed(lab, leader, "--save-profile=mine.toml") as before:
         time.sleep(3)
     assert "pinned_timers" in names(before["findings"])
-    assert "remove --heartbeat-interval" in (lab.folder / "mine.toml").read_text()
+    assert "remove --heartbeat-interval" in (lab.directory / "mine.toml").read_text()
     with observed(lab, lab.single("--profile=mine.toml")) as after:
         pass
     freed = {"failover": 3_000_000, "heartbeat": None}
@@ -169,7 +169,7 @@ def test_report_begins_with_its_answer_and_is_short(lab: Lab) -> None:
             habit(follower, True)
         other.process.kill()
     short, full, html = (
-        run(LACONIC, "budget", report["folder"], *flags, status=2)
+        run(LACONIC, "budget", report["directory"], *flags, status=2)
         for flags in ([], ["--full"], ["--format=html"])
     )
     assert len([it for it in short.splitlines() if not it.startswith("laconic: ")]) <= 50, short
@@ -193,8 +193,8 @@ def test_lone_client_is_neither_delayed_nor_told_to_wait(lab: Lab) -> None:
         assert (report["findings"], "writes wait" in leader.process.log()) == ([], False)
 
 
-def test_folder_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: Lab) -> None:
-    (lab.folder / "tight.toml").write_text("[budget]\nmessages_per_commit = 1.0\n")
+def test_directory_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: Lab) -> None:
+    (lab.directory / "tight.toml").write_text("[budget]\nmessages_per_commit = 1.0\n")
     port = next(PORTS)
     for flags in [], ["--profile=tight.toml"]:
         cluster = lab.spawn(f"run{len(flags)}", LACONIC, "cluster", "data", "--port", port, *flags)
@@ -203,11 +203,11 @@ def test_folder_of_a_cluster_is_read_across_restarts_and_checks_limits(lab: Lab)
             lab.connect(f"127.0.0.1:{port}").put(b"/a/%d" % number)
         cluster.signal(signal.SIGINT)
         assert cluster.wait() == 0
-    text = run(LACONIC, "budget", lab.folder / "data", "--full", status=3)
+    text = run(LACONIC, "budget", lab.directory / "data", "--full", status=3)
     assert re.search(r"\n  /a/ +10 ", text), text
     assert re.search(r"messages per commit +exceeded", text), text
-    next((lab.folder / "data").rglob("observations/*.json")).write_text("{")
-    assert "EOF while parsing" in run(LACONIC, "budget", lab.folder / "data", status=2)
+    next((lab.directory / "data").rglob("observations/*.json")).write_text("{")
+    assert "EOF while parsing" in run(LACONIC, "budget", lab.directory / "data", status=2)
 
 
 def test_names_stay_text_in_every_format(lab: Lab) -> None:
@@ -216,7 +216,7 @@ def test_names_stay_text_in_every_format(lab: Lab) -> None:
         until(lambda: leader.client.put(EVIL + b"a") and SHOWN in leader.process.log())
     assert names(report["prefixes"])[0] == SHOWN
     for words in "text", "markdown", "html", "svg --chart=prefixes":
-        text = run(LACONIC, "budget", report["folder"], "--full", "--format", *words.split())
+        text = run(LACONIC, "budget", report["directory"], "--full", "--format", *words.split())
         assert "[2J" in text
         assert "\x1b" not in text
         assert words == "text" or not re.search(r"(?<!\\)<script>", text)
@@ -268,7 +268,7 @@ def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> 
     time.sleep(3)
     for _ in range(20):
         follower.client.put(b"/a/b")
-    file = lab.folder / "trace.json"
+    file = lab.directory / "trace.json"
     summary = run(LACONIC, "trace", f"--endpoints={leader.url}", "--last=60s", "-o", file)
     events = json.loads(file.read_text())["traceEvents"]
     spans = [event["name"] for event in events if event.get("cat") == "span"]
@@ -283,7 +283,7 @@ def test_trace_is_fetched_afterwards_with_aligned_clocks_and_spans(lab: Lab) -> 
 
 def test_trace_after_the_election_has_the_roles_and_loses_no_request(lab: Lab) -> None:
     leader, *others = members = lab.cluster()
-    file, term = lab.folder / "trace.json", leader.client.call("Status").raftTerm
+    file, term = lab.directory / "trace.json", leader.client.call("Status").raftTerm
     time.sleep(4)
     for member in members:
         member.client.put(b"a")
@@ -299,7 +299,7 @@ def test_trace_after_the_election_has_the_roles_and_loses_no_request(lab: Lab) -
 
 
 def test_trace_keeps_requests_that_overlap(lab: Lab) -> None:
-    member, file = lab.single("--spans=1"), lab.folder / "trace.json"
+    member, file = lab.single("--spans=1"), lab.directory / "trace.json"
     for answer in [member.client.method("Put").future({"key": b"/a/b"}) for _ in range(30)]:
         answer.result()
     run(LACONIC, "trace", f"--endpoints={member.url}", "-o", file)
@@ -310,17 +310,17 @@ BAD: dict[str, Callable[[Lab], list[object]]] = {
     "must be a time with its unit": lambda _: ["serve", "--batch-wait=50"],
     "must be from 200ms to 60s": lambda _: ["serve", "--failover-goal=1ms"],
     "default, flash, regions": lambda _: ["serve", "--profile=course"],
-    "line 2: unknown field": lambda lab: ["serve", "--profile", lab.folder / "bad.toml"],
+    "line 2: unknown field": lambda lab: ["serve", "--profile", lab.directory / "bad.toml"],
     "must be http://HOST:PORT": lambda _: ["budget", "--endpoints=ftp://x"],
     "with its unit, from 0ms": lambda _: ["budget", "--endpoints=127.0.0.1:1", "--set=sync=25"],
-    "are for a served cluster": lambda lab: ["budget", lab.folder, "--set=members=5"],
-    "give only one": lambda lab: ["budget", lab.folder, "--endpoints=127.0.0.1:1"],
+    "are for a served cluster": lambda lab: ["budget", lab.directory, "--set=members=5"],
+    "give only one": lambda lab: ["budget", lab.directory, "--endpoints=127.0.0.1:1"],
     "need each other": lambda _: ["trace", "--endpoints=127.0.0.1:1", "--cert=x"],
 }
 
 
 @pytest.mark.parametrize("cause", BAD)
 def test_bad_input_gets_one_line(lab: Lab, cause: str) -> None:
-    (lab.folder / "bad.toml").write_text("batch_wait_ms = 1\nlinger = 2\n")
-    output = run(LACONIC, *BAD[cause](lab), status=2, cwd=lab.folder)
+    (lab.directory / "bad.toml").write_text("batch_wait_ms = 1\nlinger = 2\n")
+    output = run(LACONIC, *BAD[cause](lab), status=2, cwd=lab.directory)
     assert (cause in output, output.count("\n")) == (True, 1), output

@@ -27,8 +27,8 @@ def test_cluster_stops_on_ctrl_c_and_continues(lab: Lab) -> None:
     cluster = lab.spawn("first", LACONIC, "cluster", "data", "--port", port)
     cluster.wait_for("crashes")
     assert run(*re.findall("etcdctl .*", cluster.log())[0].split()) == "OK\n"
-    assert "data" in run(LACONIC, "cluster", lab.folder / "data", status=4)
-    pids = [int(file.read_text()) for file in lab.folder.glob("data/*.pid")]
+    assert "data" in run(LACONIC, "cluster", lab.directory / "data", status=4)
+    pids = [int(file.read_text()) for file in lab.directory.glob("data/*.pid")]
     cluster.signal(signal.SIGINT)
     assert cluster.wait() == 0
     assert [os.path.exists(f"/proc/{pid}") for pid in pids] == [False] * 3
@@ -39,12 +39,12 @@ def test_cluster_stops_on_ctrl_c_and_continues(lab: Lab) -> None:
 def test_cluster_keeps_the_black_boxes_when_it_restarts_a_member(lab: Lab) -> None:
     port = next(PORTS)
     lab.spawn("cluster", LACONIC, "cluster", "data", "--port", port).wait_for("is ready")
-    os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
-    until(lambda: (lab.folder / "data/m2.log").read_text().count("ready to serve") == 2)
-    assert "Replica m2 fell silent" in run(LACONIC, "postmortem", lab.folder / "data/crash")
-    kept = {file: file.read_bytes() for file in lab.folder.glob("data/crash/*")}
-    os.kill(int((lab.folder / "data/m3.pid").read_text()), signal.SIGTERM)
-    until(lambda: (lab.folder / "data/m3.log").read_text().count("ready to serve") == 2)
+    os.kill(int((lab.directory / "data/m2.pid").read_text()), signal.SIGKILL)
+    until(lambda: (lab.directory / "data/m2.log").read_text().count("ready to serve") == 2)
+    assert "Replica m2 fell silent" in run(LACONIC, "postmortem", lab.directory / "data/crash")
+    kept = {file: file.read_bytes() for file in lab.directory.glob("data/crash/*")}
+    os.kill(int((lab.directory / "data/m3.pid").read_text()), signal.SIGTERM)
+    until(lambda: (lab.directory / "data/m3.log").read_text().count("ready to serve") == 2)
     assert all(file.read_bytes() == content for file, content in kept.items())
 
 
@@ -70,7 +70,7 @@ def test_members_stop_when_the_cluster_command_is_killed(lab: Lab) -> None:
 
 
 def test_cluster_reports_a_wrong_flag_of_its_members(lab: Lab) -> None:
-    command = LACONIC, "cluster", lab.folder, "--port", next(PORTS), "--", "--nonsense"
+    command = LACONIC, "cluster", lab.directory, "--port", next(PORTS), "--", "--nonsense"
     assert "--nonsense: unknown flag" in run(*command, status=2)
 
 
@@ -78,7 +78,7 @@ def test_busy_port_is_named(lab: Lab) -> None:
     member = Member(lab)
     with socket.create_server(("127.0.0.1", member.port + 1)):
         assert f"--listen-peer-urls {member.peer_url}" in run(*member.command, status=4)
-        output = run(LACONIC, "cluster", member.folder, "--port", member.port, status=4)
+        output = run(LACONIC, "cluster", member.directory, "--port", member.port, status=4)
     assert str(member.port + 1) in output and "--port" in output
 
 
@@ -130,7 +130,7 @@ def test_settings_without_flags(lab: Lab, source: str) -> None:
     if source == "file":
         lines = [f"{name}: {value}" for name, value in settings.items()]
         lines += ["wal-dir:", "proxy: 'off'", "peer-transport-security:", "  auto-tls: false"]
-        (lab.folder / "etcd.yml").write_text("\n".join(lines))
+        (lab.directory / "etcd.yml").write_text("\n".join(lines))
         member.start("--config-file", "etcd.yml")
     else:
         names = {name: "ETCD_" + name.upper().replace("-", "_") for name in settings}
@@ -141,7 +141,7 @@ def test_settings_without_flags(lab: Lab, source: str) -> None:
 
 
 def test_systemd_is_notified_when_the_member_is_ready(lab: Lab) -> None:
-    member, path = Member(lab), str(lab.folder / "notify")
+    member, path = Member(lab), str(lab.directory / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.bind(path)
         systemd.settimeout(PATIENCE)
@@ -150,6 +150,6 @@ def test_systemd_is_notified_when_the_member_is_ready(lab: Lab) -> None:
     assert member.client.put(b"a") == 2
 
 
-def test_folder_of_etcd_is_refused(lab: Lab) -> None:
-    folder = lab.single(store="etcd").folder
-    assert "data of etcd" in run(*Member(lab).command, f"--data-dir={folder}", status=2)
+def test_directory_of_etcd_is_refused(lab: Lab) -> None:
+    directory = lab.single(store="etcd").directory
+    assert "data of etcd" in run(*Member(lab).command, f"--data-dir={directory}", status=2)

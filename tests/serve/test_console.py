@@ -21,7 +21,7 @@ EVIL = "/<img src=x onerror=alert(1)>\"'<i id=a>{{views}}/"
 
 def start_console(lab: Lab, *words: object, **options: object) -> str:
     """Returns its link."""
-    name = f"console{len(list(lab.folder.glob('console*.log')))}"
+    name = f"console{len(list(lab.directory.glob('console*.log')))}"
     process = lab.spawn(name, LACONIC, "console", *words, **options)
     process.wait_for("Ctrl-C ends it")
     return process.log().split()[0]
@@ -59,8 +59,8 @@ def test_a_full_quota_live_in_a_saved_file_and_in_a_report(lab: Lab) -> None:
 
     endpoints, saved, report = (
         f"--endpoints={leader.url}",
-        lab.folder / "saved",
-        lab.folder / "r.html",
+        lab.directory / "saved",
+        lab.directory / "r.html",
     )
     run(LACONIC, "doctor", endpoints, "--out", saved, status=None)
     run(LACONIC, "budget", endpoints, "--since=1m", "--format=html", "-o", report)
@@ -120,19 +120,25 @@ def test_a_removed_member_is_not_missed(lab: Lab) -> None:
 
 def test_the_browser_gets_the_link_in_a_private_file(lab: Lab) -> None:
     member = lab.single()
-    browser = lab.folder / "xdg-open"
-    browser.write_text(f'#!/bin/sh\necho "$@" >{lab.folder}/opened\n')
+    browser = lab.directory / "xdg-open"
+    browser.write_text(f'#!/bin/sh\necho "$@" >{lab.directory}/opened\n')
     browser.chmod(0o755)
-    variables = os.environ | {"PATH": str(lab.folder), "TMPDIR": str(lab.folder)}
+    variables = os.environ | {"PATH": str(lab.directory), "TMPDIR": str(lab.directory)}
     link = start_console(lab, f"--endpoints={member.url}", "--open", env=variables)
-    file = Path(until(lambda: (lab.folder / "opened").read_text()).strip())
+    file = Path(until(lambda: (lab.directory / "opened").read_text()).strip())
     assert link in file.read_text()
     assert link.split("/")[-2] not in str(file)
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
 
 
 def test_bad_input_gets_one_line(lab: Lab) -> None:
-    (text := lab.folder / "text").write_text("{}")
-    for words in [text], [lab.folder], [lab.folder / "missing"], [text, "--endpoints=a:1"], []:
+    (text := lab.directory / "text").write_text("{}")
+    for words in (
+        [text],
+        [lab.directory],
+        [lab.directory / "missing"],
+        [text, "--endpoints=a:1"],
+        [],
+    ):
         assert run(LACONIC, "console", *words, status=2).count("\n") == 1
     assert run(LACONIC, "console", "--endpoints=127.0.0.1:1", status=4).count("\n") == 1

@@ -141,7 +141,7 @@ def test_r71_deleted_user_can_do_nothing_at_a_member_that_lags_or_is_cut_off(lab
     behind.process.kill()
     behind.start("--last-survivor")
     behind.process.wait_for("starting member")
-    behind.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
+    behind.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
 
 
 def test_r71_refused_connections_make_no_survivor_but_the_operator_does(lab: Lab) -> None:
@@ -156,7 +156,7 @@ def test_r71_refused_connections_make_no_survivor_but_the_operator_does(lab: Lab
     survivor.start("--last-survivor")
     until(lambda: health(survivor.client) == NOT_SERVING)
     # It judges by its whole log.
-    save = "snapshot", "save", lab.folder / "backup"
+    save = "snapshot", "save", lab.directory / "backup"
     assert "invalid user ID or password" in survivor.etcdctl("--user=root:ROOT", *save, status=None)
     survivor.etcdctl("--user=root:new", *save)
 
@@ -182,7 +182,7 @@ def test_r71_a_last_survivor_gives_a_backup_at_the_first_login_of_all(lab: Lab) 
     stop(*members)
     survivor.start("--last-survivor")
     until(lambda: health(survivor.client) == NOT_SERVING)
-    survivor.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
+    survivor.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
 
 
 def test_r63_first_user_does_not_wait_for_a_founder_that_has_never_run(lab: Lab) -> None:
@@ -244,11 +244,11 @@ ROLES = ["follower", pytest.param("leader", marks=pytest.mark.extended)]
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_r72_member_without_its_folder_sends_its_clients_elsewhere(lab: Lab, role: str) -> None:
+def test_r72_member_without_its_directory_sends_its_clients_elsewhere(lab: Lab, role: str) -> None:
     members = lab.cluster()
     victim, *others = members if role == "leader" else members[::-1]
     victim.client.put(b"old", b"value")
-    shutil.rmtree(victim.folder)
+    shutil.rmtree(victim.directory)
     leave_behind(victim, others[0])
     assert_sends_clients_away(lab, victim, others[0])
 
@@ -297,7 +297,7 @@ def test_r72_disk_that_freezes_while_a_snapshot_arrives(lab: Lab) -> None:
 @pytest.mark.extended
 def test_r57_member_that_was_left_behind_gives_no_backup_during_an_election(lab: Lab) -> None:
     leader, other, victim = lab.cluster()
-    shutil.rmtree(victim.folder)
+    shutil.rmtree(victim.directory)
     leave_behind(victim, other)
     stop(leader)
     until(lambda: victim.client.call("Status").leader == 0)

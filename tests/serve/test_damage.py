@@ -79,7 +79,7 @@ class Writers:
 
 def files_of(member: Member, kind: str) -> list[Path]:
     if kind == "member":
-        return sorted(member.folder.glob(kind))
+        return sorted(member.directory.glob(kind))
     if "segment" not in kind:
         return sorted(member.files.glob(kind))
     segments = sorted(member.files.glob("log-*"))

@@ -51,7 +51,7 @@ def bucket(seconds: float) -> tuple[float, float]:
 @pytest.mark.long
 def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None:
     limits = "messages_per_commit = 2.0", "messages_per_read = 8.0"
-    (lab.folder / "tight.toml").write_text("\n".join(["[budget]", *limits]))
+    (lab.directory / "tight.toml").write_text("\n".join(["[budget]", *limits]))
     born = time.time()
     members = lab.cluster("--out=run", "--profile=tight.toml")
     leader, ids = members[0], {member: id_of(member) for member in members}
@@ -224,7 +224,7 @@ def test_every_panel_shows_what_the_records_and_the_budget_say(lab: Lab) -> None
     check(board, "Entries per sync, mean", per_sync)
     times = [it["took_us"] for it in own[leader] if it["fact"] == "stored"]
     within(board, "Sync time, 99th percentile", quantiles(times, **{leader.name: 0.99}))
-    disk = os.statvfs(lab.folder)
+    disk = os.statvfs(lab.directory)
     check(board, "Free disk space", each(lambda _: disk.f_bavail / disk.f_blocks), 0.05)
     for title in "Damaged files in a week", "Lost values":
         check(board, title, each(lambda _: 0), 0)
@@ -388,7 +388,7 @@ def test_slow_disk_alerts_name_the_member_and_exemplars_name_its_requests(lab: L
 
 def test_alerts_on_flapping_failures_and_a_full_disk_have_the_right_values(lab: Lab) -> None:
     members = [Member(lab) for _ in range(3)]
-    (small := members[0].folder).mkdir()
+    (small := members[0].directory).mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=400m", "tmpfs", small)
     lab.cleanup.callback(run, "umount", "--lazy", small)
     prometheus = Prometheus(lab, found(members))

@@ -14,7 +14,7 @@ from members import LACONIC, PORTS, Lab, run, until
 @pytest.mark.long
 @pytest.mark.usefixtures("undisturbed")
 def test_the_doctor_names_the_misbehaving_client_and_the_killed_leader(lab: Lab) -> None:
-    variables = os.environ | {"TMPDIR": str(lab.folder)}
+    variables = os.environ | {"TMPDIR": str(lab.directory)}
     demo = lab.spawn("demo", LACONIC, "demo", f"--port={next(PORTS)}", env=variables)
     demo.wait_for("is killed")
     demo.wait_for("Ctrl-C ends the demo")
@@ -29,7 +29,7 @@ def test_the_doctor_names_the_misbehaving_client_and_the_killed_leader(lab: Lab)
         assert page.status == 200
     demo.signal(signal.SIGINT)
     assert demo.wait() == 0
-    until(lambda: not list(lab.folder.glob("laconic-demo-*")))
+    until(lambda: not list(lab.directory.glob("laconic-demo-*")))
 
 
 def test_ports_in_use_end_the_demo_before_it_sends_anything(lab: Lab) -> None:

@@ -107,18 +107,18 @@ def test_a_past_incident_survives_a_crash_and_a_bug_report_hides_its_names(lab: 
     past = f"--endpoints={leader.url}", "--since=1h", "--full"
     assert "did not run" in run(LACONIC, "budget", *past)
 
-    file = lab.folder / "bug.gz"
+    file = lab.directory / "bug.gz"
     run(LACONIC, "doctor", f"--endpoints={leader.url}", "--out", file, "--hide-names", status=1)
     text = gzip.decompress(file.read_bytes()).decode()
     assert not any(name in text for name in ["/work", "127.0.0.1", f'"{leader.name}"'])
     assert names(doctor(file)["troubles"]) == ["paused_process"]
 
     stop(*members)
-    stored = doctor(*(member.folder for member in members))["troubles"]
+    stored = doctor(*(member.directory for member in members))["troubles"]
     assert [(one["name"], one["members"]) for one in stored] == [
         (paused["name"], paused["members"])
     ]
-    assert "/work/" in run(LACONIC, "budget", leader.folder, "--full")
+    assert "/work/" in run(LACONIC, "budget", leader.directory, "--full")
 
 
 def test_r73_a_reader_gets_the_history_up_to_its_request(lab: Lab) -> None:
@@ -146,8 +146,8 @@ def test_a_crash_is_remembered_with_its_change_of_leader(lab: Lab) -> None:
 
 def test_the_others_know_why_a_member_with_a_full_disk_has_ended(lab: Lab) -> None:
     leader, _, full = members = [Member(lab) for _ in range(3)]
-    full.folder.mkdir()
-    run("mount", "-t", "tmpfs", "-o", "size=64m", "disk", full.folder)
+    full.directory.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=64m", "disk", full.directory)
     found(members)
     move_leader(members, leader)
     with repeated(lambda turn: leader.client.put(b"/big/%d" % turn, bytes(100_000))):
@@ -155,13 +155,13 @@ def test_the_others_know_why_a_member_with_a_full_disk_has_ended(lab: Lab) -> No
             run(
                 "dd",
                 "if=/dev/zero",
-                f"of={full.folder}/logs",
+                f"of={full.directory}/logs",
                 "oflag=append",
                 "conv=notrunc",
                 status=1,
             )
     assert "No space left" in trouble(leader, "missing_member")["words"]
-    (full.folder / "logs").unlink()
+    (full.directory / "logs").unlink()
     full.restart()
     assert "No space left" in trouble(leader, "crash")["words"]
 
@@ -178,17 +178,17 @@ def test_a_wrong_peer_url_is_no_cut_network(lab: Lab) -> None:
 def test_the_others_know_why_a_member_cannot_start(lab: Lab) -> None:
     leader, _, wiped = lab.cluster()
     stop(wiped, how=signal.SIGTERM)
-    shutil.rmtree(wiped.folder)
+    shutil.rmtree(wiped.directory)
     wiped.start()
     assert wiped.process.wait() != 0
     words = trouble(leader, "missing_member")["words"]
-    assert "cannot start" in words and "its folder is empty" in words
+    assert "cannot start" in words and "its directory is empty" in words
 
 
 def test_a_member_that_has_founded_a_cluster_of_its_own_is_named_from_both_sides(lab: Lab) -> None:
     leader, _, stray = lab.cluster()
     stop(stray, how=signal.SIGTERM)
-    shutil.rmtree(stray.folder)
+    shutil.rmtree(stray.directory)
     found([stray])
     for witness in leader, stray:
         assert trouble(witness, "split_cluster")["culprit"] == stray.name
@@ -248,7 +248,7 @@ def test_a_removed_member_is_named_and_blames_nobody(lab: Lab) -> None:
     assert gone["culprit"] == removed.name and "survives no failure" in gone["words"]
     answer = doctor(f"--endpoints={leader.url},{removed.url}")
     assert sorted(names(answer["troubles"])) == ["dead_endpoint", "member_removed"]
-    own = doctor(removed.folder)["troubles"]
+    own = doctor(removed.directory)["troubles"]
     assert [(one["name"], one["culprit"]) for one in own] == [("member_removed", removed.name)]
 
 
@@ -489,17 +489,17 @@ def test_bytes_written_are_the_kernels_and_the_history_adds_a_hundredth_at_most(
 ) -> None:
     # A disk in memory counts no writes.
     member = Member(lab)
-    folder = tmp_path_factory.mktemp("disk")
-    found([member], f"--data-dir={folder}", "--latency-goal=60s")
+    directory = tmp_path_factory.mktemp("disk")
+    found([member], f"--data-dir={directory}", "--latency-goal=60s")
     before = member.process.figure("io", "write_bytes")
     for number in range(1_000):
         member.client.put(b"/k/%d" % number, bytes(400))
-    until(lambda: (folder / "laconic" / "history").exists())
+    until(lambda: (directory / "laconic" / "history").exists())
     report = run(LACONIC, "budget", f"--endpoints={member.url}", "--since=1h", "--format=json")
     counted = member.process.figure("io", "write_bytes") - before
     (written,) = (it for it in json.loads(report)[0]["costs"] if it["name"] == "bytes written")
     assert written["spent"] >= 0.9 * counted > 1_000 * 4_096 * 0.9
-    assert (folder / "laconic" / "history").stat().st_size < counted / 100
+    assert (directory / "laconic" / "history").stat().st_size < counted / 100
 
 
 @pytest.mark.parametrize(
@@ -515,8 +515,8 @@ def test_bytes_written_are_the_kernels_and_the_history_adds_a_hundredth_at_most(
 def test_bad_input_gets_one_line(lab: Lab, words: list[str], message: str) -> None:
     member = lab.single()
     stop(member, how=signal.SIGTERM)
-    (lab.folder / "empty").mkdir()
-    output = run(LACONIC, "doctor", *words, status=2, cwd=lab.folder)
+    (lab.directory / "empty").mkdir()
+    output = run(LACONIC, "doctor", *words, status=2, cwd=lab.directory)
     assert message in output and output.count("\n") == 1
 
 
@@ -558,10 +558,10 @@ def test_kubernetes_gets_no_complaint_until_two_controllers_misbehave(lab: Lab) 
     assert {"shop-operator", "noisy-controller"} <= set(names(report["controllers"]))
 
 
-def test_a_member_whose_folder_is_deleted_says_so_and_still_gives_a_backup(lab: Lab) -> None:
+def test_a_member_whose_directory_is_deleted_says_so_and_still_gives_a_backup(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"a", b"kept")
-    shutil.rmtree(member.folder)
+    shutil.rmtree(member.directory)
     assert "snapshot save" in trouble(member, "lost_folder")["advice"]
     assert any("deleted or moved" in line for line in member.client.call("Status").errors)
     assert restored(lab, "laconic", save(member)).client.get(b"a") == b"kept"
@@ -570,7 +570,7 @@ def test_a_member_whose_folder_is_deleted_says_so_and_still_gives_a_backup(lab: 
 @pytest.mark.extended
 @pytest.mark.parametrize("survivors", [3, 1])
 @pytest.mark.parametrize("has_users", [False, True])
-def test_lost_folders_are_the_first_trouble(lab: Lab, has_users: bool, survivors: int) -> None:
+def test_lost_directories_are_the_first_trouble(lab: Lab, has_users: bool, survivors: int) -> None:
     members = lab.cluster(CHEAP)
     words = [f"--endpoints={members[0].url}"]
     if has_users:
@@ -579,7 +579,7 @@ def test_lost_folders_are_the_first_trouble(lab: Lab, has_users: bool, survivors
     for member in members[survivors:]:
         member.process.kill()
     for member in members:
-        shutil.rmtree(member.folder)
+        shutil.rmtree(member.directory)
     for member in members[:survivors]:
         member.process.wait_for("deleted or moved")
 

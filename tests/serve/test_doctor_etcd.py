@@ -128,25 +128,25 @@ def test_a_snapshot_is_counted_exactly_in_each_form(lab: Lab) -> None:
     # etcd counts the pages that its last commit has freed as still in use.
     assert status.dbSize - status.dbSizeInUse <= contents["free_bytes"] < status.dbSize - written
 
-    (packed := lab.folder / "packed").write_bytes(gzip.compress(file.read_bytes()))
-    with zipfile.ZipFile(zipped := lab.folder / "zipped", "w", zipfile.ZIP_DEFLATED) as archive:
+    (packed := lab.directory / "packed").write_bytes(gzip.compress(file.read_bytes()))
+    with zipfile.ZipFile(zipped := lab.directory / "zipped", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.write(file)
-    assert "its member is running" in run(LACONIC, "doctor", member.folder, status=2)
+    assert "its member is running" in run(LACONIC, "doctor", member.directory, status=2)
     stop(member, how=signal.SIGTERM)
-    before = {it: it.stat().st_mtime_ns for it in member.folder.rglob("*")}
-    for form in packed, zipped, member.folder:
+    before = {it: it.stat().st_mtime_ns for it in member.directory.rglob("*")}
+    for form in packed, zipped, member.directory:
         assert doctor(form)["contents"]["total"] == total
-    assert "WAL beside it was not read" in doctor(member.folder)["verdict"]["words"]
-    assert before == {it: it.stat().st_mtime_ns for it in member.folder.rglob("*")}
+    assert "WAL beside it was not read" in doctor(member.directory)["verdict"]["words"]
+    assert before == {it: it.stat().st_mtime_ns for it in member.directory.rglob("*")}
 
     hidden = run(
-        LACONIC, "doctor", file, "--hide-names", "--full", "--out", saved := lab.folder / "bug"
+        LACONIC, "doctor", file, "--hide-names", "--full", "--out", saved := lab.directory / "bug"
     )
     for text in hidden, gzip.decompress(saved.read_bytes()).decode():
         assert not any(word in text for word in (SECRET, "private", "shop"))
     assert doctor(saved)["contents"]["total"] == total
 
-    run("mount", "-t", "tmpfs", "-o", "size=512k", "small", small := member.folder)
+    run("mount", "-t", "tmpfs", "-o", "size=512k", "small", small := member.directory)
     lab.cleanup.callback(run, "umount", small)
     assert "too little is free" in run(LACONIC, "doctor", packed, status=4, env={"TMPDIR": small})
 
@@ -222,15 +222,15 @@ def test_the_logs_give_one_timeline_however_they_were_saved(lab: Lab) -> None:
         lambda log: gzip.compress(log.encode()),
     ]
     for member, form in zip(members, forms, strict=True):
-        member.folder.with_suffix(".txt").write_bytes(form(member.process.log()))
-    wrapped = doctor(*(member.folder.with_suffix(".txt") for member in members))
+        member.directory.with_suffix(".txt").write_bytes(form(member.process.log()))
+    wrapped = doctor(*(member.directory.with_suffix(".txt") for member in members))
     assert wrapped["timeline"] == plain["timeline"]
     assert wrapped["problems"] == []
 
-    with zipfile.ZipFile(zipped := lab.folder / "bundle.zip", "w") as archive:
+    with zipfile.ZipFile(zipped := lab.directory / "bundle.zip", "w") as archive:
         for member in members:
             archive.write(member.process.path, f"{member.name}/current.log")
-        archive.extractall(unpacked := lab.folder / "bundle")
+        archive.extractall(unpacked := lab.directory / "bundle")
     assert doctor(zipped)["timeline"] == doctor(unpacked)["timeline"] == plain["timeline"]
 
 
@@ -296,7 +296,7 @@ def test_a_lost_majority_is_reported_although_no_login_works(lab: Lab, version: 
 def test_a_member_that_has_founded_its_own_cluster_is_no_partition(lab: Lab) -> None:
     leader, _, stray = lab.cluster(store="etcd")
     stop(stray)
-    shutil.rmtree(stray.folder)
+    shutil.rmtree(stray.directory)
     # The same name and peer URL give it the same ID.
     stray.start(initial_cluster([stray]))
     stray.wait_until_ready()
@@ -326,7 +326,7 @@ def test_typed_endpoints_count_although_the_variable_is_the_same(
 ) -> None:
     member = lab.single(store="etcd")
     monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.url)
-    log = lab.folder / f"{member.name}.log"
+    log = lab.directory / f"{member.name}.log"
     assert "own" not in doctor(log)["verdict"]["words"]
     assert "the doctor's own" in doctor(log, endpoints(member), BRIEFLY)["verdict"]["words"]
 
@@ -375,7 +375,7 @@ def test_a_partition_is_told_from_a_distance(lab: Lab) -> None:
 def test_a_member_with_other_data_is_found(lab: Lab) -> None:
     origin = lab.single(store="etcd")
     origin.client.put(b"a")
-    older = shutil.copy(save(origin), lab.folder / "older.db")
+    older = shutil.copy(save(origin), lab.directory / "older.db")
     origin.client.put(b"b")
     members = [Member(lab, "etcd") for _ in range(3)]
     for member, file in zip(members, [older, *2 * [save(origin)]], strict=True):
@@ -399,15 +399,15 @@ def test_the_certificates_of_k3s_are_found_and_a_user_logs_in(lab: Lab) -> None:
     assert "give --endpoints" in run(LACONIC, "doctor", status=2)
     run("mount", "-t", "tmpfs", "lib", "/var/lib")
     lab.cleanup.callback(run, "umount", "/var/lib")
-    (folder := Path("/var/lib/rancher/k3s/server/tls/etcd")).mkdir(parents=True)
+    (directory := Path("/var/lib/rancher/k3s/server/tls/etcd")).mkdir(parents=True)
     for name, file in (
         ("server-ca.crt", ours.ca),
         ("client.crt", ours.cert),
         ("client.key", ours.key),
     ):
-        shutil.copy(file, folder / name)
+        shutil.copy(file, directory / name)
     output = run(LACONIC, "doctor", "--user=root:ROOT", BRIEFLY)
-    assert "The members are healthy" in output and f"certificates of k3s in {folder}" in output
+    assert "The members are healthy" in output and f"certificates of k3s in {directory}" in output
 
 
 @extended
@@ -446,7 +446,7 @@ def test_the_budget_and_the_console_show_what_was_sampled(lab: Lab) -> None:
             BRIEFLY,
             "--format=json",
             "-o",
-            file := lab.folder / "b",
+            file := lab.directory / "b",
         )
     (costs,) = json.loads(file.read_text())
     (own,), (calls,) = costs["members"], [it for it in costs["calls"] if it["operation"] == "put"]

@@ -104,7 +104,7 @@ def test_a_removed_member(lab: Lab, version: Store) -> None:
 def test_a_wiped_member(lab: Lab, version: Store) -> None:
     *others, member = filled(lab.cluster(store=version))
     stop(member)
-    shutil.rmtree(member.folder)
+    shutil.rmtree(member.directory)
     member.process.path.unlink()
     replace(member, others, "lost_folder")
 
@@ -126,7 +126,16 @@ def test_a_lost_majority(lab: Lab, version: Store) -> None:
 
 def test_a_full_quota_on_a_nearly_full_disk(lab: Lab, version: Store) -> None:
     tight, other, down = members = [Member(lab, version) for _ in range(3)]
-    run("mount", "-m", "-t", "tmpfs", "-o", "size=200m,mode=700", "disk", disk := lab.folder / "d")
+    run(
+        "mount",
+        "-m",
+        "-t",
+        "tmpfs",
+        "-o",
+        "size=200m,mode=700",
+        "disk",
+        disk := lab.directory / "d",
+    )
     lab.cleanup.callback(run, "umount", "--lazy", disk)
     tight.command.append(f"--data-dir={disk}/etcd")
     filled(found(members, "--quota-backend-bytes=8000000"))
@@ -145,5 +154,5 @@ def test_a_full_quota_on_a_nearly_full_disk(lab: Lab, version: Store) -> None:
 
     assert down.url not in " ".join(steps)
     operator_at(tight).follow(" ".join(steps))
-    assert (lab.folder / "backup.db").exists()
+    assert (lab.directory / "backup.db").exists()
     assert_all_keys(tight, other)

@@ -78,13 +78,13 @@ def test_r58_pause_of_a_follower_lengthens_the_timeout_and_gives_up_the_goal(lab
 def test_full_disks(lab: Lab) -> None:
     members = Network(lab).members
     for member in members:
-        member.folder.mkdir()
-        run("mount", "-t", "tmpfs", "-o", "size=16m", "disk", member.folder)
-        lab.cleanup.callback(run, "umount", member.folder)
+        member.directory.mkdir()
+        run("mount", "-t", "tmpfs", "-o", "size=16m", "disk", member.directory)
+        lab.cleanup.callback(run, "umount", member.directory)
     workload = Workload(lab, found(members, "--snapshot-count=20"))
 
     def fill(victim: Member, other: Member) -> None:
-        filler = victim.folder / "filler"
+        filler = victim.directory / "filler"
         with pytest.raises(OSError, match="No space"):
             filler.write_bytes(bytes(16 << 20))
         # These deletions change no key, but use up the log's reserved space.

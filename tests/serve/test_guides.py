@@ -55,7 +55,7 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
     machines.shell(blocks("back-up-and-recover", "Recover from a lost majority"))
     assert_served(b"later", b"kept")
 
-    shutil.copy(lab.folder / "before-upgrade.db", lab.folder / "backup.db")
+    shutil.copy(lab.directory / "before-upgrade.db", lab.directory / "backup.db")
     machines.shell(blocks("back-up-and-recover", "Restore a backup"))
     assert_served(b"later", None)
     assert_served(b"hello", b"world")
@@ -64,17 +64,17 @@ def test_guides_deploy_upgrade_and_recover(lab: Lab) -> None:
 
 def accepted_pods(machines: Machines, kubectl: list[str]) -> list[Any]:
     """The pods of the StatefulSet, the static pod and kubeadm, as the API server sees them."""
-    folder = machines.lab.folder
+    directory = machines.lab.directory
     machines.ssh("m1", f"cp -r {ROOT}/deploy/kubeadm /etc/patches")
     machines.kubeadm("certs etcd-ca", "certs etcd-server", "certs etcd-peer", "etcd local")
-    machines.ssh("m1", f"cp /etc/kubernetes/manifests/etcd.yaml {folder}")
+    machines.ssh("m1", f"cp /etc/kubernetes/manifests/etcd.yaml {directory}")
     run(*kubectl, "label", "namespace", "default", "pod-security.kubernetes.io/warn=restricted")
     run(*kubectl, "create", "serviceaccount", "default", "--namespace=kube-system")
     pods = []
     for file in (
         ROOT / "deploy/statefulset.yaml",
         ROOT / "deploy/kubeadm-pod.yaml",
-        folder / "etcd.yaml",
+        directory / "etcd.yaml",
     ):
         words = "create", "--dry-run=server", "--warnings-as-errors", "-f", file
         spec = json.loads(run(*kubectl, *words, "-o", 'jsonpath={.spec}{"\\n"}').splitlines()[-1])
@@ -114,11 +114,11 @@ def check_pods(machines: Machines, pods: list[Any]) -> None:
     copy = "cp ca.crt /etc/laconic; for it in crt key; do cp root.$it /etc/laconic/tls.$it; done"
     for name in NAMES:
         machines.crash(name)
-        machines.ssh(name, f"cd {machines.lab.folder}/secret; {copy}")
+        machines.ssh(name, f"cd {machines.lab.directory}/secret; {copy}")
     run_pod(machines, pods[0], NAMES)
     for pod in pods[1:]:
         machines.ssh("m1", "rm -rf /var/lib/etcd /etc/kubernetes/pki/etcd/laconic-marker")
-        # `kubeadm reset` empties this folder.
+        # `kubeadm reset` empties this directory.
         (data,) = (it for it in pod["volumes"] if it["name"] == "etcd-data")
         assert data["hostPath"]["path"] == "/var/lib/etcd"
         assert "--data-dir=/var/lib/etcd" in pod["containers"][0]["command"]
@@ -137,7 +137,7 @@ def test_kubernetes_moves_from_etcd_and_back_and_accepts_the_manifests(lab: Lab)
     until(lambda: Api(port).call("GET", "/readyz"))
     until(lambda: Api(port).call("POST", MAPS, metadata={"name": "old"}))
     kubectl = [f"{BIN}/kubectl", f"--server=https://127.0.0.1:{port}", "--token=secret"]
-    kubectl += ["--insecure-skip-tls-verify", f"--cache-dir={lab.folder}/cache"]
+    kubectl += ["--insecure-skip-tls-verify", f"--cache-dir={lab.directory}/cache"]
     version = json.loads(run(*kubectl, "get", "--raw", f"{MAPS}/old"))["metadata"][
         "resourceVersion"
     ]

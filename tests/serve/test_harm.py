@@ -112,14 +112,14 @@ def test_r93_early_answers_survive_the_leader_and_a_follower_that_is_rolled_back
     leader, follower, other = found(network.members)
     network.spread(0.2)
     until(lambda: follower.client.put(b"a") > leader.client.call("Status").header.revision)
-    shutil.copytree(follower.folder, copy := lab.folder / "copy")
+    shutil.copytree(follower.directory, copy := lab.directory / "copy")
 
     keys = [b"key%d" % number for number in range(4)]
     for key in keys:
         follower.client.put(key)
     stop(leader, follower)
-    shutil.rmtree(follower.folder)
-    copy.rename(follower.folder)
+    shutil.rmtree(follower.directory)
+    copy.rename(follower.directory)
     follower.start()
 
     until(lambda: other.client.put(b"after", timeout=0.5))

@@ -14,7 +14,9 @@ from prometheus import Prometheus
 @pytest.mark.long
 @pytest.mark.usefixtures("undisturbed")
 def test_a_budget_is_kept_and_each_view_shows_it(lab: Lab) -> None:
-    (lab.folder / "card.toml").write_text('[budget]\nsyncs_per_second = 9\nbytes_per_day = "1 TB"')
+    (lab.directory / "card.toml").write_text(
+        '[budget]\nsyncs_per_second = 9\nbytes_per_day = "1 TB"'
+    )
     leader, *_ = members = lab.cluster("--profile=card.toml", "--budget-syncs-per-second=60")
     prometheus = Prometheus(lab, members)
     independent_writes(leader, 2_400, 150)
@@ -59,7 +61,7 @@ def test_a_budget_that_cannot_be_met_names_who_spends_it_and_delays_no_lone_clie
 
 
 def test_the_past_is_judged_by_the_budget_that_it_had(lab: Lab) -> None:
-    profile = lab.folder / "goals.toml"
+    profile = lab.directory / "goals.toml"
     profile.write_text("[budget]\nbytes_per_day = 1000000\np50_latency_us = 1")
     member = lab.single("--profile=goals.toml")
     member.client.put(b"a", bytes(100_000))
@@ -88,6 +90,6 @@ def test_members_with_different_budgets_are_named(lab: Lab) -> None:
 
 @pytest.mark.parametrize("line", ["syncs_per_second = 0", 'bytes_per_day = "a lot"', "syncs = 1"])
 def test_a_bad_limit_is_refused_with_its_line(lab: Lab, line: str) -> None:
-    (lab.folder / "bad.toml").write_text(f"[budget]\n{line}")
-    output = run(LACONIC, "serve", "--check", "--profile=bad.toml", status=2, cwd=lab.folder)
+    (lab.directory / "bad.toml").write_text(f"[budget]\n{line}")
+    output = run(LACONIC, "serve", "--check", "--profile=bad.toml", status=2, cwd=lab.directory)
     assert "line 2" in output and len(output.splitlines()) == 1

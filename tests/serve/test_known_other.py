@@ -23,14 +23,14 @@ def test_member_whose_state_differs_is_noticed(lab: Lab) -> None:
     for name in "right", "wrong":
         source = lab.single()
         source.client.put(b"a", name.encode())
-        source.etcdctl("snapshot", "save", lab.folder / name)
+        source.etcdctl("snapshot", "save", lab.directory / name)
     members = [Member(lab) for _ in range(3)]
     for member in found(members, "--restore=wrong"):
         member.process.kill()
     wrong = next(members[2].files.glob("state-*"))
     content = wrong.read_bytes()
     for member in members:
-        shutil.rmtree(member.folder)
+        shutil.rmtree(member.directory)
     found(members, "--restore=right")
     members[2].process.kill()
     wrong.write_bytes(content)

@@ -30,7 +30,7 @@ def test_kubernetes_while_a_follower_and_then_the_leader_are_killed(lab: Lab) ->
 
         assert os.WIFSTOPPED(os.waitpid(script.child.pid, os.WUNTRACED)[1]), script.log()
         name = until(lambda: next(filter(has_role, addresses), None))
-        os.kill(int((lab.folder / f"data/{name}.pid").read_text()), signal.SIGKILL)
+        os.kill(int((lab.directory / f"data/{name}.pid").read_text()), signal.SIGKILL)
         cluster.wait_for(f"{name} stopped")
         script.signal(signal.SIGCONT)
         until(lambda: page(addresses[name], "/readyz")[0] == 200)
@@ -82,7 +82,7 @@ def test_budget_ranks_the_prefixes_and_agrees_with_a_watch_a_capture_and_strace(
     for tracer, _ in tracers:
         tracer.signal(signal.SIGINT)
         tracer.wait()
-    print(run(LACONIC, "budget", report["folder"], "--full"))
+    print(run(LACONIC, "budget", report["directory"], "--full"))
 
     prefixes = ["/registry/leases/kube-node-lease/", "/registry/configmaps/default/"]
     assert [row["name"] for row in report["prefixes"][:2]] == prefixes

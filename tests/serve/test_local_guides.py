@@ -19,10 +19,10 @@ def follow(lab: Lab, guide: str, *, may_fail: tuple[str, ...], shown: list[str])
     A command may fail only if its status and text begin with one of `may_fail`. The guide and the
     output must both have each phrase of `shown`, wherever their lines are broken.
     """
-    (lab.folder / "bin").mkdir()
-    (lab.folder / "bin/laconic").symlink_to(LACONIC)
-    (failed := lab.folder / "failed").touch()
-    output = run("bash", "-c", PROLOGUE + blocks(guide), cwd=lab.folder, status=None)
+    (lab.directory / "bin").mkdir()
+    (lab.directory / "bin/laconic").symlink_to(LACONIC)
+    (failed := lab.directory / "failed").touch()
+    output = run("bash", "-c", PROLOGUE + blocks(guide), cwd=lab.directory, status=None)
     unexpected = [it for it in failed.read_text().splitlines() if not it.startswith(may_fail)]
     assert unexpected == [], output
     for text in output, (ROOT / f"docs/guides/{guide}.md").read_text():

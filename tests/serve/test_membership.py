@@ -38,7 +38,7 @@ def test_member_with_a_lost_disk_is_replaced_at_the_same_address(lab: Lab) -> No
         leader.client.put(b"%d" % number)
     old_id = lost.id()
     lost.process.kill()
-    shutil.rmtree(lost.folder)
+    shutil.rmtree(lost.directory)
     lost.start()
     assert lost.process.wait() == 4
     assert "member remove" in lost.process.log()

@@ -20,9 +20,9 @@ class Merged:
     """The trace that `laconic trace` makes of these arguments."""
 
     def __init__(self, lab: Lab, *arguments: object, status: int = 0) -> None:
-        self.file = lab.folder / "merged.json"
+        self.file = lab.directory / "merged.json"
         command = LACONIC, "trace", *arguments, "-o", self.file
-        self.output = run(*command, status=status, cwd=lab.folder)
+        self.output = run(*command, status=status, cwd=lab.directory)
         self.events: list[dict[str, Any]] = json.loads(self.file.read_text())["traceEvents"]
         assert all(isinstance(it.get("ts", 0), int) for it in self.events), "a float is too coarse"
         names = [it for it in self.events if it["name"] == "thread_name"]
@@ -72,7 +72,7 @@ def test_a_running_cluster_is_merged_with_the_command_in_its_banner(lab: Lab) ->
     assert SKEW not in trace.rows.values()
     times = [it["ts"] / 1e6 for it in trace.events if "ts" in it]
     assert began < min(times) < max(times) < time.time()
-    files = sorted(lab.folder.glob("data/traces/*"))
+    files = sorted(lab.directory.glob("data/traces/*"))
     for inputs in ["data/traces"], files, ["data", files[0]]:
         assert Merged(lab, *inputs).events == trace.events
 
@@ -93,7 +93,7 @@ def test_every_message_has_its_arrow_although_spans_are_sampled(lab: Lab) -> Non
     assert min(abs(span["ts"] - at) for span in spans for at in sendings) < 5_000
     assert "secret" not in trace.file.read_text()
 
-    own = json.loads((lab.folder / f"traces/{follower.name}.json").read_text())
+    own = json.loads((lab.directory / f"traces/{follower.name}.json").read_text())
     assert {spans[0]["name"], "send"} <= {it["name"] for it in own if it["ph"] == "b"}
     (title,) = (it for it in own if it["name"] == "process_name")
     assert title["args"]["name"] == f"{follower.name}, process"
@@ -116,7 +116,7 @@ def test_a_killed_leader_keeps_both_of_its_runs_and_its_name(lab: Lab) -> None:
     old.wait_until_ready()
     stop(*reversed(leader_first(members)), how=signal.SIGTERM)
     # A kill can end a file in the middle of a line.
-    (first_run,) = lab.folder.glob("traces/*.previous.json")
+    (first_run,) = lab.directory.glob("traces/*.previous.json")
     first_run.write_text(first_run.read_text().removesuffix("\n]\n") + ',\n{"args":{"fra')
 
     trace = Merged(lab, "traces")
@@ -138,7 +138,7 @@ def test_files_that_were_replaced_give_the_time_that_all_still_cover(lab: Lab) -
 
 def test_files_of_0_3_0_give_named_spans_on_one_clock(lab: Lab) -> None:
     released = ROOT / "tests/released/55edc3c/traces"
-    shutil.copytree(released, lab.folder / "traces", copy_function=shutil.copy)
+    shutil.copytree(released, lab.directory / "traces", copy_function=shutil.copy)
     trace = Merged(lab, "traces")
     assert "files of version 0.3.0 have only spans" in trace.output
     spans = [it for it in trace.events if it.get("cat") == "span"]
@@ -151,21 +151,21 @@ def test_files_of_0_3_0_give_named_spans_on_one_clock(lab: Lab) -> None:
 
 def test_bad_input_gets_one_line_and_the_rest_is_drawn(lab: Lab) -> None:
     def refusal(*arguments: object) -> str:
-        (line,) = run(LACONIC, "trace", *arguments, status=2, cwd=lab.folder).splitlines()
+        (line,) = run(LACONIC, "trace", *arguments, status=2, cwd=lab.directory).splitlines()
         return line.removeprefix("laconic: ")
 
     members = stopped_cluster(lab)
     whole = forwards(Merged(lab, "traces"), members)
     leader, _, third = (Path(f"traces/{it.name}.json") for it in members)
-    text = (lab.folder / third).read_text()
+    text = (lab.directory / third).read_text()
     assert refusal("traces", "-o", third).startswith(f"{third}: this output would overwrite")
-    assert (lab.folder / third).read_text() == text
+    assert (lab.directory / third).read_text() == text
     assert refusal("traces", "--from=999").startswith("--from 999: traces ended at")
     assert refusal(leader, "none.json").startswith("none.json: No such file")
-    (lab.folder / "copy.json").write_text(text)
+    (lab.directory / "copy.json").write_text(text)
     assert "covers the same member and time as" in refusal("traces", "copy.json")
-    (lab.folder / "plain").mkdir()
-    (lab.folder / "plain/port").write_text("2379\n")
+    (lab.directory / "plain").mkdir()
+    (lab.directory / "plain/port").write_text("2379\n")
     assert refusal("plain").endswith("start it with --chrome-trace")
     assert f"no file has records of {members[1].name}" in Merged(lab, leader, third).output
     assert refusal("merged.json") == "merged.json: not a member's file from --chrome-trace"
@@ -178,7 +178,7 @@ def test_bad_input_gets_one_line_and_the_rest_is_drawn(lab: Lab) -> None:
         (text.replace("\n", "\n?", 3).replace("\n?", "\n", 2), "line 4: not an event of a trace"),
         ("", "not a member's file"),
     ]:
-        (lab.folder / third).write_text(damaged)
+        (lab.directory / third).write_text(damaged)
         trace = Merged(lab, "traces", status=2)
         assert re.search(f"laconic: {third}: {reason}", trace.output), trace.output
         assert forwards(trace, members) == whole

@@ -113,8 +113,10 @@ def test_copied_database_needs_a_flag_and_damage_is_refused(lab: Lab, version: S
     file = save(etcd)
     etcd.process.signal(signal.SIGTERM)
     etcd.process.wait()
-    shutil.copy(etcd.folder / "member/snap/db", copy := lab.folder / "db")
-    (damaged := lab.folder / "damaged").write_bytes(file.read_bytes().replace(b"value", b"other"))
+    shutil.copy(etcd.directory / "member/snap/db", copy := lab.directory / "db")
+    (damaged := lab.directory / "damaged").write_bytes(
+        file.read_bytes().replace(b"value", b"other")
+    )
     for cause, flags in {
         "can lack its latest writes": [f"--restore={copy}"],
         "SHA-256 does not match": [f"--restore={damaged}"],

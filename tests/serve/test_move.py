@@ -204,7 +204,7 @@ def test_detach_refuses_what_is_unsafe_and_finishes_after_a_kill(lab: Lab) -> No
     ssh, detach = moving.machines.ssh, ("detach", *NAMES)
     assert "to-laconic` first" in moving.run(*detach, status=1)
 
-    # The data stays in etcd's folder: on m1 that is a mount, and on m2 a file is in the way.
+    # The data stays in etcd's directory: on m1 that is a mount, and on m2 a file is in the way.
     ssh("m1", "mount --bind /var/lib/etcd /var/lib/etcd")
     ssh("m2", "install -D /dev/null /var/lib/laconic/mine; touch /var/lib/etcd/default/notes")
     moving.run("to-laconic", *NAMES, fault="open", kill=True)
@@ -239,7 +239,7 @@ def test_detach_refuses_what_is_unsafe_and_finishes_after_a_kill(lab: Lab) -> No
     assert output.index("m2: resume") < output.index("m3: pause")
     assert "DO NOT PURGE yet" in output
     ssh("m1", "umount /var/lib/etcd")
-    # A real disk would leave an empty folder behind.
+    # A real disk would leave an empty directory behind.
     ssh("m1", "mv /var/lib/etcd /var/lib/disk")
     assert "You can purge" in moving.run(*detach)
 
@@ -252,7 +252,7 @@ def test_detach_refuses_what_is_unsafe_and_finishes_after_a_kill(lab: Lab) -> No
 @contextlib.contextmanager
 def kubelet(machines: Machines) -> Iterator[None]:
     """Runs the command of m1's static pod, for as long as its manifest is there."""
-    pid = (machines.lab.folder / "m1.pid").read_text()
+    pid = (machines.lab.directory / "m1.pid").read_text()
     manifest = Path(f"/proc/{pid}/root/etc/kubernetes/manifests/etcd.yaml")
     stopped = threading.Event()
 
@@ -285,7 +285,7 @@ def test_kubeadms_pod_moves_in_and_back_under_an_api_server(lab: Lab) -> None:
     machines.install("m1", *ETCD_3_7)
     certificates = ["etcd-ca", "etcd-server", "etcd-peer", "apiserver-etcd-client"]
     machines.kubeadm(*(f"certs {it}" for it in certificates), "etcd local")
-    machines.ssh("m1", f"cp -r /etc/kubernetes/pki {lab.folder}")
+    machines.ssh("m1", f"cp -r /etc/kubernetes/pki {lab.directory}")
     original = machines.ssh("m1", show := "cat /etc/kubernetes/manifests/etcd.yaml")
     (image,) = re.findall(r"image: (.*)", original)
     tls = ["--etcd-cafile=pki/etcd/ca.crt", "--etcd-certfile=pki/apiserver-etcd-client.crt"]

@@ -43,9 +43,9 @@ def test_r77_a_closed_store_stays_closed_through_a_move_in_and_back(
     for words in "user add root:secret", "user grant-role root root", "auth enable":
         member.etcdctl(*words.split())
     root = "--user=root:secret"
-    assert "--user" in move(member, "save", lab.folder / "denied.db", status=2)
+    assert "--user" in move(member, "save", lab.directory / "denied.db", status=2)
     for store in "laconic", version:
-        file = lab.folder / f"for-{store}.db"
+        file = lab.directory / f"for-{store}.db"
         assert "close" in move(member, "save", file, root, status=2) and not file.exists()
         member.etcdctl("lease", "grant", "600", root)
         move(member, "close", root)
@@ -68,7 +68,7 @@ def test_r77_a_closed_store_stays_closed_through_a_move_in_and_back(
 def test_r77_a_revocation_after_the_last_snapshot_is_found(
     lab: Lab, version: Store, is_revoked: bool
 ) -> None:
-    member, file = lab.single(CHEAP, store=version), lab.folder / "last.db"
+    member, file = lab.single(CHEAP, store=version), lab.directory / "last.db"
     add_user(member.client, "app", prefix(b"a"))
     for words in ["close"], ["open"], ["close"], ["save", file], ["verify", file]:
         move(member, *words)
@@ -79,12 +79,12 @@ def test_r77_a_revocation_after_the_last_snapshot_is_found(
     if is_revoked:
         member.client.call("RoleRevokePermission", role="app", key=b"a", range_end=b"b")
     stop(member)
-    answer = run(LACONIC, "move", "compare", file, member.folder, status=int(is_revoked))
+    answer = run(LACONIC, "move", "compare", file, member.directory, status=int(is_revoked))
     assert ("roles that differ from the snapshot: 1 (app)" in answer) == is_revoked
     member.start()
     move(member, "open")
     stop(member)
-    assert "was open" in run(LACONIC, "move", "compare", file, member.folder, status=1)
+    assert "was open" in run(LACONIC, "move", "compare", file, member.directory, status=1)
 
 
 def test_a_lease_that_has_run_out_in_a_closed_store_expires_once_it_is_open(lab: Lab) -> None:
@@ -124,7 +124,7 @@ def test_check_names_settings_members_and_the_quota(lab: Lab) -> None:
     output = check(first)
     for text in "ETCD_MAX_WALS is ignored", "every member answers", "revision 2, 1 key,", "about":
         assert text in output
-    assert [it.name for it in first.folder.iterdir()] == ["member"]
+    assert [it.name for it in first.directory.iterdir()] == ["member"]
     stop(third)
     wrong = "--listen-client-urls=http://0.0.0.0:1", "--quota-backend-bytes=50000"
     output = check(first, "--", *wrong, initial_cluster([first, second]), status=1)
@@ -140,18 +140,18 @@ def test_check_names_a_client_url_that_leads_to_another_member(lab: Lab) -> None
     assert "another member answers there" in check(first, "--to=etcd", status=1)
 
 
-def test_serve_check_reads_the_backup_and_looks_at_the_folder(lab: Lab) -> None:
+def test_serve_check_reads_the_backup_and_looks_at_the_directory(lab: Lab) -> None:
     file, new = save(lab.single()), Member(lab)
     assert "are valid" in run(*new.command, "--check", f"--restore={file}")
-    assert "is no folder" in run(*new.command, "--check", f"--data-dir={file}/data", status=2)
+    assert "is no directory" in run(*new.command, "--check", f"--data-dir={file}/data", status=2)
     file.write_bytes(file.read_bytes()[:5000])
-    for wrong in file, lab.folder / "missing.db":
+    for wrong in file, lab.directory / "missing.db":
         assert str(wrong) in run(*new.command, "--check", f"--restore={wrong}", status=2)
-    assert not new.folder.exists()
+    assert not new.directory.exists()
 
 
 def test_check_makes_no_trial_on_a_disk_that_is_too_small(lab: Lab) -> None:
-    (disk := lab.folder / "disk").mkdir()
+    (disk := lab.directory / "disk").mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=20m", "tmpfs", disk)
     lab.cleanup.callback(run, "umount", "--lazy", disk)
     output = check(lab.single(), "--to=etcd", "--", f"--data-dir={disk}/new", status=1)
@@ -168,13 +168,13 @@ def test_serve_check_touches_nothing_and_names_a_certificate_for_another_host(la
     for flags in authority.peer_flags("127.0.1.2"), Authority(lab, "other").peer_flags("127.0.1.1"):
         output = run(*member.command, *flags, "--check", status=2)
         assert "would refuse it for https://127.0.1.1" in output
-    assert not member.folder.exists()
+    assert not member.directory.exists()
 
 
 def test_r77_a_member_that_is_told_to_restore_serves_nothing_else(lab: Lab) -> None:
     source = lab.single()
     source.client.put(b"a", b"first")
-    shutil.copy(save(source), first := lab.folder / "first.db")
+    shutil.copy(save(source), first := lab.directory / "first.db")
     source.client.put(b"a", b"second")
     second = save(source)
     (member,) = found([Member(lab)], f"--restore={first}")
@@ -190,26 +190,26 @@ def test_r77_a_member_that_is_told_to_restore_serves_nothing_else(lab: Lab) -> N
 @pytest.mark.parametrize("place", ["member", "default/member", "move-1/old/member"])
 def test_r77_no_empty_cluster_is_founded_above_etcds_data(lab: Lab, place: str) -> None:
     member = Member(lab)
-    (member.folder / place / "snap").mkdir(parents=True)
+    (member.directory / place / "snap").mkdir(parents=True)
     for flags in [], ["--check"]:
         assert "laconic-move to-laconic" in run(*member.command, *flags, status=2)
 
 
-def test_no_empty_cluster_is_founded_in_a_folder_that_an_operator_has_blocked(lab: Lab) -> None:
+def test_no_empty_cluster_is_founded_in_a_directory_that_an_operator_has_blocked(lab: Lab) -> None:
     member = Member(lab)
-    member.folder.mkdir()
-    (member.folder / "member").write_text("Laconic has replaced etcd.\n")
-    assert "in another folder" in run(*member.command, status=2)
+    member.directory.mkdir()
+    (member.directory / "member").write_text("Laconic has replaced etcd.\n")
+    assert "in another directory" in run(*member.command, status=2)
 
 
 def test_a_snapshot_may_be_packed_or_come_through_a_pipe(lab: Lab) -> None:
     source = lab.single()
     source.client.put(b"a", value := bytes(range(256)) * 4_000)
     content = save(source).read_bytes()
-    with zipfile.ZipFile(lab.folder / "zip", "w", zipfile.ZIP_DEFLATED) as archive:
+    with zipfile.ZipFile(lab.directory / "zip", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("snapshots/", b"")
         archive.writestr("snapshots/on-demand", content)
-    (lab.folder / "gzip").write_bytes(packed := gzip.compress(content))
+    (lab.directory / "gzip").write_bytes(packed := gzip.compress(content))
     for name in "zip", "gzip":
         assert found([Member(lab)], f"--restore={name}")[0].client.get(b"a") == value
     piped = Member(lab)
@@ -222,12 +222,12 @@ def test_a_snapshot_may_be_packed_or_come_through_a_pipe(lab: Lab) -> None:
 
     wrong = {"truncated": packed[:-100], "with xz": lzma.compress(content), "is empty": b""}
     for cause, bad in wrong.items():
-        (file := lab.folder / "bad").write_bytes(bad)
+        (file := lab.directory / "bad").write_bytes(bad)
         assert cause in run(*Member(lab).command, f"--restore={file}", status=2)
-    (disk := lab.folder / "disk").mkdir()
+    (disk := lab.directory / "disk").mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=500k", "tmpfs", disk)
     lab.cleanup.callback(run, "umount", "--lazy", disk)
-    for file in lab.folder / "gzip", save(source):
+    for file in lab.directory / "gzip", save(source):
         output = run(*Member(lab).command, f"--data-dir={disk}", f"--restore={file}", status=4)
         assert f"{disk}: cannot take" in output and "No space left" in output
 

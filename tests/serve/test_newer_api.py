@@ -96,8 +96,8 @@ def test_status_has_the_storage_version_and_the_quota(lab: Lab, store: Store) ->
 
 @pytest.mark.parametrize("store", ["laconic", "etcd", "etcd-3.4"])
 def test_kubeadm_accepts_the_version(lab: Lab, store: Store) -> None:
-    """It refuses etcd 3.4. Its other checks fail in the empty folder, so it goes no further."""
-    (lab.folder / "kubeadm.yml").write_text(f"""
+    """It refuses etcd 3.4. Its other checks fail in the empty directory, so it goes no further."""
+    (lab.directory / "kubeadm.yml").write_text(f"""
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: {{advertiseAddress: 192.0.2.1}}
@@ -108,7 +108,7 @@ kind: ClusterConfiguration
 kubernetesVersion: v1.34.3
 etcd: {{external: {{endpoints: ["{lab.single(store=store).url}"]}}}}
 """)
-    kubeadm = f"{os.environ['KUBERNETES']}/bin/kubeadm", f"--rootfs={lab.folder}"
+    kubeadm = f"{os.environ['KUBERNETES']}/bin/kubeadm", f"--rootfs={lab.directory}"
     output = run(*kubeadm, "init", "phase", "preflight", "--config=/kubeadm.yml", status=1)
     assert "[ERROR" in output and ("ExternalEtcdVersion" in output) == (store == "etcd-3.4"), output
 

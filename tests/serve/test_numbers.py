@@ -62,7 +62,7 @@ def test_trace_has_the_time_of_day_and_says_where_a_client_is(lab: Lab) -> None:
     began = time.time()
     leader, follower, _ = lab.cluster()
     until(lambda: follower.client.put(b"a"))
-    run(LACONIC, "trace", f"--endpoints={leader.url}", "-o", file := lab.folder / "trace.json")
+    run(LACONIC, "trace", f"--endpoints={leader.url}", "-o", file := lab.directory / "trace.json")
     events = json.loads(file.read_text())["traceEvents"]
     times = [event["ts"] / 1e6 for event in events if "ts" in event]
     assert began - 1 < min(times) < max(times) < time.time() + 1

@@ -62,17 +62,17 @@ def test_black_box_and_trace_show_a_killed_leader(lab: Lab) -> None:
     for member in others:
         member.process.signal(signal.SIGTERM)
         member.process.wait()
-    report = json.loads(run(LACONIC, "postmortem", lab.folder / "boxes", "--json"))
+    report = json.loads(run(LACONIC, "postmortem", lab.directory / "boxes", "--json"))
     assert f"records is {report['failure']['replica']}" in leader.process.log()
     assert report["next_leader"]
-    run(LACONIC, "trace", lab.folder / "run", "-o", trace := lab.folder / "trace.json")
+    run(LACONIC, "trace", lab.directory / "run", "-o", trace := lab.directory / "trace.json")
     events = json.loads(trace.read_text())["traceEvents"]
     assert any(event.get("cat") == "message" for event in events)
     names = {event.get("name") for event in events}
     assert {"forward", "read_request", "read_answer", "commit_notice"} <= names
     tracks = {event["args"]["name"] for event in events if event.get("name") == "thread_name"}
     assert f"{leader.name} role · row" in tracks
-    for path in lab.folder / "run", *lab.folder.glob("run/records/*.bin"):
+    for path in lab.directory / "run", *lab.directory.glob("run/records/*.bin"):
         text = run(LACONIC, "records", "--text", path, status=None)
         assert f" {leader.name}" in text and not re.search(r" 000\d\b", text), text
 
@@ -90,24 +90,24 @@ def test_snapshot_is_counted_as_a_snapshot(lab: Lab) -> None:
 
 def test_postmortem_finds_the_leader_after_a_read_at_a_follower(lab: Lab) -> None:
     leader, *others = lab.cluster("--black-box=boxes")
-    until(lambda: len(list(lab.folder.glob("boxes/observations/*.json"))) == 3)
+    until(lambda: len(list(lab.directory.glob("boxes/observations/*.json"))) == 3)
     others[0].client.get(b"a")
     leader.process.kill()
     successor = leader_first(others)[0]
-    text = run(LACONIC, "postmortem", lab.folder / "boxes")
+    text = run(LACONIC, "postmortem", lab.directory / "boxes")
     assert text.startswith(f"Replica {leader.name} fell silent first"), text
     assert "It led in term" in text and f"Replica {successor.name} led next" in text, text
     assert f"follows {successor.name} of term" in leader_first(others)[1].process.log()
-    report = json.loads(run(LACONIC, "postmortem", lab.folder / "boxes", "--json"))
+    report = json.loads(run(LACONIC, "postmortem", lab.directory / "boxes", "--json"))
     assert report["names"][report["failure"]["replica"]] == leader.name
 
 
 def test_postmortem_finds_no_failure_until_a_follower_is_killed(lab: Lab) -> None:
     leader, follower, _ = lab.cluster("--black-box=boxes")
-    until(lambda: len(list(lab.folder.glob("boxes/observations/*.json"))) == 3)
+    until(lambda: len(list(lab.directory.glob("boxes/observations/*.json"))) == 3)
     follower.client.put(b"a")
-    text = run(LACONIC, "postmortem", lab.folder / "boxes")
+    text = run(LACONIC, "postmortem", lab.directory / "boxes")
     assert text.startswith("The boxes show no failure") and "no leader" not in text, text
     follower.process.kill()
     words = f"Replica {follower.name} fell silent"
-    until(lambda: words in run(LACONIC, "postmortem", lab.folder / "boxes"))
+    until(lambda: words in run(LACONIC, "postmortem", lab.directory / "boxes"))

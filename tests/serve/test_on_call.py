@@ -18,9 +18,9 @@ REFERENCE = (ROOT / "docs/reference/doctor.md").read_text()
 def run_cron_job(member: Member, expected: str = "") -> None:
     (command,) = re.findall(r"^\* \* \* \* \* root (.*)", PAGE, re.M)
     variables = {
-        "PATH": f"{member.lab.folder}:/usr/bin:/bin",
+        "PATH": f"{member.lab.directory}:/usr/bin:/bin",
         "ETCDCTL_ENDPOINTS": member.url,
-        "FILE": f"{member.lab.folder}/metrics",
+        "FILE": f"{member.lab.directory}/metrics",
         "LACONIC_EXPECT": expected,
     }
     run("sh", "-c", command, env=variables)
@@ -39,16 +39,16 @@ def scrape_job(lab: Lab) -> object:
 
 
 def test_the_cron_job_renews_its_file_also_if_no_member_answers(lab: Lab) -> None:
-    (lab.folder / "laconic").symlink_to(LACONIC)
+    (lab.directory / "laconic").symlink_to(LACONIC)
     run_cron_job(Member(lab))
-    assert "laconic_doctor_up 0" in (lab.folder / "metrics").read_text()
+    assert "laconic_doctor_up 0" in (lab.directory / "metrics").read_text()
 
 
 @pytest.mark.extended
 @pytest.mark.usefixtures("undisturbed")
 def test_the_cron_job_raises_each_alert_and_fills_each_panel(lab: Lab) -> None:
-    member, file = lab.single("--quota-backend-bytes=100000"), lab.folder / "metrics"
-    (lab.folder / "laconic").symlink_to(LACONIC)
+    member, file = lab.single("--quota-backend-bytes=100000"), lab.directory / "metrics"
+    (lab.directory / "laconic").symlink_to(LACONIC)
     run_cron_job(member)
     prometheus = Prometheus(lab, [member], jobs=[scrape_job(lab)])
     fired: set[str] = set()

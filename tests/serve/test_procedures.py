@@ -18,7 +18,7 @@ Procedure = Callable[[Operator, list[Member]], None]
 def replace_a_dead_member(operator: Operator, members: list[Member]) -> None:
     dead, dead_id = members[0], members[0].id()
     stop(dead)
-    shutil.rmtree(dead.folder)
+    shutil.rmtree(dead.directory)
     operator.trouble("missing_member")
     leader_first(members[1:])
     operator.shell(f"etcdctl member remove {dead_id:x}")
@@ -51,7 +51,7 @@ def restore(_: Operator, members: list[Member]) -> None:
     file = save(members[0])
     stop(*members, how=signal.SIGTERM)
     for member in members:
-        shutil.rmtree(member.folder)
+        shutil.rmtree(member.directory)
     found(members, f"--restore={file}", "--bump-revision=1000000000", "--mark-compacted")
 
 

@@ -34,26 +34,26 @@ VERDICTS = "1 laconic doctor ", "3 laconic budget --endpoints "
 @pytest.mark.long
 @pytest.mark.usefixtures("undisturbed")
 def test_blocks_work_in_order_and_print_what_is_shown(lab: Lab) -> None:
-    (lab.folder / "target/debug").mkdir(parents=True)
-    (lab.folder / "target/debug/laconic").symlink_to(LACONIC)
-    shutil.copytree(ROOT / "dashboards", lab.folder / "dashboards")
-    (failed := lab.folder / "failed").touch()
+    (lab.directory / "target/debug").mkdir(parents=True)
+    (lab.directory / "target/debug/laconic").symlink_to(LACONIC)
+    shutil.copytree(ROOT / "dashboards", lab.directory / "dashboards")
+    (failed := lab.directory / "failed").touch()
     assert not re.search(r"\n\n    \S", README), "an indented block would not be run"
     commands = "".join(text for language, text in BLOCKS if language == "sh")
-    output = run("bash", "-c", STAND_INS + commands, cwd=lab.folder)
+    output = run("bash", "-c", STAND_INS + commands, cwd=lab.directory)
 
     assert [it for it in failed.read_text().splitlines() if not it.startswith(VERDICTS)] == []
     shown = "".join(text for language, text in BLOCKS if not language).splitlines()
     assert [line for line in shown if line.strip() != "..." and line not in output] == []
-    assert "Message budget" in (lab.folder / "report.html").read_text()
+    assert "Message budget" in (lab.directory / "report.html").read_text()
     for name in "trace.json", "crash.json":
-        assert "heartbeat" in json.dumps(json.loads((lab.folder / name).read_text()))
-    scraped = json.loads((lab.folder / "series.json").read_text())["data"]
+        assert "heartbeat" in json.dumps(json.loads((lab.directory / name).read_text()))
+    scraped = json.loads((lab.directory / "series.json").read_text())["data"]
     assert {series["cluster"] for series in scraped} == {"crash-4", "local"}
-    observed = lab.folder / "runs/local"
+    observed = lab.directory / "runs/local"
     report = run(LACONIC, "budget", observed, "--format=json", status=None)
     assert json.loads(report)[0]["commits"] > 0
     comparison = run(LACONIC, "budget", "diff", observed, observed)
     assert "For clients, the median time of a request goes from" in " ".join(comparison.split())
-    trace = json.dumps(json.loads((lab.folder / "cluster.json").read_text()))
+    trace = json.dumps(json.loads((lab.directory / "cluster.json").read_text()))
     assert all(text in trace for text in ("m1", "m2", "m3", "append (replicate)"))

@@ -1,4 +1,4 @@
-"""Lost quorums, damaged files, and etcd on the wrong folder."""
+"""Lost quorums, damaged files, and etcd on the wrong directory."""
 
 import shutil
 import signal
@@ -17,7 +17,7 @@ def count(member: Member) -> int:
 
 def backup_of(member: Member) -> str:
     """Returns the flag that restores it."""
-    file = member.lab.folder / f"backup of {member.name}"
+    file = member.lab.directory / f"backup of {member.name}"
     member.etcdctl("snapshot", "save", file)
     return f"--restore={file}"
 
@@ -61,7 +61,7 @@ def test_founders_with_different_states_refuse_each_other(lab: Lab) -> None:
         member.process.wait_for("the founders started from different states")
     stop(odd)
     assert (revision, count(empty[1])) == (2, 1)
-    fresh = run(*odd.command, f"--data-dir={lab.folder}/fresh", status=4)
+    fresh = run(*odd.command, f"--data-dir={lab.directory}/fresh", status=4)
     assert "the founders started from different states" in fresh
 
 
@@ -90,18 +90,18 @@ def test_forced_cluster_keeps_the_log_and_shuts_out_the_old_members(lab: Lab) ->
     assert len(new.client.call("MemberList").members) == 2
 
 
-def test_etcd_cannot_start_on_the_folder(lab: Lab) -> None:
+def test_etcd_cannot_start_on_the_directory(lab: Lab) -> None:
     member, etcd = lab.single(), Member(lab, "etcd")
     member.client.put(b"a", b"b")
     stop(member)
-    etcd.start(initial_cluster([etcd]), f"--data-dir={member.folder}")
+    etcd.start(initial_cluster([etcd]), f"--data-dir={member.directory}")
     assert etcd.process.wait() != 0
     # An earlier version did not stop it.
-    (member.folder / "member").unlink()
+    (member.directory / "member").unlink()
     stop(*found([etcd]))
     member.restart()
     assert member.client.get(b"a") == b"b"
-    assert (member.folder / "etcd-1/member").is_dir() and "etcd has run" in member.process.log()
+    assert (member.directory / "etcd-1/member").is_dir() and "etcd has run" in member.process.log()
 
 
 @pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGTERM])
@@ -112,13 +112,13 @@ def test_flipped_bit_in_the_last_write_is_corrected_and_not_dropped(lab: Lab, ho
     log = member.files / "log-00000001"
     whole = log.read_bytes()
     log.write_bytes(whole.replace(b"acknowledged", b"acknowledgee", 1))
-    shutil.copytree(member.folder, copy := lab.folder / "copy")
+    shutil.copytree(member.directory, copy := lab.directory / "copy")
     member.restart()
     assert member.client.get(b"a") == b"acknowledged" * 1_000
     assert f"{log}: damaged at byte" in member.process.log()
     stop(member)
-    shutil.rmtree(member.folder)
-    copy.rename(member.folder)
+    shutil.rmtree(member.directory)
+    copy.rename(member.directory)
     # Two lost pages look like a power loss, unless the member stopped cleanly.
     log.write_bytes(whole)
     zero(log, whole.index(b"acknowledged") + PAGE, pages=2)
@@ -141,9 +141,9 @@ def test_deleted_snapshot_file_is_made_again(lab: Lab) -> None:
     assert count(member) == 2
 
 
-def test_data_is_private_in_a_public_folder(lab: Lab) -> None:
+def test_data_is_private_in_a_public_directory(lab: Lab) -> None:
     member = Member(lab)
-    member.folder.mkdir(0o755)
+    member.directory.mkdir(0o755)
     found([member], "--snapshot-count=2")
     until(lambda: member.client.put(b"a") and "saved a snapshot" in member.process.log())
     for _ in range(2):

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, folder_bytes, found, leader_first, run, until
+from members import Lab, Member, assert_same_keys, directory_bytes, found, leader_first, run, until
 from rpc import ALL, PATIENCE, fails, put
 
 MIB = 1 << 20
@@ -48,9 +48,9 @@ def damage(member: Member, value: bytes) -> None:
 
 def small_disk(lab: Lab, megabytes: int) -> Member:
     member = Member(lab)
-    member.folder.mkdir()
-    run("mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "disk", member.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    member.directory.mkdir()
+    run("mount", "-t", "tmpfs", "-o", f"size={megabytes}m", "disk", member.directory)
+    lab.cleanup.callback(run, "umount", "--lazy", member.directory)
     return found([member])[0]
 
 
@@ -61,8 +61,8 @@ def fill_disk(member: Member, *, with_reserve: bool = True) -> int:
     os.waitpid(member.process.child.pid, os.WUNTRACED)
     if not with_reserve:
         (member.files / "reserve").unlink()
-    free = shutil.disk_usage(member.folder).free
-    run("fallocate", "-l", free, member.folder / "other")
+    free = shutil.disk_usage(member.directory).free
+    run("fallocate", "-l", free, member.directory / "other")
     member.process.signal(signal.SIGCONT)
     return free
 
@@ -109,7 +109,7 @@ def test_r61_a_lost_value_is_named_and_a_backup_can_leave_it_out(lab: Lab) -> No
 
     member.command.append("--backup-without-lost-values")
     member.restart()
-    backup = lab.folder / "backup"
+    backup = lab.directory / "backup"
     member.etcdctl("snapshot", "save", backup)
     (restored,) = found([Member(lab)], f"--restore={backup}")
     assert (restored.client.get(b"lost\n"), restored.client.get(b"sound")) == (None, b"yes")
@@ -138,7 +138,7 @@ def test_r65_a_compaction_at_the_deletion_frees_everything(lab: Lab) -> None:
     fill(member, b"k", 80)
     member.client.call("DeleteRange", **ALL)
     compact(member)
-    until(lambda: folder_bytes(member) < 40 * MIB)
+    until(lambda: directory_bytes(member) < 40 * MIB)
 
 
 def test_r65_a_clean_up_works_on_a_full_disk(lab: Lab) -> None:
@@ -150,7 +150,7 @@ def test_r65_a_clean_up_works_on_a_full_disk(lab: Lab) -> None:
     compact(member)
     member.client.call("Defragment")
     size = member.client.call("Status").dbSize
-    assert folder_bytes(member) - free < 1.2 * size + 20 * MIB
+    assert directory_bytes(member) - free < 1.2 * size + 20 * MIB
 
 
 def test_r65_defragment_says_that_the_disk_is_too_full(lab: Lab) -> None:
@@ -161,14 +161,14 @@ def test_r65_defragment_says_that_the_disk_is_too_full(lab: Lab) -> None:
     compact(member)
     with fails("RESOURCE_EXHAUSTED", "too full to clean up"):
         member.client.call("Defragment")
-    (member.folder / "other").unlink()
+    (member.directory / "other").unlink()
     member.client.call("Defragment")
 
 
 def test_r65_a_stopped_backup_keeps_only_its_own_files(lab: Lab) -> None:
     member = lab.single()
     fill(member, b"old", 20)
-    backup = lab.folder / "backup"
+    backup = lab.directory / "backup"
     reader = lab.spawn("backup", "etcdctl", "--endpoints", member.url, "snapshot", "save", backup)
     part = backup.with_suffix(".part")
     while not (backup.exists() or (part.exists() and part.stat().st_size)):
@@ -178,7 +178,7 @@ def test_r65_a_stopped_backup_keeps_only_its_own_files(lab: Lab) -> None:
         fill(member, b"new", 10)
         compact(member)
     size = member.client.call("Status").dbSize
-    until(lambda: folder_bytes(member) < 2 * size + 40 * MIB)
+    until(lambda: directory_bytes(member) < 2 * size + 40 * MIB)
     reader.signal(signal.SIGCONT)
     assert reader.wait() == 0
 
@@ -200,9 +200,9 @@ def test_r66_ignore_value_leaves_the_values_on_disk(lab: Lab, restarts: bool) ->
 def test_a_follower_without_room_for_a_snapshot_says_so(lab: Lab) -> None:
     members = [Member(lab) for _ in range(3)]
     late = members[0]
-    late.folder.mkdir()
-    run("mount", "-t", "tmpfs", "-o", "size=20m", "disk", late.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", late.folder)
+    late.directory.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=20m", "disk", late.directory)
+    lab.cleanup.callback(run, "umount", "--lazy", late.directory)
     found(members, "--snapshot-count=5")
     late.process.kill()
     fill(leader_first(members[1:])[0], b"k", 30)
@@ -211,7 +211,7 @@ def test_a_follower_without_room_for_a_snapshot_says_so(lab: Lab) -> None:
     late.start()
     late.process.wait_for("no room for the snapshot")
     until(lambda: "no room for the snapshot" in " ".join(late.client.call("Status").errors))
-    run("mount", "-o", "remount,size=200m", late.folder)
+    run("mount", "-o", "remount,size=200m", late.directory)
     assert_same_keys(members)
 
 

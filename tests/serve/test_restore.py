@@ -20,12 +20,12 @@ def test_a_restore_deletes_nothing_and_can_be_run_again_after_any_step(lab: Lab)
     machines.ssh("m1", "mount -m -t tmpfs disk /var/lib/laconic")
     machines.shell(blocks("deploy"))
     machines.shell("ETCDCTL_ENDPOINTS=https://m1:2379 etcdctl snapshot save backup.db")
-    (lab.folder / "short.db").write_bytes((lab.folder / "backup.db").read_bytes()[:-100])
+    (lab.directory / "short.db").write_bytes((lab.directory / "backup.db").read_bytes()[:-100])
     variables = machines.with_faulty_ssh()
 
     def restore(*words: str, killed_after: str = "", status: int = 0) -> str:
         fault = {"FAULT": killed_after, "KILL": "yes"}
-        return run(SCRIPT, *words, cwd=lab.folder, env=variables | fault, status=status)
+        return run(SCRIPT, *words, cwd=lab.directory, env=variables | fault, status=status)
 
     headers = [machines.client("m1").call("Put", key=b"later", value=b"only-in-old").header]
     assert "also has m3" in restore("backup.db", "m1", "m2", status=1)
@@ -54,36 +54,36 @@ def test_a_restore_deletes_nothing_and_can_be_run_again_after_any_step(lab: Lab)
 
 
 def test_r84_a_member_without_its_disk_founds_nothing_and_returns_with_it(lab: Lab) -> None:
-    member = lab.single(f"--marker-file={lab.folder}/marker")
+    member = lab.single(f"--marker-file={lab.directory}/marker")
     member.client.put(b"a", b"kept")
     stop(member)
-    disk = member.folder.rename(lab.folder / "disk")
+    disk = member.directory.rename(lab.directory / "disk")
     assert "mount its disk" in run(*member.command, "--check", status=2)
     for _ in range(2):
         assert "mount its disk" in run(*member.command, status=4)
-    shutil.rmtree(member.folder)
-    disk.rename(member.folder)
+    shutil.rmtree(member.directory)
+    disk.rename(member.directory)
     member.restart()
     assert member.client.get(b"a") == b"kept"
 
 
-def test_a_member_does_not_start_in_a_folder_that_it_cannot_write(lab: Lab) -> None:
+def test_a_member_does_not_start_in_a_directory_that_it_cannot_write(lab: Lab) -> None:
     stop(member := lab.single())
-    shutil.chown(member.folder, "nobody")
-    member.folder.chmod(0o755)
+    shutil.chown(member.directory, "nobody")
+    member.directory.chmod(0o755)
     without_privileges = "setpriv", "--bounding-set=-all", "--inh-caps=-all"
     assert "Permission denied" in run(*without_privileges, *member.command, status=4)
 
 
-def test_the_advice_for_a_folder_from_etcdutl_works(lab: Lab) -> None:
+def test_the_advice_for_a_directory_from_etcdutl_works(lab: Lab) -> None:
     member = lab.single()
     member.client.put(b"a", b"kept")
     file = save(member)
     new = Member(lab)
-    run(SNAPSHOT_TOOLS["etcd"], "snapshot", "restore", file, f"--data-dir={new.folder}")
-    advice = f"move {new.folder}/member away and add `--restore SNAPSHOT`"
+    run(SNAPSHOT_TOOLS["etcd"], "snapshot", "restore", file, f"--data-dir={new.directory}")
+    advice = f"move {new.directory}/member away and add `--restore SNAPSHOT`"
     assert advice in run(*new.command, status=2)
-    (new.folder / "member").rename(lab.folder / "away")
+    (new.directory / "member").rename(lab.directory / "away")
     new.start(f"--restore={file}")
     new.wait_until_ready()
     assert new.client.get(b"a") == b"kept"
@@ -91,9 +91,9 @@ def test_the_advice_for_a_folder_from_etcdutl_works(lab: Lab) -> None:
 
 def test_a_listen_name_that_does_not_resolve_yet_lets_the_unit_try_again(lab: Lab) -> None:
     flag = "--listen-client-urls=http://late.invalid:2379"
-    assert "late.invalid" in run(*COMMANDS["laconic"], flag, cwd=lab.folder, status=4)
+    assert "late.invalid" in run(*COMMANDS["laconic"], flag, cwd=lab.directory, status=4)
 
 
 def test_a_check_finds_a_log_that_cannot_be_written(lab: Lab) -> None:
     flags = "--check", "--log-outputs=stderr,absent/member.txt"
-    assert "--log-outputs" in run(*COMMANDS["laconic"], *flags, cwd=lab.folder, status=2)
+    assert "--log-outputs" in run(*COMMANDS["laconic"], *flags, cwd=lab.directory, status=2)

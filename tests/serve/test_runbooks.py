@@ -51,7 +51,7 @@ def restart(members: list[Member], *flags: str) -> list[Member]:
 @pytest.mark.usefixtures("undisturbed")
 def test_remedies_for_a_slow_disk_latency_and_the_budget(lab: Lab) -> None:
     """On a busy machine, the writes would share their batches, and so stay within the budget."""
-    (lab.folder / "tight.toml").write_text("[budget]\nmessages_per_commit = 1.6")
+    (lab.directory / "tight.toml").write_text("[budget]\nmessages_per_commit = 1.6")
     slow, other, third = members = lab.cluster("--profile=tight.toml", "--failover-goal=9s")
     prometheus = Prometheus(lab, members, WINDOW)
 

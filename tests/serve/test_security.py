@@ -106,7 +106,7 @@ def test_certificate_of_someone_else_cannot_act_as_a_member(lab: Lab, owner: str
 
 
 def test_caller_cannot_name_its_own_peer_url(lab: Lab) -> None:
-    """The impostor's folder is from a twin of the cluster, in which that member has moved."""
+    """The impostor's directory is from a twin of the cluster, in which that member has moved."""
     ours = Authority(lab, "ours")
     leader, follower, impostor = members = ours.cluster()
     impostor_id = impostor.id()
@@ -116,7 +116,7 @@ def test_caller_cannot_name_its_own_peer_url(lab: Lab) -> None:
         member.process.signal(signal.SIGTERM)
         member.process.wait()
     for member in leader, follower:
-        member.start(f"--data-dir={member.folder}-real")
+        member.start(f"--data-dir={member.directory}-real")
     assert_same_keys([leader, follower])
     impostor.start()
     leader.process.wait_for(NOT_VALID)
@@ -159,20 +159,20 @@ def test_member_knows_a_new_one_from_the_part_of_its_log_that_is_not_applied(lab
 def test_expired_certificate_cannot_resume_its_session(lab: Lab, version: ssl.TLSVersion) -> None:
     ours = Authority(lab, "ours")
     (member,) = found([ours.member()])
-    (lab.folder / "index").touch()
-    (lab.folder / "ca.cnf").write_text(
+    (lab.directory / "index").touch()
+    (lab.directory / "ca.cnf").write_text(
         "[ca]\ndefault_ca=ca\ndatabase=index\nserial=serial\nnew_certs_dir=.\npolicy=policy\n"
         "default_md=sha256\nx509_extensions=leaf\n[policy]\nCN=supplied\n"
         "[leaf]\nbasicConstraints=CA:FALSE\n"
     )
     end = datetime.now(UTC) + timedelta(seconds=8)
-    run(*shlex.split("openssl req -new -subj /CN=brief -out csr -key"), ours.key, cwd=lab.folder)
+    run(*shlex.split("openssl req -new -subj /CN=brief -out csr -key"), ours.key, cwd=lab.directory)
     sign = shlex.split("openssl ca -batch -config ca.cnf -rand_serial -in csr -out brief -enddate")
-    run(*sign, f"{end:%y%m%d%H%M%S}Z", "-cert", ours.ca, "-keyfile", ours.ca_key, cwd=lab.folder)
+    run(*sign, f"{end:%y%m%d%H%M%S}Z", "-cert", ours.ca, "-keyfile", ours.ca_key, cwd=lab.directory)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.maximum_version = version
     context.load_verify_locations(ours.ca)
-    context.load_cert_chain(lab.folder / "brief", ours.key)
+    context.load_cert_chain(lab.directory / "brief", ours.key)
 
     def ask(session: ssl.SSLSession | None) -> ssl.SSLSession | None:
         plain = socket.create_connection(("127.0.0.1", member.port))
@@ -188,34 +188,34 @@ def test_expired_certificate_cannot_resume_its_session(lab: Lab, version: ssl.TL
     member.process.wait_for("certificate expired")
 
 
-def shared(*folders: Path) -> list[Path]:
-    """The files in these folders that other users may read."""
-    files = [path for folder in folders for path in folder.rglob("*") if path.is_file()]
+def shared(*directories: Path) -> list[Path]:
+    """The files in these directories that other users may read."""
+    files = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
     assert files
     return [file for file in files if stat.S_IMODE(file.stat().st_mode) & 0o077]
 
 
 def test_records_and_black_boxes_are_private_also_earlier_ones(lab: Lab) -> None:
-    member, folders = Member(lab), [lab.folder / "boxes", lab.folder / "run"]
+    member, directories = Member(lab), [lab.directory / "boxes", lab.directory / "run"]
     member.start("--black-box=boxes", "--out=run", umask=0o022)
     member.wait_until_ready()
     member.restart()
-    assert shared(*folders) == []
+    assert shared(*directories) == []
     for name in "boxes/0007.box", "boxes/previous/0007.box", "run/records/previous/0007.bin":
-        (lab.folder / name).write_text("of a member that was removed")
-    (foreign := lab.folder / "boxes/notes.txt").write_text("not ours")
-    run("chmod", "-R", "a+rX", *folders)
+        (lab.directory / name).write_text("of a member that was removed")
+    (foreign := lab.directory / "boxes/notes.txt").write_text("not ours")
+    run("chmod", "-R", "a+rX", *directories)
     member.restart()
-    assert shared(*folders) == [foreign]
+    assert shared(*directories) == [foreign]
 
 
 def test_copies_of_black_boxes_are_private_also_earlier_ones(lab: Lab) -> None:
-    (crash := lab.folder / "data/crash").mkdir(parents=True)
+    (crash := lab.directory / "data/crash").mkdir(parents=True)
     (crash / "0007.box").write_text("of an earlier crash")
     command = LACONIC, "cluster", "data", "--port", next(PORTS)
     lab.spawn("cluster", *command, umask=0o022).wait_for("is ready")
-    assert shared(crash, lab.folder / "data/boxes") == []
-    os.kill(int((lab.folder / "data/m2.pid").read_text()), signal.SIGKILL)
+    assert shared(crash, lab.directory / "data/boxes") == []
+    os.kill(int((lab.directory / "data/m2.pid").read_text()), signal.SIGKILL)
     until(lambda: len(list(crash.iterdir())) == 4)
     assert shared(crash) == []
 
@@ -228,9 +228,9 @@ def test_renewed_certificates_apply_without_a_restart(lab: Lab) -> None:
 
 def test_manifest_and_certificates_of_kubeadm(lab: Lab) -> None:
     """The address exists only in this test's network namespace."""
-    address, pki = "192.0.2.1", lab.folder / "pki/etcd"
+    address, pki = "192.0.2.1", lab.directory / "pki/etcd"
     run("ip", "address", "replace", address, "dev", "lo")
-    (lab.folder / "kubeadm.yml").write_text(f"""
+    (lab.directory / "kubeadm.yml").write_text(f"""
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 localAPIEndpoint: {{advertiseAddress: {address}}}
@@ -241,15 +241,20 @@ kind: ClusterConfiguration
 kubernetesVersion: v1.34.3
 certificatesDir: /pki
 """)
-    kubeadm = f"{os.environ['KUBERNETES']}/bin/kubeadm", f"--rootfs={lab.folder}", "init", "phase"
+    kubeadm = (
+        f"{os.environ['KUBERNETES']}/bin/kubeadm",
+        f"--rootfs={lab.directory}",
+        "init",
+        "phase",
+    )
     for name in "ca", "server", "peer", "healthcheck-client":
         run(*kubeadm, "certs", f"etcd-{name}", "--config=/kubeadm.yml")
     run(*kubeadm, "etcd", "local", "--config=/kubeadm.yml")
-    manifest = (lab.folder / "etc/kubernetes/manifests/etcd.yaml").read_text()
+    manifest = (lab.directory / "etc/kubernetes/manifests/etcd.yaml").read_text()
     member = Member(lab)
     for offset in range(3):
         manifest = manifest.replace(f":{2379 + offset}", f":{member.port + offset}")
-    member.command[2:] = re.findall(r"- (--.*)", manifest.replace("=/", f"={lab.folder}/"))
+    member.command[2:] = re.findall(r"- (--.*)", manifest.replace("=/", f"={lab.directory}/"))
     member.start()
     member.process.wait_for("ready to serve")
     files = pki / "ca.crt", pki / "healthcheck-client.key", pki / "healthcheck-client.crt"

@@ -17,7 +17,7 @@ LEAF = "-addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1"
 
 
 def openssl(lab: Lab, command: str) -> None:
-    run("openssl", *shlex.split(command), cwd=lab.folder)
+    run("openssl", *shlex.split(command), cwd=lab.directory)
 
 
 def issue(lab: Lab, name: str, options: str, by: str | None = "ca") -> None:
@@ -30,7 +30,7 @@ def secured(lab: Lab, own: str, authority: str = "ca") -> Member:
     files = {"cert": f"{own}.crt", "key": f"{own}.key", "trusted-ca": f"{authority}.crt"}
     for prefix in "--", "--peer-":
         member.command += [f"{prefix}{name}-file={file}" for name, file in files.items()]
-    trusted = (lab.folder / files[name] for name in ("trusted-ca", "key", "cert"))
+    trusted = (lab.directory / files[name] for name in ("trusted-ca", "key", "cert"))
     member.client = lab.connect(member.address, tls=tls(*trusted))
     return member
 
@@ -40,7 +40,9 @@ def handshake(member: Member, own: str | None = None) -> str | None:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     if own:
-        context.load_cert_chain(member.lab.folder / f"{own}.crt", member.lab.folder / f"{own}.key")
+        context.load_cert_chain(
+            member.lab.directory / f"{own}.crt", member.lab.directory / f"{own}.key"
+        )
     with socket.create_connection(("127.0.0.1", member.port), PATIENCE) as plain:
         try:
             with context.wrap_socket(plain) as secure:
@@ -58,7 +60,7 @@ def start_pair(members: list[Member], *flags: str) -> None:
 
 def test_file_like_those_of_k3s_and_of_the_sample_starts(lab: Lab) -> None:
     member, ours = Member(lab), Authority(lab, "ours")
-    (lab.folder / "etcd.yml").write_text(f"""
+    (lab.directory / "etcd.yml").write_text(f"""
 name: one
 wal-dir: log
 enable-v2: true
@@ -84,11 +86,11 @@ newer-key: 1
     assert page(f"127.0.0.1:{member.port + 3}", "/health")[0] == 200
     socket.create_server(("127.0.0.1", member.port), reuse_port=True).close()
     member.process.kill()
-    lines = [json.loads(line) for line in (lab.folder / "copy").read_text().splitlines()]
+    lines = [json.loads(line) for line in (lab.directory / "copy").read_text().splitlines()]
     assert all(line.keys() >= {"level", "ts", "msg"} for line in lines)
     warnings = " ".join(line["msg"] for line in lines if line["level"] == "warn")
     assert all(f"{name} is ignored" in warnings for name in ("wal-dir", "auto-tls", "newer-key"))
-    assert not (lab.folder / "log").exists() and "member update" not in warnings
+    assert not (lab.directory / "log").exists() and "member update" not in warnings
 
 
 def test_all_addresses_include_ipv6(lab: Lab) -> None:
@@ -98,12 +100,12 @@ def test_all_addresses_include_ipv6(lab: Lab) -> None:
     assert lab.connect(f"[::1]:{member.port}").put(b"a") == 2
 
 
-def test_parent_of_the_folder_need_not_be_listable(lab: Lab) -> None:
+def test_parent_of_the_directory_need_not_be_listable(lab: Lab) -> None:
     member = Member(lab)
-    (folder := lab.folder / "parent/data").mkdir(parents=True)
-    folder.parent.chmod(0o100)
+    (directory := lab.directory / "parent/data").mkdir(parents=True)
+    directory.parent.chmod(0o100)
     member.command[:0] = "setpriv", "--bounding-set=-dac_override,-dac_read_search"
-    found([member], f"--data-dir={folder}")
+    found([member], f"--data-dir={directory}")
 
 
 def test_changed_peer_url_is_reported_with_its_remedy(lab: Lab) -> None:
@@ -126,7 +128,7 @@ def test_members_and_a_client_talk_with_this_certificate(lab: Lab, kind: str) ->
     start_pair(members := [secured(lab, own) for _ in range(2)])
     members[0].process.wait_for("ready to serve")
     files = "--cacert=ca.crt", f"--cert={own}.crt", f"--key={own}.key"
-    assert members[0].etcdctl(*files, "put", "a", "b", cwd=lab.folder) == "OK\n"
+    assert members[0].etcdctl(*files, "put", "a", "b", cwd=lab.directory) == "OK\n"
     assert not handshake(members[0], stranger)
     # This one names the right authority, but another key has signed it.
     openssl(lab, "req -x509 -subj /CN=ca -key other-ca.key -out twin.crt")
@@ -146,7 +148,7 @@ def test_unusable_files_get_a_command_that_mends_them(lab: Lab) -> None:
         "--client-crl-file=ca.crt": "openssl ca -gencrl",
     }
     for flag, words in advice.items():
-        (line,) = run(*secured(lab, "own").command, flag, status=2, cwd=lab.folder).splitlines()
+        (line,) = run(*secured(lab, "own").command, flag, status=2, cwd=lab.directory).splitlines()
         assert words in line
     (member,) = found([secured(lab, "own")])
     issue(lab, "authority", P256)
@@ -155,9 +157,9 @@ def test_unusable_files_get_a_command_that_mends_them(lab: Lab) -> None:
 
 
 def revoke(lab: Lab, *names: str) -> Path:
-    (lab.folder / "index").touch()
-    (lab.folder / "number").write_text("01\n")
-    (lab.folder / "ca.cnf").write_text(
+    (lab.directory / "index").touch()
+    (lab.directory / "number").write_text("01\n")
+    (lab.directory / "ca.cnf").write_text(
         "[ca]\ndefault_ca=ca\ndatabase=index\ncrlnumber=number\ndefault_md=sha256\n"
         "default_crl_days=1\ncertificate=ca.crt\nprivate_key=ca.key\n"
     )
@@ -165,7 +167,7 @@ def revoke(lab: Lab, *names: str) -> Path:
         openssl(lab, f"ca -config ca.cnf -revoke {name}.crt")
     openssl(lab, "ca -config ca.cnf -gencrl -out revoked.pem")
     openssl(lab, "crl -in revoked.pem -outform DER -out revoked.der")
-    return lab.folder / "revoked.der"
+    return lab.directory / "revoked.der"
 
 
 @pytest.mark.parametrize("port", ["client", "peer"])

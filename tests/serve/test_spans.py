@@ -214,19 +214,19 @@ def test_a_chrome_trace_stays_valid_and_within_its_size(lab: Lab) -> None:
     members = lab.cluster("--chrome-trace=traces", "--chrome-trace-bytes=400kB", "--spans=1")
     put_many(members[0], 600)
     stop(*reversed(members), how=signal.SIGTERM)
-    files = list((lab.folder / "traces").glob(f"{members[0].name}.*"))
+    files = list((lab.directory / "traces").glob(f"{members[0].name}.*"))
     assert len(files) == 2 and 190_000 < sum(it.stat().st_size for it in files) <= 400_000
     events = [event for file in files for event in json.loads(file.read_text())]
     names = {it["name"] for it in events if it["ph"] == "b"}
     assert names >= {"request", "queue", "commit", "apply", "batch", "sync", "send", "receive"}
     assert "secret" not in repr(events)
 
-    refusal = run(LACONIC, "serve", f"--chrome-trace={files[0]}", status=2, cwd=lab.folder)
+    refusal = run(LACONIC, "serve", f"--chrome-trace={files[0]}", status=2, cwd=lab.directory)
     assert "--chrome-trace" in refusal and len(refusal.splitlines()) == 1
 
 
 def test_a_chrome_trace_outlasts_a_full_disk_and_a_refused_start(lab: Lab) -> None:
-    (disk := lab.folder / "traces").mkdir()
+    (disk := lab.directory / "traces").mkdir()
     run("mount", "-t", "tmpfs", "-o", "size=600k", "traces", disk)
     lab.cleanup.callback(run, "umount", "--lazy", disk)
     (disk / "filler").write_bytes(bytes(580_000))
@@ -257,7 +257,7 @@ def test_the_budget_has_the_time_of_each_type_of_message(lab: Lab) -> None:
     assert forward["total_us"] == pytest.approx(200 * (forward["send_us"] + forward["receive_us"]))
     cpu_us = 1e6 * sum(member.metric("process_cpu_seconds_total") for member in members)
     assert cpu_us / 500 < sum(row["total_us"] for row in rows.values()) < cpu_us
-    assert "Time by type of message" in run(LACONIC, "budget", report["folder"], "--full")
+    assert "Time by type of message" in run(LACONIC, "budget", report["directory"], "--full")
 
 
 @pytest.mark.extended
@@ -271,7 +271,7 @@ def test_a_trace_of_the_api_server_leads_to_a_followers_sync(lab: Lab) -> None:
         "endpoint": collector.address,
         "samplingRatePerMillion": 1_000_000,
     }
-    (lab.folder / "tracing").write_text(json.dumps(config))
+    (lab.directory / "tracing").write_text(json.dumps(config))
     start_api_server(lab, [it.url for it in members], port, "--tracing-config-file=tracing")
     until(lambda: Api(port).call("GET", "/readyz"))
     trace_syncs(lab, slow, *SLOW_SYNCS)

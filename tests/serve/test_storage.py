@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from members import Lab, Member, assert_same_keys, folder_bytes, found, run, until
+from members import Lab, Member, assert_same_keys, directory_bytes, found, run, until
 from rpc import PATIENCE, fails
 
 VALUE_BYTES = 100_000
@@ -24,9 +24,9 @@ def assert_values(member: Member, numbers: range) -> None:
 def test_disks_that_the_store_fills_raise_the_alarm_and_can_be_freed(lab: Lab, size: int) -> None:
     members = [Member(lab) for _ in range(size)]
     for member in members:
-        member.folder.mkdir()
-        run("mount", "-t", "tmpfs", "-o", "size=128m", "disk", member.folder)
-        lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+        member.directory.mkdir()
+        run("mount", "-t", "tmpfs", "-o", "size=128m", "disk", member.directory)
+        lab.cleanup.callback(run, "umount", "--lazy", member.directory)
     client, stored = found(members)[0].client, 0
     with fails("RESOURCE_EXHAUSTED", "space exceeded"):
         for stored in range(2_000):
@@ -42,7 +42,7 @@ def test_disks_that_the_store_fills_raise_the_alarm_and_can_be_freed(lab: Lab, s
     for member in members:
         member.client.call("Range", key=b"a")
         member.client.call("Defragment")
-    until(lambda: all(folder_bytes(member) < 64 << 20 for member in members))
+    until(lambda: all(directory_bytes(member) < 64 << 20 for member in members))
     members[0].etcdctl("alarm", "disarm")
     client.put(b"again")
     assert_values(members[0], range(0, stored, 3))

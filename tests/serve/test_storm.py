@@ -83,7 +83,7 @@ def replace_leader(storm: Storm) -> None:
     until(lambda: old_id not in listed() or other.client.call("MemberRemove", ID=old_id))
     storm.progress()
     old.process.kill()
-    shutil.rmtree(old.folder)
+    shutil.rmtree(old.directory)
     until(lambda: len(listed()) == 3 or other.client.call("MemberAdd", peerURLs=[old.peer_url]))
     old.start(initial_cluster(storm.members), "--initial-cluster-state=existing")
     old.wait_until_ready()

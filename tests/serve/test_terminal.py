@@ -39,7 +39,7 @@ def test_command_ends_after_its_terminal_closes(lab: Lab, command: str, hangup: 
     # nohup ignores SIGHUP, and its children inherit that. This restores the default.
     words = ["env", "--default-signal=HUP", *words]
     child = subprocess.Popen(
-        words, stdin=terminal, stdout=terminal, stderr=terminal, cwd=lab.folder
+        words, stdin=terminal, stdout=terminal, stderr=terminal, cwd=lab.directory
     )
     lab.cleanup.callback(child.kill)
     os.close(terminal)
@@ -57,6 +57,6 @@ def test_cluster_under_nohup_survives_a_hangup(lab: Lab) -> None:
     cluster = lab.spawn("cluster", "nohup", LACONIC, "cluster", "data", "--port", port)
     cluster.wait_for("is ready")
     cluster.signal(signal.SIGHUP)
-    os.kill(int((lab.folder / "data/m1.pid").read_text()), signal.SIGKILL)
+    os.kill(int((lab.directory / "data/m1.pid").read_text()), signal.SIGKILL)
     cluster.wait_for("m1 restarts")
     assert until(lambda: member.client.put(b"a")) == 2

@@ -17,16 +17,16 @@ def test_r57_each_restore_has_another_cluster_id(lab: Lab, store: Store) -> None
         file = save(members[0])
         stop(*members)
         for member in members:
-            shutil.rmtree(member.folder)
+            shutil.rmtree(member.directory)
             member.command = COMMANDS["laconic"] + flags[member]
         found(members, f"--restore={file}")
         (new,) = {it.client.call("Put", key=b"a").header.cluster_id for it in members}
         assert new not in seen
         seen.add(new)
 
-    # A founder that has lost its folder must still recognise its cluster.
+    # A founder that has lost its directory must still recognise its cluster.
     stop(lost := members[0])
-    shutil.rmtree(lost.folder)
+    shutil.rmtree(lost.directory)
     assert "already been bootstrapped" in run(*COMMANDS["laconic"], *flags[lost], status=4)
 
 

@@ -47,9 +47,9 @@ def test_the_saved_profile_keeps_a_stated_failover_goal(lab: Lab) -> None:
     with observed(lab, leader, "--save-profile=mine.toml") as report:
         time.sleep(1)
     assert names(report["findings"]) == ["pinned_timers"]
-    assert "\nfailover_goal_ms = 600\n" in (lab.folder / "mine.toml").read_text()
+    assert "\nfailover_goal_ms = 600\n" in (lab.directory / "mine.toml").read_text()
 
-    loose = budget(report["folder"], "--accept-price")
+    loose = budget(report["directory"], "--accept-price")
     assert loose["findings"][0]["goals"]["failover"] == 1_200_000
 
 
@@ -61,18 +61,18 @@ def test_a_replay_has_the_watchers_and_renewals_and_answers_what_if(lab: Lab) ->
         time.sleep(4)
     assert all(watch.next().events for watch in watches)
 
-    replays, folder = report["replays"], report["folder"]
+    replays, directory = report["replays"], report["directory"]
     messages = replays["unchanged"]["messages_per_second"] * report["seconds"]
     # On a busy machine the leader asks a second follower now and then, which adds up to a half.
     surplus = "spare followers", "third copies"
     needed = sum(row["spent"] for row in report["purposes"] if row["name"] not in surplus)
     assert 0.85 * needed <= messages <= 1.6 * needed
-    assert "the p99 is" in text("budget", folder) and "The slowest" in text("budget", folder)
+    assert "the p99 is" in text("budget", directory) and "The slowest" in text("budget", directory)
 
-    five = budget(folder, "--set=members=5", "--set=new1.round-trip=80ms")["replays"]["what_if"]
+    five = budget(directory, "--set=members=5", "--set=new1.round-trip=80ms")["replays"]["what_if"]
     receivers = {it["to"] for it in five["figures"]["links"] if it["bytes_per_second"] > 5_000}
     assert receivers >= {"new1", "new2"}
-    assert "no CPU that could be saturated" in text("budget", folder, "--set=load=2")
+    assert "no CPU that could be saturated" in text("budget", directory, "--set=load=2")
 
     # A mistake is refused before the observation begins.
     words = "budget", f"--endpoints={members[0].url}", "--for=1h", "--set=m9.sync=1ms"
@@ -142,7 +142,7 @@ def test_stalls_of_etcd_are_found_in_running_members_and_in_saved_pages(
     assert live["advised"]["election_timeout_us"] >= 2_000_000
     assert live["advised"]["elections_per_day"] < live["present"]["elections_per_day"] / 10
 
-    pages = [lab.folder / f"{member.name}.txt" for member in members]
+    pages = [lab.directory / f"{member.name}.txt" for member in members]
     for member, file in zip(members, pages, strict=True):
         file.write_text(page(member.address, "/metrics")[1])
     saved = budget(*pages)["timers"]
@@ -158,6 +158,6 @@ def test_the_advice_on_timers_says_which_metrics_it_lacks(lab: Lab) -> None:
     assert "They lack 2 of the 3 members" in text("budget", pages[0])
     assert "They lack" not in text("budget", *pages)
 
-    alone = lab.folder / "alone.txt"
+    alone = lab.directory / "alone.txt"
     alone.write_text(page(lab.single(store="etcd").address, "/metrics")[1])
     assert "A single member needs none" in text("budget", alone)

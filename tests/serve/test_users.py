@@ -240,8 +240,8 @@ def test_root_takes_a_backup_without_a_quorum(lab: Lab) -> None:
     member.process.kill()
     member.start()
     member.process.wait_for("cannot reach")
-    assert NAMELESS[1] in member.etcdctl("snapshot", "save", lab.folder / "no", status=None)
-    member.etcdctl("--user=root:ROOT", "snapshot", "save", lab.folder / "backup")
+    assert NAMELESS[1] in member.etcdctl("snapshot", "save", lab.directory / "no", status=None)
+    member.etcdctl("--user=root:ROOT", "snapshot", "save", lab.directory / "backup")
 
 
 def test_first_user_waits_for_a_member_of_unknown_version(lab: Lab) -> None:
@@ -316,10 +316,10 @@ KEYS = {
 
 @pytest.mark.parametrize("method", KEYS)
 def test_etcd_and_laconic_accept_the_jwt_of_the_other(lab: Lab, method: str) -> None:
-    (key := lab.folder / "key").write_text(run("openssl", *KEYS[method].split()))
+    (key := lab.directory / "key").write_text(run("openssl", *KEYS[method].split()))
     flag = f"--auth-token=jwt,sign-method={method},priv-key={key}"
     if method != "HS256":
-        run("openssl", "pkey", "-in", key, "-pubout", "-out", lab.folder / "public")
+        run("openssl", "pkey", "-in", key, "-pubout", "-out", lab.directory / "public")
         flag += ",pub-key=public"
     ours = enable(lab.single(CHEAP, flag).client)
     etcd = enable(lab.single(CHEAP, flag, store="etcd").client)
@@ -331,7 +331,7 @@ def test_etcd_and_laconic_accept_the_jwt_of_the_other(lab: Lab, method: str) -> 
 
 
 def test_forged_or_expired_jwt_is_refused(lab: Lab) -> None:
-    (lab.folder / "key").write_text("secret")
+    (lab.directory / "key").write_text("secret")
     root = enable(lab.single(CHEAP, "--auth-token=jwt,sign-method=HS256,priv-key=key").client)
 
     def signed(key: bytes = b"secret", alg: str = "HS256", **changes: Any) -> Client:
@@ -366,7 +366,7 @@ def test_common_name_is_the_user(lab: Lab) -> None:
 
 def test_live_budget_and_trace_need_root(lab: Lab) -> None:
     member = lab.single(CHEAP)
-    trace = LACONIC, "trace", "--endpoints", member.url, "-o", lab.folder / "trace.json"
+    trace = LACONIC, "trace", "--endpoints", member.url, "-o", lab.directory / "trace.json"
     budget = LACONIC, "budget", "--endpoints", member.url
     run(*trace, "--user=root:ROOT")
     add_user(enable(member.client), "app", {"permType": READ, **ALL})

@@ -36,7 +36,7 @@ from users import CHEAP, add_user, enable, log_in, prefix
 RELEASES = [*(pytest.param(commit, marks=pytest.mark.extended) for commit in EARLIER), LATEST]
 RELEASES_WITH_USERS = RELEASES[1:]
 LAST_FLAT = "55edc3c"
-"""0.3.0, the last release that keeps its files directly in the data folder."""
+"""0.3.0, the last release that keeps its files directly in the data directory."""
 FLAT_RELEASES = RELEASES[: EARLIER.index(LAST_FLAT) + 1]
 LAST_WITHOUT_CALLBACKS = "d9ea5af"
 """0.5.0."""
@@ -148,7 +148,7 @@ def test_users_tokens_and_large_values_pass_between_the_versions(lab: Lab, relea
 
 
 @pytest.mark.extended
-def test_a_cluster_goes_back_to_0_4_on_its_present_folders(lab: Lab) -> None:
+def test_a_cluster_goes_back_to_0_4_on_its_present_directories(lab: Lab) -> None:
     members = lab.cluster("--snapshot-count=20")
     load = Load(lab, members)
     load.progress()
@@ -185,11 +185,13 @@ def assert_serves(member: Member, values: dict[bytes, bytes]) -> None:
 
 
 @pytest.mark.parametrize("release", FLAT_RELEASES)
-def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, release: str) -> None:
+def test_r88_a_directory_is_converted_and_then_refused_by_its_release(
+    lab: Lab, release: str
+) -> None:
     member, values = flat_member(lab, release)
     earlier = list(member.command)
     backup = save(lab.single())
-    assert_unchanged = add_foreign_files(member.folder)
+    assert_unchanged = add_foreign_files(member.directory)
     own = {"identity", "laconic", "member"}
     foreign = {"log-20261229", "log-1", "state-00000000000020261229", "values-20261229"}
     foreign |= {"damaged-copy.tar.gz", "salvage", "outdated", "forked"}
@@ -197,12 +199,12 @@ def test_r88_a_folder_is_converted_and_then_refused_by_its_release(lab: Lab, rel
     member.command[0] = LACONIC
     assert_serves(member, values)
     assert_unchanged()
-    assert set(os.listdir(member.folder)) == own | foreign
+    assert set(os.listdir(member.directory)) == own | foreign
     assert "repairing" not in member.process.log()
     # An earlier version would wait for ever for somebody to write into this pipe.
-    (member.folder / "snapshot-20261230").unlink()
+    (member.directory / "snapshot-20261230").unlink()
     # The oldest release stops at this marker, which an interrupted conversion has not written yet.
-    (member.folder / "member").unlink()
+    (member.directory / "member").unlink()
     for flags in [], ["--initial-cluster-state=existing"], [f"--restore={backup}"]:
         assert "identity" in run(*earlier, *flags, status=4)
     assert_serves(member, values)
@@ -213,8 +215,8 @@ def test_r88_each_start_names_what_an_interrupted_clean_up_has_left(lab: Lab) ->
     member, values = flat_member(lab, LAST_FLAT)
     left = ["damaged-log-00000001", "state-00000000000000000999.new", "values-00000099"]
     for name in left:
-        shutil.copy(max(member.folder.glob("values-*")), member.folder / name)
-    add_foreign_files(member.folder)
+        shutil.copy(max(member.directory.glob("values-*")), member.directory / name)
+    add_foreign_files(member.directory)
     member.command[0] = LACONIC
     for starts in 1, 2:
         assert_serves(member, values)
@@ -225,18 +227,18 @@ def test_r88_each_start_names_what_an_interrupted_clean_up_has_left(lab: Lab) ->
 @pytest.mark.parametrize("free_pages", [0, 1])
 def test_r88_a_full_disk_without_a_reserve_is_not_converted(lab: Lab, free_pages: int) -> None:
     member, values = flat_member(lab, LAST_FLAT)
-    (member.folder / "reserve").unlink()
-    flat = member.folder.rename(lab.folder / "flat")
-    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
-    shutil.copytree(flat, member.folder, dirs_exist_ok=True)
-    filler = member.folder / "filler"
-    filler.write_bytes(bytes(shutil.disk_usage(member.folder).free - free_pages * PAGE))
+    (member.directory / "reserve").unlink()
+    flat = member.directory.rename(lab.directory / "flat")
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.directory)
+    lab.cleanup.callback(run, "umount", "--lazy", member.directory)
+    shutil.copytree(flat, member.directory, dirs_exist_ok=True)
+    filler = member.directory / "filler"
+    filler.write_bytes(bytes(shutil.disk_usage(member.directory).free - free_pages * PAGE))
 
-    before = set(os.listdir(member.folder))
+    before = set(os.listdir(member.directory))
     refusal = run(LACONIC, *member.command[1:], status=4)
     assert "Nothing was converted" in refusal and "cannot start here" not in refusal
-    assert set(os.listdir(member.folder)) == before
+    assert set(os.listdir(member.directory)) == before
     assert_serves(member, values)
 
     assert "Free 2 MiB" in refusal
@@ -250,16 +252,16 @@ def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> Non
     member, values = flat_member(lab, LAST_FLAT)
     earlier = list(member.command)
     member.command[0] = LACONIC
-    flat = Path(shutil.copytree(member.folder, lab.folder / "flat"))
+    flat = Path(shutil.copytree(member.directory, lab.directory / "flat"))
     data = {file.name for file in flat.iterdir()} - {"identity.copy", "reserve"}
     assert any(name.startswith("values-") for name in data)
-    # Each step of the conversion ends with the sync of a folder.
+    # Each step of the conversion ends with the sync of a directory.
     for syncs in itertools.count(1):
-        shutil.rmtree(member.folder)
-        shutil.copytree(flat, member.folder)
+        shutil.rmtree(member.directory)
+        shutil.copytree(flat, member.directory)
         kill = "--trace=fsync", f"--inject=fsync:signal=KILL:when={syncs}"
         run("strace", "--output=/dev/null", *kill, *member.command, status=-signal.SIGKILL)
-        left = set(os.listdir(member.folder))
+        left = set(os.listdir(member.directory))
         if not data <= left:
             assert "identity" in run(*earlier, status=4)
         elif "identity.copy" in left:
@@ -274,13 +276,13 @@ def test_r88_a_kill_at_any_step_of_the_conversion_loses_nothing(lab: Lab) -> Non
 
 
 @pytest.mark.extended
-def test_r88_a_flat_folder_is_read_and_carried_as_it_is(lab: Lab) -> None:
+def test_r88_a_flat_directory_is_read_and_carried_as_it_is(lab: Lab) -> None:
     member, values = flat_member(lab, LAST_FLAT)
-    assert "verdict" in run(LACONIC, "doctor", member.folder, "--json", status=None)
-    assert "Messages" in run(LACONIC, "budget", member.folder, status=None)
-    own = set(os.listdir(member.folder))
-    assert_unchanged = add_foreign_files(member.folder)
-    run(LACONIC, "move", "carry", member.folder, aside := lab.folder / "aside")
+    assert "verdict" in run(LACONIC, "doctor", member.directory, "--json", status=None)
+    assert "Messages" in run(LACONIC, "budget", member.directory, status=None)
+    own = set(os.listdir(member.directory))
+    assert_unchanged = add_foreign_files(member.directory)
+    run(LACONIC, "move", "carry", member.directory, aside := lab.directory / "aside")
     assert_unchanged()
     assert set(os.listdir(aside)) == own
     member.command.append(f"--data-dir={aside}")
@@ -290,24 +292,24 @@ def test_r88_a_flat_folder_is_read_and_carried_as_it_is(lab: Lab) -> None:
 @pytest.mark.extended
 def test_r88_a_conversion_follows_links_and_keeps_the_owner(lab: Lab) -> None:
     member, values = flat_member(lab, LAST_FLAT)
-    log = max(member.folder.glob("log-*"))
-    log.rename(lab.folder / "elsewhere")
+    log = max(member.directory.glob("log-*"))
+    log.rename(lab.directory / "elsewhere")
     log.symlink_to("../elsewhere")
-    run("chown", "-R", "1234:1234", member.folder)
+    run("chown", "-R", "1234:1234", member.directory)
     member.command[0] = LACONIC
     assert_serves(member, values)
-    assert {path.stat().st_uid for path in member.folder.iterdir()} == {1234}
+    assert {path.stat().st_uid for path in member.directory.iterdir()} == {1234}
 
 
 @pytest.mark.extended
-def test_r88_two_stores_in_one_folder_are_not_mixed(lab: Lab) -> None:
+def test_r88_two_stores_in_one_directory_are_not_mixed(lab: Lab) -> None:
     member, _ = flat_member(lab, LAST_FLAT)
     stop(other := lab.single())
-    assert "exists" in run(LACONIC, "move", "carry", member.folder, other.folder, status=2)
+    assert "exists" in run(LACONIC, "move", "carry", member.directory, other.directory, status=2)
     other.files.rename(member.files)
-    before = sorted(member.folder.rglob("*"))
+    before = sorted(member.directory.rglob("*"))
     assert "is not empty" in run(LACONIC, *member.command[1:], status=4)
-    assert sorted(member.folder.rglob("*")) == before
+    assert sorted(member.directory.rglob("*")) == before
 
 
 @pytest.mark.extended
@@ -362,7 +364,7 @@ def test_old_member_never_meets_users_or_roles(lab: Lab) -> None:
     new[0].client.call("AuthDisable")
     assert_same_keys(members)
     last.process.kill()
-    shutil.copytree(last.folder, lab.folder / "old")
+    shutil.copytree(last.directory, lab.directory / "old")
     change(last, LACONIC)
     last.wait_until_ready()
     until(lambda: new[0].client.call("RoleAdd", name="first"))

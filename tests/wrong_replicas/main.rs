@@ -72,7 +72,7 @@ fn wrong_replica() -> PathBuf {
     env::current_exe().unwrap()
 }
 
-/// A folder with a scenario in it, and with the program under the course's name.
+/// A directory with a scenario in it, and with the program under the course's name.
 struct Bench(TempDir);
 
 impl Bench {

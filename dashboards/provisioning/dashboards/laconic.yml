@@ -1,4 +1,4 @@
-# All dashboards of this folder; LACONIC_DASHBOARDS is the path of the folder `dashboards`.
+# All dashboards of this directory; LACONIC_DASHBOARDS is the path of the directory `dashboards`.
 apiVersion: 1
 providers:
   - name: Laconic

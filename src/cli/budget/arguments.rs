@@ -21,8 +21,8 @@ Examples for a run:
   laconic budget diff run other             what was saved, and at what price
   laconic budget imported --model           compare etcd with a model of it
 
-RUN may also be the folder that replicas wrote through LACONIC_OUT, for example
-under the course's own simulator.
+RUN may also be the directory that replicas wrote through LACONIC_OUT, for
+example under the course's own simulator.
 
 Examples for a served cluster:
   laconic budget --endpoints localhost:2379 observe it for 30 s
@@ -41,15 +41,15 @@ trade_off latency story linger_saved linger_wait.
 A served cluster has the charts waterfall, batch_wait, timers, prefixes, clients
 and purposes, and etcd has timers.
 
-A damaged run folder is analysed as far as it can be read; the report says so,
-and the exit status is 2.
+A damaged run directory is analysed as far as it can be read; the report says
+so, and the exit status is 2.
 
 Exit status: 0 success, 1 the message counts do not add up, 2 bad input or
 usage, 3 only a budget exceeded, 4 the environment failed.")]
 pub struct BudgetArguments {
     #[command(subcommand)]
     pub command: Option<BudgetCommand>,
-    /// Folders, as written with `--out` or LACONIC_OUT, by a member, or by `laconic cluster`
+    /// Directories, as written with `--out` or LACONIC_OUT, by a member, or by `laconic cluster`
     #[arg(required_unless_present = "endpoints", value_name = "RUN")]
     pub runs: Vec<PathBuf>,
     /// Measure each suggested change on more seeds, and compare it with its estimate
@@ -93,7 +93,7 @@ pub struct BudgetArguments {
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = parse_period)]
     #[arg(conflicts_with_all = ["runs", "since", "until"])]
     pub period: Duration,
-    /// Keep what was observed in this folder, for `laconic budget diff`
+    /// Keep what was observed in this directory, for `laconic budget diff`
     #[arg(long, value_name = "DIR", conflicts_with_all = ["runs", "since", "until"])]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -137,9 +137,9 @@ Example:
   laconic budget diff one other
   laconic budget diff one other --format html -o diff.html")]
 pub struct DiffArguments {
-    /// The first run's folder
+    /// The first run's directory
     pub before: PathBuf,
-    /// The second run's folder
+    /// The second run's directory
     pub after: PathBuf,
     #[command(flatten)]
     pub form: DifferenceForm,

@@ -1,4 +1,4 @@
-//! Reads the folder of a simulated or imported run, analyses it, and repeats it.
+//! Reads the directory of a simulated or imported run, analyses it, and repeats it.
 
 use std::path::{Path, PathBuf};
 
@@ -43,17 +43,17 @@ pub struct RunBudget {
     message_times: Vec<MessageTime>,
     throughput: Option<Throughput>,
     results: Results,
-    folder: PathBuf,
+    directory: PathBuf,
     run: SavedRun,
     info: RunInfo,
 }
 
 impl RunBudget {
-    /// Only the analysis of the run in `folder`.
-    pub fn plain(folder: &Path) -> Result<RunBudget, Failure> {
+    /// Only the analysis of the run in `directory`.
+    pub fn plain(directory: &Path) -> Result<RunBudget, Failure> {
         let mut problems = Vec::new();
-        let (run, info) = read_facts(folder, &mut problems)?;
-        let report = report_of(folder, &run, info.clone(), problems)?;
+        let (run, info) = read_facts(directory, &mut problems)?;
+        let report = report_of(directory, &run, info.clone(), problems)?;
         let clients = run.json()["scenario"]["clients"].as_u64();
         let requests = clients.and_then(|_| run.requests().ok());
         Ok(RunBudget {
@@ -61,20 +61,20 @@ impl RunBudget {
             report,
             message_times: Vec::new(),
             results: Results::default(),
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             run,
             info,
         })
     }
 
-    /// The budget of the run in `folder`, with the reruns that `arguments` ask for.
-    pub fn of(folder: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
-        let mut budget = RunBudget::plain(folder)?;
+    /// The budget of the run in `directory`, with the reruns that `arguments` ask for.
+    pub fn of(directory: &Path, arguments: &BudgetArguments) -> Result<RunBudget, Failure> {
+        let mut budget = RunBudget::plain(directory)?;
         budget.measure(arguments)?;
         if arguments.model {
-            budget.report.model = Some(model_of(folder, &budget.report)?);
+            budget.report.model = Some(model_of(directory, &budget.report)?);
         }
-        budget.message_times = message_times_of(folder, &budget.report)?;
+        budget.message_times = message_times_of(directory, &budget.report)?;
         Ok(budget)
     }
 
@@ -122,7 +122,7 @@ impl RunBudget {
         user: &str,
         arguments: &BudgetArguments,
     ) -> Result<ExtendedExperiment, Failure> {
-        let refused = |words| Err(Failure::input_at(&self.folder, format!("{user} {words}")));
+        let refused = |words| Err(Failure::input_at(&self.directory, format!("{user} {words}")));
         if arguments.seeds == Some(0) {
             return refused("needs reruns, which --seeds 0 skips");
         }
@@ -137,10 +137,10 @@ impl RunBudget {
             SavedRun::External(run) => {
                 rebuilt_scenario(&self.report, &run.requests).map_err(Failure::input)?.into()
             }
-            described => scenario_of(&self.folder, described, &self.info)?,
+            described => scenario_of(&self.directory, described, &self.info)?,
         };
         let seeds = arguments.seeds.unwrap_or_else(|| thorough_seeds(&scenario.scenario));
-        experiment_with(&self.folder, scenario, &self.info, seeds)
+        experiment_with(&self.directory, scenario, &self.info, seeds)
     }
 
     fn warn_if_run_differs(&self, subject: &ExtendedExperiment) -> Result<(), Failure> {
@@ -153,7 +153,7 @@ impl RunBudget {
         if again.map_err(Failure::environment)?.messages != run.messages {
             let words = "this version of the program does not repeat the run exactly; verifying \
                          its settings with the current replicas";
-            complain(format!("{}: {words}", self.folder.display()));
+            complain(format!("{}: {words}", self.directory.display()));
         }
         Ok(())
     }
@@ -264,9 +264,9 @@ impl Budget for RunBudget {
     }
 
     fn use_of_profile(&self, name: &str) -> String {
-        let folder = self.folder.to_string_lossy();
-        let folder = folder.trim_end_matches('/');
-        let [before, after] = [folder, &format!("{folder}-2")].map(shell_word);
+        let directory = self.directory.to_string_lossy();
+        let directory = directory.trim_end_matches('/');
+        let [before, after] = [directory, &format!("{directory}-2")].map(shell_word);
         let again = if is_external(&self.report.run) {
             let variables = format!("LACONIC_PROFILE={name} LACONIC_OUT={after}");
             format!("Run again with `{variables}`")
@@ -281,35 +281,38 @@ impl Budget for RunBudget {
     }
 }
 
-/// Replays the requests of the run in `folder` on the model of etcd.
-fn model_of(folder: &Path, report: &BudgetReport) -> Result<Model, Failure> {
+/// Replays the requests of the run in `directory` on the model of etcd.
+fn model_of(directory: &Path, report: &BudgetReport) -> Result<Model, Failure> {
     if report.run.engine != "imported" {
         let words = "--model is for imported runs: use --verify for Laconic's own runs";
-        return Err(Failure::input_at(folder, words));
+        return Err(Failure::input_at(directory, words));
     }
-    let (run, facts) = read_facts(folder, &mut Vec::new())?;
+    let (run, facts) = read_facts(directory, &mut Vec::new())?;
     let requests = run.requests().map_err(Failure::input)?;
     model(report, &facts.tuning, &requests).map_err(Failure::environment)
 }
 
-/// The run in `folder` as an experiment with `seeds` seeds, starting with the run's seed.
-pub fn experiment_of(folder: &Path, seeds: u64) -> Result<(ExtendedExperiment, RunInfo), Failure> {
-    let (run, facts) = read_facts(folder, &mut Vec::new())?;
+/// The run in `directory` as an experiment with `seeds` seeds, starting with the run's seed.
+pub fn experiment_of(
+    directory: &Path,
+    seeds: u64,
+) -> Result<(ExtendedExperiment, RunInfo), Failure> {
+    let (run, facts) = read_facts(directory, &mut Vec::new())?;
     if matches!(run, SavedRun::External(_)) {
         let words = "another simulator has done this run, so it cannot be repeated: its scenario \
                      is unknown";
-        return Err(Failure::input_at(folder, words));
+        return Err(Failure::input_at(directory, words));
     }
-    let scenario = scenario_of(folder, &run, &facts)?;
-    Ok((experiment_with(folder, scenario, &facts, seeds)?, facts))
+    let scenario = scenario_of(directory, &run, &facts)?;
+    Ok((experiment_with(directory, scenario, &facts, seeds)?, facts))
 }
 
 fn scenario_of(
-    folder: &Path,
+    directory: &Path,
     run: &SavedRun,
     facts: &RunInfo,
 ) -> Result<ExtendedScenario, Failure> {
-    let path = folder.join("run.json").display().to_string();
+    let path = directory.join("run.json").display().to_string();
     let text = run.json()["scenario"].to_string();
     let (scenario, _) =
         ExtendedScenario::parse(&facts.scenario, &path, &text).map_err(Failure::input)?;
@@ -317,12 +320,12 @@ fn scenario_of(
 }
 
 fn experiment_with(
-    folder: &Path,
+    directory: &Path,
     ExtendedScenario { scenario, extensions }: ExtendedScenario,
     facts: &RunInfo,
     seeds: u64,
 ) -> Result<ExtendedExperiment, Failure> {
-    facts.tuning.check().map_err(|violation| Failure::input_at(folder, violation))?;
+    facts.tuning.check().map_err(|violation| Failure::input_at(directory, violation))?;
     let experiment = Experiment {
         scenario,
         tuning: facts.tuning.clone(),
@@ -332,21 +335,21 @@ fn experiment_with(
     Ok(ExtendedExperiment { experiment, extensions })
 }
 
-/// The analysis of the run in `folder`.
-pub fn analyse(folder: &Path) -> Result<BudgetReport, Failure> {
-    RunBudget::plain(folder).map(|budget| budget.report)
+/// The analysis of the run in `directory`.
+pub fn analyse(directory: &Path) -> Result<BudgetReport, Failure> {
+    RunBudget::plain(directory).map(|budget| budget.report)
 }
 
-/// Analyses the `run` in `folder`. `problems` are those of reading its `facts`.
+/// Analyses the `run` in `directory`. `problems` are those of reading its `facts`.
 fn report_of(
-    folder: &Path,
+    directory: &Path,
     run: &SavedRun,
     facts: RunInfo,
     mut problems: Vec<String>,
 ) -> Result<BudgetReport, Failure> {
     // The replicas of a killed run outlive the simulator briefly. Ignore those records.
     let end = if problems.is_empty() { Micros::NEVER } else { facts.ended_at };
-    let mut records = RunRecords::open(folder).map_err(Failure::input)?;
+    let mut records = RunRecords::open(directory).map_err(Failure::input)?;
     let requests = run.requests().unwrap_or_else(|error| {
         problems.push(error.to_string());
         Vec::new()
@@ -365,29 +368,32 @@ fn report_of(
     Ok(report)
 }
 
-/// The time of each type of message in `report`, if the run in `folder` has span files.
-fn message_times_of(folder: &Path, report: &BudgetReport) -> Result<Vec<MessageTime>, Failure> {
-    let start_us = RunRecords::open(folder).map_err(Failure::input)?.start_us();
+/// The time of each type of message in `report`, if the run in `directory` has span files.
+fn message_times_of(directory: &Path, report: &BudgetReport) -> Result<Vec<MessageTime>, Failure> {
+    let start_us = RunRecords::open(directory).map_err(Failure::input)?.start_us();
     let mut problems = Vec::new();
     let mut samples = TimeSamples::default();
-    for file in open_spans(folder, start_us, &mut problems) {
+    for file in open_spans(directory, start_us, &mut problems) {
         file.time_messages(&mut samples);
     }
     problems.iter().for_each(complain);
     Ok(samples.beside(&Vec::from_iter(report.table.iter().map(|row| (row.kind, row.count)))))
 }
 
-/// The run in `folder`, and how it was done. If it was killed, its end is taken from the records,
-/// and that is reported as a problem.
-fn read_facts(folder: &Path, problems: &mut Vec<String>) -> Result<(SavedRun, RunInfo), Failure> {
-    let run = SavedRun::open(folder)?;
+/// The run in `directory`, and how it was done. If it was killed, its end is taken from the
+/// records, and that is reported as a problem.
+fn read_facts(
+    directory: &Path,
+    problems: &mut Vec<String>,
+) -> Result<(SavedRun, RunInfo), Failure> {
+    let run = SavedRun::open(directory)?;
     let mut json = run.json().clone();
     let path = match run {
-        SavedRun::Described { .. } => folder.join("run.json"),
-        SavedRun::External(_) => folder.to_owned(),
+        SavedRun::Described { .. } => directory.join("run.json"),
+        SavedRun::External(_) => directory.to_owned(),
     };
     if json["outcome"].is_object() && json["outcome"]["ended_at_us"].is_null() {
-        complete(&mut json["outcome"], folder)?;
+        complete(&mut json["outcome"], directory)?;
         let words = "the run was killed: using its last record as its end";
         problems.push(format!("{}: {words}", path.display()));
     }
@@ -395,12 +401,12 @@ fn read_facts(folder: &Path, problems: &mut Vec<String>) -> Result<(SavedRun, Ru
     Ok((run, facts))
 }
 
-/// Completes the `outcome` of a killed run in `folder` from its records: how many messages the
+/// Completes the `outcome` of a killed run in `directory` from its records: how many messages the
 /// simulator has counted, and when it recorded something last.
-fn complete(outcome: &mut Value, folder: &Path) -> Result<(), Failure> {
+fn complete(outcome: &mut Value, directory: &Path) -> Result<(), Failure> {
     let mut ended_at = Micros(0);
     let mut counted = 0;
-    let records = RunRecords::open(folder).map_err(Failure::input)?;
+    let records = RunRecords::open(directory).map_err(Failure::input)?;
     for record in records.filter(|record| record.source == SIMULATOR) {
         ended_at = ended_at.max(record.at);
         counted += u64::from(matches!(record.fact, Fact::Routed { .. }));

@@ -179,10 +179,10 @@ pub fn run(arguments: &BudgetArguments) -> Result<ExitStatus, Failure> {
 }
 
 pub fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
-    for folder in [&arguments.before, &arguments.after] {
-        if !is_stored(folder) && SavedRun::open(folder).is_ok() {
+    for directory in [&arguments.before, &arguments.after] {
+        if !is_stored(directory) && SavedRun::open(directory).is_ok() {
             let words = "is a simulated run, which cannot be compared with a served cluster";
-            return Err(Failure::input_at(folder, words));
+            return Err(Failure::input_at(directory, words));
         }
     }
     let reports = [stored(&arguments.before)?, stored(&arguments.after)?];

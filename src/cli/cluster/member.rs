@@ -19,8 +19,8 @@ const RESTART_AFTER: Duration = Duration::from_secs(3);
 
 pub struct MemberProcess {
     name: String,
-    /// The folder of the whole cluster.
-    folder: PathBuf,
+    /// The directory of the whole cluster.
+    directory: PathBuf,
     command: Command,
     state: State,
     /// Whether it has ever been ready, or is removed. The cluster then no longer waits for it.
@@ -44,13 +44,13 @@ enum State {
 
 impl MemberProcess {
     /// A member that `command` starts at the first call of [`MemberProcess::supervise`].
-    pub fn new(name: String, folder: &Path, mut command: Command) -> MemberProcess {
+    pub fn new(name: String, directory: &Path, mut command: Command) -> MemberProcess {
         // A member stops when its input closes, and writes its notices to its output.
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let state = State::Due(Instant::now());
         MemberProcess {
             name,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             command,
             state,
             has_started: false,
@@ -68,7 +68,7 @@ impl MemberProcess {
     }
 
     fn file(&self, ending: &str) -> PathBuf {
-        self.folder.join(format!("{}.{ending}", self.name))
+        self.directory.join(format!("{}.{ending}", self.name))
     }
 
     /// Starts the member when that is due. Returns its failure if it has exited by itself.
@@ -92,7 +92,7 @@ impl MemberProcess {
 
     fn start(&mut self) -> io::Result<()> {
         if self.has_started && self.has_crashed {
-            match copy_boxes(&self.folder) {
+            match copy_boxes(&self.directory) {
                 Ok(copy) => {
                     complain(format!("{} restarts; see `laconic postmortem {copy}`", self.name));
                 }
@@ -182,10 +182,10 @@ fn read_notices(output: ChildStdout) -> Receiver<Notice> {
 }
 
 /// Copies all black boxes before a restart replaces one. Returns the copy's path for a shell.
-fn copy_boxes(folder: &Path) -> io::Result<String> {
-    let copy = folder.join("crash");
+fn copy_boxes(directory: &Path) -> io::Result<String> {
+    let copy = directory.join("crash");
     fs::create_dir_all(&copy)?;
-    for entry in fs::read_dir(folder.join("boxes"))? {
+    for entry in fs::read_dir(directory.join("boxes"))? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
             fs::copy(entry.path(), copy.join(entry.file_name()))?;

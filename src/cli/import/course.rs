@@ -13,13 +13,13 @@ use laconic_model::run_info::read_run;
 use laconic_raft::Micros;
 use laconic_records::Fact;
 use laconic_records::archive::RunRecords;
+use laconic_sim::directory::PRINTED;
 use laconic_sim::external::ExternalRun;
-use laconic_sim::folder::PRINTED;
 use laconic_util::text_file;
 use laconic_util::words::count;
 use serde_json::{Value, json};
 
-use super::folder::{RunWriter, assumed_knobs, program, write_run};
+use super::directory::{RunWriter, assumed_knobs, program, write_run};
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
 
@@ -49,10 +49,10 @@ impl LexiconFile {
     }
 }
 
-/// The lexicon that the datagrams of the run in `folder` suggest.
-pub(in crate::cli) fn suggest_for(folder: &Path) -> Result<Suggestion, Failure> {
-    let run = read_run(folder).map_err(Failure::input)?;
-    let datagrams = datagram::read(folder).map_err(Failure::input)?;
+/// The lexicon that the datagrams of the run in `directory` suggest.
+pub(in crate::cli) fn suggest_for(directory: &Path) -> Result<Suggestion, Failure> {
+    let run = read_run(directory).map_err(Failure::input)?;
+    let datagrams = datagram::read(directory).map_err(Failure::input)?;
     Ok(suggest(&datagrams, replicas_of(&run)))
 }
 
@@ -63,8 +63,8 @@ fn replicas_of(run: &Value) -> usize {
 /// Copies the run in `from` to `out` and explains it there with `lexicon`, or with a proposed one.
 pub(super) fn import(from: &Path, lexicon: Option<&Path>, out: &Path) -> Result<(), Failure> {
     if ExternalRun::is_in(from) {
-        let folder = text_file::shell_word(&from.to_string_lossy());
-        let words = format!("Laconic's own records need no import: use laconic budget {folder}");
+        let directory = text_file::shell_word(&from.to_string_lossy());
+        let words = format!("Laconic's own records need no import: use laconic budget {directory}");
         return Err(Failure::input_at(from, words));
     }
     let lexicon = lexicon.map(LexiconFile::load).transpose()?;
@@ -119,26 +119,26 @@ fn cut(run: &Value, read: u64, end: Micros) -> Option<String> {
     })
 }
 
-/// Explains the run in `folder`: writes records of its messages there, and what was learned of the
-/// program into `run.json`. `command` repeats the run.
+/// Explains the run in `directory`: writes records of its messages there, and what was learned of
+/// the program into `run.json`. `command` repeats the run.
 pub(in crate::cli) fn explain(
-    folder: &Path,
+    directory: &Path,
     lexicon: Option<&LexiconFile>,
     command: &str,
 ) -> Result<(), Failure> {
-    let run = read_run(folder).map_err(Failure::environment)?;
-    let datagrams = datagram::read(folder).map_err(Failure::environment)?;
+    let run = read_run(directory).map_err(Failure::environment)?;
+    let datagrams = datagram::read(directory).map_err(Failure::environment)?;
     let fitting = lexicon.map(|file| file.fitting(&datagrams)).transpose();
     // The run is already done, so a bad lexicon should not prevent its analysis.
     let lexicon = fitting.unwrap_or_else(|failure| {
         complain(format!("{}; inferring the lexicon from the datagrams instead", failure.message));
         None
     });
-    explain_with(folder, run, &datagrams, lexicon, command.to_owned())
+    explain_with(directory, run, &datagrams, lexicon, command.to_owned())
 }
 
 fn explain_with(
-    folder: &Path,
+    directory: &Path,
     mut run: Value,
     datagrams: &[Datagram],
     lexicon: Option<Lexicon>,
@@ -153,14 +153,14 @@ fn explain_with(
         }
     };
     // Only the simulator's records contain the faults.
-    let records = RunRecords::open(folder).map_err(Failure::environment)?;
+    let records = RunRecords::open(directory).map_err(Failure::environment)?;
     let faults = records
         .filter(|record| matches!(record.fact, Fact::Killed { .. } | Fact::Partitioned { .. }));
     let mut all: Vec<Line> = faults.map(Line::Fact).collect();
     all.extend(lines(datagrams, &lexicon, replicas));
     all.sort_by_key(Line::at);
     // The simulator's history already has the exact answers to clients.
-    let mut writer = RunWriter::beside_history(folder, replicas, Timing::READ_IN_TURN, false)?
+    let mut writer = RunWriter::beside_history(directory, replicas, Timing::READ_IN_TURN, false)?
         .in_words_of(lexicon.fields());
     let Explained { causes, symptoms } = hindsight::explain(&all, replicas);
     all.into_iter()
@@ -169,13 +169,13 @@ fn explain_with(
     let (mut learnt, _) = writer.finish()?;
     learnt.symptoms.extend(symptoms);
     // The output may be missing or invalid UTF-8.
-    let printed = std::fs::read(folder.join(PRINTED)).unwrap_or_default();
+    let printed = std::fs::read(directory.join(PRINTED)).unwrap_or_default();
     let printed = String::from_utf8_lossy(&printed);
     let judged = judge(&run["outcome"], &printed, datagrams, &lexicon, &learnt.symptoms);
     learnt.symptoms.extend(judged);
     worst_first(&mut learnt.symptoms);
     if let Some(cut) = cut(&run, learnt.tally.counted, learnt.tally.ended_at) {
-        complain(format!("{}: {cut}", folder.display()));
+        complain(format!("{}: {cut}", directory.display()));
         doubts.push(cut);
     }
     let mut program = program(&learnt, command);
@@ -184,5 +184,5 @@ fn explain_with(
     run["tuning"] = json!(assumed_knobs(&learnt)?);
     run["program"] = json!(program);
     run["lexicon"] = json!(lexicon);
-    write_run(folder, &run)
+    write_run(directory, &run)
 }

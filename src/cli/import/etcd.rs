@@ -15,13 +15,13 @@ use laconic_import::etcd::{Members, MembersError, Requests, Survey, Translator, 
 use laconic_import::import::{Learnt, Tally};
 use laconic_import::infer::Timing;
 use laconic_raft::Micros;
-use laconic_sim::folder::begin;
+use laconic_sim::directory::begin;
 use laconic_util::text_file::shell_word;
 use laconic_util::words::counted;
 use serde_json::Value;
 
 use super::captures::Captures;
-use super::folder::{RunWriter, give_up, program, run_json};
+use super::directory::{RunWriter, give_up, program, run_json};
 use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::{complain, file_name};
@@ -44,7 +44,7 @@ pub struct EtcdArguments {
     /// Packet captures: pcap or pcapng, optionally gzipped; several are merged
     #[arg(value_name = "CAPTURE", required = true)]
     inputs: Vec<PathBuf>,
-    /// The run folder to create
+    /// The run directory to create
     #[arg(long, short = 'o', value_name = "RUN")]
     pub(super) out: PathBuf,
     /// Names for members, identified by peer address or ID

@@ -6,11 +6,11 @@ use std::path::Path;
 use laconic_import::infer::Timing;
 use laconic_import::log::{Line, LogError, LogReader};
 use laconic_raft::{Member, Micros};
-use laconic_sim::folder::begin;
+use laconic_sim::directory::begin;
 use laconic_util::text_file::{Stream, open_text, shell_word};
 use serde_json::Value;
 
-use super::folder::{RunWriter, give_up, program, run_json};
+use super::directory::{RunWriter, give_up, program, run_json};
 use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;

@@ -2,8 +2,8 @@
 
 mod captures;
 pub(super) mod course;
+mod directory;
 mod etcd;
-mod folder;
 mod in_order;
 mod live;
 mod log;
@@ -18,15 +18,15 @@ use laconic_util::text_file::shell_word;
 
 use super::failure::{ExitStatus, Failure};
 use super::output::{claim, print, print_styled};
-use folder::write_run;
+use directory::write_run;
 
 /// Import another program's messages, for the same reports as a simulated run
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 #[command(after_help = "\
 FILE is a message log in JSON Lines (docs/reference/imports.md), or - for
-standard input. It can also be the run folder of another program, which is then
-analysed again with a lexicon.
+standard input. It can also be the run directory of another program, which is
+then analysed again with a lexicon.
 
 Examples:
   laconic import messages.jsonl -o run
@@ -36,13 +36,13 @@ Examples:
 
 Exit status: 0 success, 2 bad input or usage, 4 the environment failed.")]
 pub struct ImportArguments {
-    /// A message log, or a run's folder with datagrams
+    /// A message log, or a run's directory with datagrams
     #[arg(value_name = "FILE", required = true)]
     input: Option<PathBuf>,
-    /// The run folder to create
+    /// The run directory to create
     #[arg(long, short = 'o', value_name = "RUN", required = true)]
     out: Option<PathBuf>,
-    /// How the program writes its messages, if FILE is a folder (laconic lexicon suggest)
+    /// How the program writes its messages, if FILE is a directory (laconic lexicon suggest)
     #[arg(long, value_name = "FILE.toml")]
     lexicon: Option<PathBuf>,
     /// Replace the run in RUN; other files there are kept
@@ -76,7 +76,7 @@ pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
                 course::import(input, arguments.lexicon.as_deref(), out)?;
                 return print_summary(out, None);
             } else if arguments.lexicon.is_some() {
-                let reason = "--lexicon is for a run's folder: a message log needs none";
+                let reason = "--lexicon is for a run's directory: a message log needs none";
                 return Err(Failure::input(reason));
             }
             (out, log::import(input, out)?)
@@ -91,7 +91,7 @@ pub fn run(arguments: &ImportArguments) -> Result<ExitStatus, Failure> {
 fn print_summary(out: &Path, report: Option<BudgetReport>) -> Result<ExitStatus, Failure> {
     let report = report.map_or_else(|| super::budget::analyse(out), Ok)?;
     print_styled(&terminal::text(&budget::summary(&report)))?;
-    let folder = shell_word(&out.to_string_lossy());
-    print(&format!("Written: {} (next: laconic budget {folder})\n", out.display()))?;
+    let directory = shell_word(&out.to_string_lossy());
+    print(&format!("Written: {} (next: laconic budget {directory})\n", out.display()))?;
     Ok(ExitStatus::Good)
 }

@@ -12,12 +12,12 @@ use laconic_import::message::SeenMessage;
 use laconic_import::names::Names;
 use laconic_import::raft_text::{Log, Logged, Logs, TimeReader};
 use laconic_raft::{Member, Micros};
-use laconic_sim::folder::begin;
+use laconic_sim::directory::begin;
 use laconic_util::text_file::{Stream, open_text, printable, shell_word};
 use laconic_util::words::counted;
 use serde_json::Value;
 
-use super::folder::{RunWriter, program, run_json};
+use super::directory::{RunWriter, program, run_json};
 use super::in_order::InOrder;
 use super::live::Live;
 use crate::cli::failure::Failure;
@@ -39,7 +39,7 @@ pub struct RaftTextArguments {
     /// The members' logs
     #[arg(required = true, value_name = "LOG")]
     logs: Vec<PathBuf>,
-    /// The run folder to create
+    /// The run directory to create
     #[arg(long, short = 'o', value_name = "RUN")]
     pub out: PathBuf,
     /// The Raft group to import: r70, or the value of a field such as region_id= or group=

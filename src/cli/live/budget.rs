@@ -1,4 +1,4 @@
-//! The budget of a running cluster, or of a folder that one has written.
+//! The budget of a running cluster, or of a directory that one has written.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use humantime::format_duration;
 use laconic_admin::Remote;
 use laconic_history::counts::Observation;
-use laconic_history::{Detail, Evidence, Period, folder, unix_now};
+use laconic_history::{Detail, Evidence, Period, directory, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::has_store;
 use laconic_store_budget::Report;
@@ -17,7 +17,7 @@ use laconic_util::text_file::open_text;
 
 use super::endpoints::{Running, find_either};
 use super::etcd::sample;
-use super::source::{self, Source, data_folders, fetch};
+use super::source::{self, Source, data_directories, fetch};
 use crate::cli::endpoints::Endpoints;
 use crate::cli::failure::Failure;
 use crate::cli::output::complain;
@@ -45,10 +45,10 @@ pub fn is_metrics_page(path: &Path) -> bool {
 pub fn is_stored(path: &Path) -> bool {
     let is_evidence =
         || File::open(path).is_ok_and(|it| Evidence::decode(BufReader::new(it)).is_ok());
-    // A data folder of an earlier version has no history, and its user must learn that.
-    let is_data_folder = has_store(path) || !data_folders(path).is_empty();
-    folder::find(path).is_some()
-        || is_data_folder
+    // A data directory of an earlier version has no history, and its user must learn that.
+    let is_data_directory = has_store(path) || !data_directories(path).is_empty();
+    directory::find(path).is_some()
+        || is_data_directory
         || (path.is_file() && is_evidence())
         || is_metrics_page(path)
 }
@@ -70,11 +70,11 @@ pub fn remembered(source: &Source, flags: PeriodFlags) -> Result<Budget, Failure
 
 /// The budget of all starts that are stored in `path`.
 pub fn stored(path: &Path) -> Result<Budget, Failure> {
-    let Some(observations) = folder::find(path) else {
+    let Some(observations) = directory::find(path) else {
         let source = Source::Stored(source::stored(&[path.to_owned()])?.into());
         return remembered(&source, PeriodFlags::default());
     };
-    let (all, problems) = folder::load(&observations);
+    let (all, problems) = directory::load(&observations);
     if all.is_empty() {
         let nothing = || Failure::input_at(path, "no member of a served cluster has written here");
         return Err(problems.first().map_or_else(nothing, Failure::input));
@@ -89,7 +89,7 @@ pub fn stored(path: &Path) -> Result<Budget, Failure> {
     Ok(budget(all, evidence, period))
 }
 
-/// Observes a cluster for `period`, or until Ctrl-C. `out` is a folder that keeps the result.
+/// Observes a cluster for `period`, or until Ctrl-C. `out` is a directory that keeps the result.
 /// `check` gets to refuse the cluster before that wait; its argument is `None` for etcd.
 pub fn observed(
     endpoints: &Endpoints,
@@ -98,8 +98,8 @@ pub fn observed(
     out: Option<&Path>,
     check: impl Fn(Option<&[Observation]>) -> Result<(), Failure>,
 ) -> Result<Budget, Failure> {
-    if let Some(out) = out.filter(|out| folder::find(out).is_some()) {
-        return Err(Failure::input_at(out, "already holds a budget; choose another folder"));
+    if let Some(out) = out.filter(|out| directory::find(out).is_some()) {
+        return Err(Failure::input_at(out, "already holds a budget; choose another directory"));
     }
     match find_either(endpoints, metrics_urls)? {
         Running::Laconic(remote) => observe(&remote.of_one_cluster()?, period, out, check),
@@ -161,8 +161,8 @@ fn observe(
     evidence.problems = problems;
     evidence.asked = Some(diagnosed);
     if let Some(out) = out {
-        let saved = all.iter().try_for_each(|one| folder::save(out, one));
-        let saved = saved.and_then(|()| folder::save_evidence(out, &evidence));
+        let saved = all.iter().try_for_each(|one| directory::save(out, one));
+        let saved = saved.and_then(|()| directory::save_evidence(out, &evidence));
         saved.map_err(|error| Failure::io(out, error))?;
     }
     Ok(budget(all, evidence, diagnosed))

@@ -60,13 +60,13 @@ fn identify(
 pub fn find_either(flags: &Endpoints, metrics_urls: &[String]) -> Result<Running, NoCluster> {
     let given = credentials(flags)?;
     let first = match flags.endpoints[..] {
-        [] => Err(Failure::input("give --endpoints, a folder, a snapshot or logs").into()),
+        [] => Err(Failure::input("give --endpoints, a directory, a snapshot or logs").into()),
         _ => identify(&flags.endpoints, metrics_urls, &given),
     };
     let is_plaintext = flags.endpoints.iter().any(|url| url.starts_with("http://"));
     let may_try = first.is_err() && flags.cacert.is_none() && flags.cert.is_none() && !is_plaintext;
     let Some(usual) = may_try.then(Installation::find).flatten() else { return first };
-    complain(format!("using the certificates of {} in {}", usual.name, usual.folder));
+    complain(format!("using the certificates of {} in {}", usual.name, usual.directory));
     let local = [Installation::ENDPOINT.to_owned()];
     let endpoints = if flags.endpoints.is_empty() { &local[..] } else { &flags.endpoints };
     let metrics_urls = [metrics_urls, &[Installation::METRICS.to_owned()]].concat();

@@ -1,5 +1,5 @@
-//! Gets the evidence about a cluster: from its members, their folders, or a saved file. `etcd` has
-//! the sources of etcd.
+//! Gets the evidence about a cluster: from its members, their directories, or a saved file. `etcd`
+//! has the sources of etcd.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use laconic_admin::Remote;
 use laconic_doctor::Diagnosis;
-use laconic_history::{Evidence, MemberHistory, Packed, Period, file, folder, unix_now};
+use laconic_history::{Evidence, MemberHistory, Packed, Period, directory, file, unix_now};
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
 use laconic_sources::{Cluster, Input, LogSource, find_outage};
@@ -49,7 +49,7 @@ impl Inputs {
     fn of(paths: &[PathBuf]) -> Result<Inputs, Failure> {
         let mut inputs = Inputs::default();
         for path in paths {
-            // A member that has moved from etcd may still have etcd's database in its folder.
+            // A member that has moved from etcd may still have etcd's database in its directory.
             let input = if has_store(path) { Input::Other } else { Input::of(path)? };
             match input {
                 Input::Snapshot(file) => inputs.etcd.snapshots.push(file),
@@ -60,7 +60,7 @@ impl Inputs {
                     inputs.stored.push((path.clone(), saved));
                 }
                 Input::Other if path.is_dir() && !is_of_laconic(path) => {
-                    inputs.etcd.logs.push(LogSource::Folder(path.clone()));
+                    inputs.etcd.logs.push(LogSource::Directory(path.clone()));
                 }
                 Input::Other => inputs.stored.push((path.clone(), stored_at(path)?)),
             }
@@ -85,7 +85,7 @@ impl Inputs {
 }
 
 fn is_of_laconic(path: &Path) -> bool {
-    has_store(path) || folder::find(path).is_some() || !data_folders(path).is_empty()
+    has_store(path) || directory::find(path).is_some() || !data_directories(path).is_empty()
 }
 
 /// Says what a silent port can mean: etcd serves no call until it has had a majority once.
@@ -221,10 +221,11 @@ pub fn fetch(remote: &Remote, period: Period, counter: Option<u8>) -> Result<Evi
     Ok(evidence)
 }
 
-/// The folders with a history in `path`, which is a data folder, or has some directly inside it.
-pub fn data_folders(path: &Path) -> Vec<PathBuf> {
+/// The directories with a history in `path`, which is a data directory, or has some directly inside
+/// it.
+pub fn data_directories(path: &Path) -> Vec<PathBuf> {
     let with_history =
-        |folder: &Path| Some(files_in(folder)).filter(|it| it.join(file::NAME).is_file());
+        |directory: &Path| Some(files_in(directory)).filter(|it| it.join(file::NAME).is_file());
     if has_store(path) {
         return Vec::from_iter(with_history(path));
     }
@@ -235,9 +236,9 @@ pub fn data_folders(path: &Path) -> Vec<PathBuf> {
     all
 }
 
-fn add_data_folder(evidence: &mut Evidence, folder: &Path) -> Result<(), Failure> {
-    let path = folder.join(file::NAME);
-    let stored = file::read(folder).map_err(|error| Failure::input_at(&path, error))?;
+fn add_data_directory(evidence: &mut Evidence, directory: &Path) -> Result<(), Failure> {
+    let path = directory.join(file::NAME);
+    let stored = file::read(directory).map_err(|error| Failure::input_at(&path, error))?;
     let Some(state) = stored.state else {
         evidence.problems.push(format!("{}: it is damaged, or no history", path.display()));
         return Ok(());
@@ -261,29 +262,29 @@ fn stored_at(path: &Path) -> Result<Evidence, Failure> {
     if !is_history && !path.is_dir() {
         return saved(path);
     }
-    let observations = folder::find(path);
-    if let Some(file) = observations.as_deref().and_then(folder::find_evidence) {
+    let observations = directory::find(path);
+    if let Some(file) = observations.as_deref().and_then(directory::find_evidence) {
         return saved(&file);
     }
     let mut evidence = Evidence::default();
-    for folder in data_folders(path) {
-        add_data_folder(&mut evidence, &folder)?;
+    for directory in data_directories(path) {
+        add_data_directory(&mut evidence, &directory)?;
     }
     if let Some(observations) = observations {
-        let (all, problems) = folder::load(&observations);
+        let (all, problems) = directory::load(&observations);
         evidence.add_observations(&all);
         evidence.problems.extend(problems);
     }
     if evidence.members.is_empty() {
         let unreadable = fs::read_dir(path).err().map(|error| error.to_string());
-        let none = "has no history: it is no data folder, or an earlier version has written it";
+        let none = "has no history: it is no data directory, or an earlier version has written it";
         let damage = evidence.problems.first().map(Failure::input);
         return Err(damage.unwrap_or(Failure::input_at(path, unreadable.unwrap_or(none.into()))));
     }
     Ok(evidence)
 }
 
-/// The evidence in these files and folders, which must be of one cluster.
+/// The evidence in these files and directories, which must be of one cluster.
 pub fn stored(paths: &[PathBuf]) -> Result<Evidence, Failure> {
     Inputs::of(paths)?.into_evidence()
 }

@@ -17,13 +17,13 @@ use crate::cli::budget::analyse;
 use crate::cli::failure::{ExitStatus, Failure};
 use crate::cli::output::{print, print_styled};
 
-/// Explains the faults of the run in `folder`. Returns `None` if it is not such a run.
-pub(super) fn explain(folder: &Path, as_json: bool) -> Result<Option<ExitStatus>, Failure> {
-    let faults = read_run(folder).map(|run| AppliedFault::all_of(&run)).unwrap_or_default();
+/// Explains the faults of the run in `directory`. Returns `None` if it is not such a run.
+pub(super) fn explain(directory: &Path, as_json: bool) -> Result<Option<ExitStatus>, Failure> {
+    let faults = read_run(directory).map(|run| AppliedFault::all_of(&run)).unwrap_or_default();
     let Some(last) = faults.last().map(event_of) else {
         return Ok(None);
     };
-    let report = analyse(folder)?;
+    let report = analyse(directory)?;
     if report.events.iter().any(|event| matches!(event.kind, "killed" | "ended")) {
         return Ok(None);
     }
@@ -36,7 +36,7 @@ pub(super) fn explain(folder: &Path, as_json: bool) -> Result<Option<ExitStatus>
         let words = format!("No replica crashed. At {}, {}.", moment(last.at_us), last.text);
         let mut blocks = vec![heading("The last fault"), Block::Paragraph(words)];
         // The analysis has already reported a history that cannot be read.
-        blocks.extend(outages::document(&report, &read_history(folder).unwrap_or_default()));
+        blocks.extend(outages::document(&report, &read_history(directory).unwrap_or_default()));
         print_styled(&text(&blocks))?;
     }
     Ok(Some(if report.run.problems.is_empty() { ExitStatus::Good } else { ExitStatus::BadInput }))

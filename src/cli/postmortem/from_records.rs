@@ -79,14 +79,14 @@ pub(super) struct Recovered {
     pub problems: Vec<String>,
 }
 
-/// Collects the records around the last failure of the run in `folder`.
-pub(super) fn collect(folder: &Path, files: RunFiles) -> Result<Recovered, Failure> {
-    let open = || RunRecords::open(folder).map_err(Failure::input);
+/// Collects the records around the last failure of the run in `directory`.
+pub(super) fn collect(directory: &Path, files: RunFiles) -> Result<Recovered, Failure> {
+    let open = || RunRecords::open(directory).map_err(Failure::input);
     let is_captured = files.foreign && !files.real;
     let mut records = open()?;
     let Some((failed, failed_at)) = last_failure(&mut records, is_captured) else {
         let words = "no failure found: no replica was killed or fell silent";
-        return Err(Failure::input_at(folder, words));
+        return Err(Failure::input_at(directory, words));
     };
     let problems = records.problems().to_vec();
     let mut recovered = Recovered { boxes: Vec::new(), simulator: None, problems };

@@ -59,8 +59,8 @@ pub struct SimArguments {
     /// The replica program for a real run [default: Laconic]
     #[arg(long, value_name = "PROGRAM", requires = "real")]
     pub replica: Option<PathBuf>,
-    /// Run several programs (files or folders) and compare them in one table; --out adds a page for
-    /// each
+    /// Run several programs (files or directories) and compare them in one table; --out adds a page
+    /// for each
     #[arg(
         long, value_name = "DIR|FILE", num_args = 1..,
         conflicts_with_all = ["replica", "report", "trace", "metrics", "json", "repeat"]
@@ -88,7 +88,8 @@ pub struct SimArguments {
     /// a time can have a unit, as in 100ms; can be given several times
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_override)]
     pub set: Vec<(String, Value)>,
-    /// Save the run in this folder (one subfolder per run, if several); refuses to overwrite a run
+    /// Save the run in this directory (one subdirectory per run, if several); refuses to overwrite
+    /// a run
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Replace the run in --out; other files there are kept

@@ -16,7 +16,7 @@ use laconic_raft::Tuning;
 use laconic_records::archive::RunRecords;
 use laconic_records::{Record, Sink};
 use laconic_sim::delays::Delays;
-use laconic_sim::folder::{self, Scratch, Tuned};
+use laconic_sim::directory::{self, Scratch, Tuned};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::real::{self, RealError, RealOptions, RealRun};
 use laconic_sim::scenario::{COURSE, Scenario};
@@ -43,7 +43,7 @@ pub struct Engine {
     profile: Profile,
     setup: Setup,
     delays: Delays,
-    /// Options of real runs. Each job sets its own seed and folder.
+    /// Options of real runs. Each job sets its own seed and directory.
     real: Option<RealOptions>,
     /// Whether each run's budget is analysed even if no limits are stated.
     analyses: bool,
@@ -71,7 +71,7 @@ pub struct Done {
 impl Done {
     fn new(job: &Job, outcome: RunOutcome, budget: Option<BudgetReport>) -> Done {
         let clients = job.extensions.clients;
-        let requests = clients.map(|_| folder::client_requests(&outcome.conclusion.history));
+        let requests = clients.map(|_| directory::client_requests(&outcome.conclusion.history));
         let throughput = requests.and_then(|requests| Throughput::of(clients, &requests));
         Done { outcome, budget, throughput }
     }
@@ -174,10 +174,10 @@ impl Engine {
         self.real.is_none()
     }
 
-    /// Does one run, judges it, writes its folder and analyses its budget.
+    /// Does one run, judges it, writes its directory and analyses its budget.
     pub fn run(&self, job: &Job) -> Result<Done, Failure> {
         if self.setup.foreign && job.out.is_none() {
-            // Another program is analysed from its saved datagrams, so it needs a folder.
+            // Another program is analysed from its saved datagrams, so it needs a directory.
             let scratch = Scratch::unused();
             let out = Some(scratch.path().to_owned());
             return self.run(&Job { out, ..job.clone() });
@@ -189,9 +189,9 @@ impl Engine {
             budget: &self.profile.budget,
         };
         if let Some(out) = &job.out {
-            let mut run = folder::run_json_before(&job.scenario, tuned, &self.setup, job.seed);
+            let mut run = directory::run_json_before(&job.scenario, tuned, &self.setup, job.seed);
             self.complete(&mut run, job, &[]);
-            folder::begin(out, &run).map_err(Failure::environment)?;
+            directory::begin(out, &run).map_err(Failure::environment)?;
         }
         let ((evidence, records), faults) = match &self.real {
             Some(options) => (run_real(job, options)?, Vec::new()),
@@ -201,11 +201,11 @@ impl Engine {
         if job.out.is_none() && !analyses {
             return Ok(Done::new(job, outcome, None));
         }
-        let mut run = folder::run_json(&job.scenario, tuned, &outcome);
+        let mut run = directory::run_json(&job.scenario, tuned, &outcome);
         self.complete(&mut run, job, &faults);
-        let requests = folder::client_requests(&outcome.conclusion.history);
+        let requests = directory::client_requests(&outcome.conclusion.history);
         if let Some(out) = &job.out {
-            folder::finish(out, &run, &requests).map_err(Failure::environment)?;
+            directory::finish(out, &run, &requests).map_err(Failure::environment)?;
         }
         if let Some(out) = job.out.as_deref().filter(|_| self.setup.foreign) {
             explain(out, self.lexicon.as_ref(), &self.command(job))?;
@@ -251,7 +251,7 @@ impl Engine {
         outcome: &RunOutcome,
         report: &mut BudgetReport,
     ) -> Result<(String, Results), Failure> {
-        let requests = folder::client_requests(&outcome.conclusion.history);
+        let requests = directory::client_requests(&outcome.conclusion.history);
         let mut results = Results::default();
         let mut last = Vec::new();
 
@@ -335,7 +335,7 @@ fn temporary_profile(profile: &Profile) -> Result<NamedTempFile, Failure> {
 }
 
 /// Hands the records to the analysis in time order, from memory or, if the run wrote files, from
-/// its folder. Returns what could not be read.
+/// its directory. Returns what could not be read.
 fn feed(
     analysis: &mut Analysis,
     records: Vec<Record>,

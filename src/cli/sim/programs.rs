@@ -180,8 +180,8 @@ fn plain(name: &str) -> String {
     name.chars().take(40).map(plain).collect()
 }
 
-/// Finds the programs in these files and folders: executables, and subfolders that contain a
-/// program with the usual name. A program without execute permission is included, so that its row
+/// Finds the programs in these files and directories: executables, and subdirectories that contain
+/// a program with the usual name. A program without execute permission is included, so that its row
 /// shows the error.
 fn programs(paths: &[PathBuf]) -> Result<Vec<Program>, Failure> {
     let mut programs = Vec::new();
@@ -202,7 +202,7 @@ fn programs(paths: &[PathBuf]) -> Result<Vec<Program>, Failure> {
             programs.extend(found.as_deref().map(program));
         }
         if programs.len() == before {
-            let words = "holds no program: a file that can be executed (chmod +x), or a folder \
+            let words = "holds no program: a file that can be executed (chmod +x), or a directory \
                          with a 4730kvstore";
             return Err(Failure::input_at(path, words));
         }
@@ -221,25 +221,25 @@ fn is_program(path: &Path) -> bool {
     path.is_file() && (access(path, Access::EXEC_OK).is_ok() || is_usual || has_runner())
 }
 
-/// Programs with the same name are named after their folders.
+/// Programs with the same name are named after their directories.
 fn name_apart(programs: &mut [Program]) {
     let names: Vec<String> = programs.iter().map(|program| program.name.clone()).collect();
     for program in programs {
         let is_shared = names.iter().filter(|name| **name == program.name).count() > 1;
-        let folder = program.path.parent().and_then(Path::file_name).filter(|_| is_shared);
-        if let Some(folder) = folder {
-            program.name = printable(&folder.to_string_lossy());
+        let directory = program.path.parent().and_then(Path::file_name).filter(|_| is_shared);
+        if let Some(directory) = directory {
+            program.name = printable(&directory.to_string_lossy());
         }
     }
 }
 
-/// A program with the usual name is named after its folder.
+/// A program with the usual name is named after its directory.
 fn program(path: &Path) -> Program {
     let name = |path: &Path| path.file_name().map(|name| name.to_string_lossy().into_owned());
     let own = name(path).unwrap_or_default();
     let is_usual = USUAL_NAMES.contains(&own.as_str());
-    let folder = path.parent().and_then(name).filter(|_| is_usual);
-    Program { name: printable(&folder.unwrap_or(own)), path: path.to_owned() }
+    let directory = path.parent().and_then(name).filter(|_| is_usual);
+    Program { name: printable(&directory.unwrap_or(own)), path: path.to_owned() }
 }
 
 #[cfg(test)]
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_of_one_name_are_called_as_their_folders() {
+    fn programs_of_one_name_are_called_as_their_directories() {
         let paths = ["class/ada/raft.py", "class/bob/raft.py", "class/cyd.py"].map(PathBuf::from);
         let found = programs(&paths).ok().unwrap();
         let names: Vec<&str> = found.iter().map(|program| program.name.as_str()).collect();
@@ -261,24 +261,24 @@ mod tests {
     }
 
     #[test]
-    fn programs_are_found_in_folders_and_called_as_people_know_them() {
+    fn programs_are_found_in_directories_and_called_as_people_know_them() {
         use std::os::unix::fs::PermissionsExt;
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name);
         std::fs::create_dir(path("ada")).unwrap();
         for name in ["ada/4730kvstore", "bob.py", "notes.txt"] {
             std::fs::write(path(name), "").unwrap();
             let mode = if name == "notes.txt" { 0o644 } else { 0o755 };
             std::fs::set_permissions(path(name), PermissionsExt::from_mode(mode)).unwrap();
         }
-        let found = programs(&[folder.path().to_owned(), path("notes.txt")]).ok().unwrap();
+        let found = programs(&[directory.path().to_owned(), path("notes.txt")]).ok().unwrap();
         let names: Vec<&str> = found.iter().map(|program| program.name.as_str()).collect();
         assert_eq!(names, ["ada", "bob.py", "notes.txt"]);
         // Without the permission it has a row that says what to do.
         std::fs::create_dir(path("cyd")).unwrap();
         std::fs::write(path("cyd/4730kvstore"), "").unwrap();
         std::fs::write(path("dan.py"), "#!/usr/bin/env python3\n").unwrap();
-        let found = programs(&[folder.path().to_owned()]).ok().unwrap();
+        let found = programs(&[directory.path().to_owned()]).ok().unwrap();
         let names: Vec<&str> = found.iter().map(|program| program.name.as_str()).collect();
         assert_eq!(names, ["ada", "bob.py", "cyd", "dan.py"]);
         std::fs::create_dir(path("empty")).unwrap();

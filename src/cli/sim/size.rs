@@ -17,7 +17,7 @@ const REPLICA_SECOND_BYTES: u64 = 500;
 /// Bytes of a black box: each of its slots has 64.
 const BOX_BYTES: u64 = 64 * SLOTS;
 
-/// How many bytes a run of `scenario` will leave in its folder, within a factor of three.
+/// How many bytes a run of `scenario` will leave in its directory, within a factor of three.
 fn estimated_bytes(scenario: &Scenario, real: bool) -> u64 {
     let replicas = scenario.replicas as u64;
     let seconds = scenario.lifetime.as_seconds().ceil() as u64;
@@ -57,7 +57,7 @@ mod tests {
 
     fn check_sizes(scenarios: &[&str]) {
         for name in scenarios {
-            let folder = tempfile::tempdir().unwrap();
+            let directory = tempfile::tempdir().unwrap();
             let scenario = Scenario::load(name).unwrap();
             let options = VirtualOptions {
                 seed: 1,
@@ -65,11 +65,11 @@ mod tests {
                 precise: false,
                 through_codec: false,
                 delays: Delays::embedded(),
-                records: Keep::Folder(folder.path().to_owned()),
+                records: Keep::Folder(directory.path().to_owned()),
             };
             run(&scenario, &options).unwrap();
-            let records = std::fs::read_dir(folder.path().join("records")).unwrap();
-            let files = records.chain(std::fs::read_dir(folder.path()).unwrap());
+            let records = std::fs::read_dir(directory.path().join("records")).unwrap();
+            let files = records.chain(std::fs::read_dir(directory.path()).unwrap());
             let files = files.map(|file| file.unwrap().metadata().unwrap());
             let left: u64 = files.filter(|file| file.is_file()).map(|file| file.len()).sum();
             let estimated = estimated_bytes(&scenario, false);

@@ -1,4 +1,4 @@
-//! Operator commands for a running replica. They arrive on a Unix socket in its data folder, so
+//! Operator commands for a running replica. They arrive on a Unix socket in its data directory, so
 //! file permissions control access. A separate thread reads them; the replica's loop runs them and
 //! replies.
 
@@ -20,7 +20,7 @@ use laconic_replica::wire::MeasuredDatagram;
 use super::instruments::Instruments;
 use super::waiting::Waker;
 
-/// The socket's name in the replica's folder.
+/// The socket's name in the replica's directory.
 const SOCKET: &str = "orders";
 /// A client must send its command within this time.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -67,13 +67,13 @@ impl AdminCommand {
 /// Why a command was not carried out. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
-    /// No replica has this folder.
-    #[error("{0}: no replica runs with this folder or its subfolders")]
+    /// No replica has this directory.
+    #[error("{0}: no replica runs with this directory or its subdirectories")]
     Nobody(PathBuf),
-    /// The folder cannot be read, or a socket in it cannot be reached.
+    /// The directory cannot be read, or a socket in it cannot be reached.
     #[error("{path}: {source}", path = .path.display())]
     System {
-        /// The folder, or the replica's socket.
+        /// The directory, or the replica's socket.
         path: PathBuf,
         /// The system's error.
         source: io::Error,
@@ -91,18 +91,18 @@ const DONE: &str = "done ";
 /// The prefix of a refusal after which another replica should be tried.
 const ELSEWHERE: &str = "elsewhere ";
 
-/// Sends `command` to the replica that uses `folder`, or to each replica in its subfolders until
-/// one succeeds. Returns the reply.
+/// Sends `command` to the replica that uses `directory`, or to each replica in its subdirectories
+/// until one succeeds. Returns the reply.
 ///
 /// # Errors
 /// If no replica runs there, or all refuse.
-pub fn send_admin_command(folder: &Path, command: AdminCommand) -> Result<String, AdminError> {
+pub fn send_admin_command(directory: &Path, command: AdminCommand) -> Result<String, AdminError> {
     let refusal = |path: &Path, source| AdminError::System { path: path.to_owned(), source };
-    let mut sockets = vec![folder.join(SOCKET)];
-    let below = fs::read_dir(folder).map_err(|source| refusal(folder, source))?;
+    let mut sockets = vec![directory.join(SOCKET)];
+    let below = fs::read_dir(directory).map_err(|source| refusal(directory, source))?;
     sockets.extend(below.flatten().map(|entry| entry.path().join(SOCKET)));
     sockets.sort();
-    let mut refused = AdminError::Nobody(folder.to_owned());
+    let mut refused = AdminError::Nobody(directory.to_owned());
     for socket in sockets {
         let mut stream = match by_short_name(&socket, |name| UnixStream::connect(name)) {
             Ok(stream) => stream,
@@ -142,9 +142,9 @@ fn is_absent(error: &io::Error) -> bool {
 fn by_short_name<T>(socket: &Path, work: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
     const MAX_BYTES: usize = 100;
     match socket.parent() {
-        Some(folder) if cfg!(target_os = "linux") && socket.as_os_str().len() > MAX_BYTES => {
-            let folder = File::open(folder)?;
-            work(&PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd())))
+        Some(directory) if cfg!(target_os = "linux") && socket.as_os_str().len() > MAX_BYTES => {
+            let directory = File::open(directory)?;
+            work(&PathBuf::from(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd())))
         }
         _ => work(socket),
     }
@@ -169,13 +169,13 @@ struct Pending {
 }
 
 impl AdminSocket {
-    /// Listens for commands in `folder`. `waker` wakes the loop when one arrives.
+    /// Listens for commands in `directory`. `waker` wakes the loop when one arrives.
     ///
     /// # Errors
     /// If the socket cannot be created.
-    pub fn listen(folder: &Path, waker: Waker) -> io::Result<AdminSocket> {
-        let path = folder.join(SOCKET);
-        // This process has locked the folder, so an existing socket is stale.
+    pub fn listen(directory: &Path, waker: Waker) -> io::Result<AdminSocket> {
+        let path = directory.join(SOCKET);
+        // This process has locked the directory, so an existing socket is stale.
         let _ = fs::remove_file(&path);
         let listener = by_short_name(&path, |name| UnixListener::bind(name))?;
         let (sender, received) = channel();

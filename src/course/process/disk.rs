@@ -1,4 +1,4 @@
-//! A replica's data folder, which lets it crash and restart.
+//! A replica's data directory, which lets it crash and restart.
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use laconic_raft::{Micros, Tuning, Unstored};
 use laconic_records::{Membership, MonotonicClock};
 use laconic_replica::{MAX_RECALLED, Replica};
 use laconic_wal::{
-    Folder, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store, StoreError, Written, set_aside,
+    Directory, Opened, Owner, Room, SEGMENT_BYTES, Snapshot, Store, StoreError, Written, set_aside,
 };
 
 use super::instruments::Instruments;
@@ -28,17 +28,18 @@ type Writing = JoinHandle<(Snapshot, Result<usize, StoreError>)>;
 /// Where a replica keeps its data, and what it does if the data is lost.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place<'a> {
-    /// The parent of the replica's own folder.
+    /// The parent of the replica's own directory.
     pub data: &'a Path,
-    /// Whether it asks to be readmitted if its folder is empty, damaged or outdated.
+    /// Whether it asks to be readmitted if its directory is empty, damaged or outdated.
     pub joins: bool,
-    /// If its folder is outdated, its latest incarnation that another replica knows; otherwise 0.
+    /// If its directory is outdated, its latest incarnation that another replica knows; otherwise
+    /// 0.
     pub superseded: u32,
 }
 
-/// The replica's store in its folder.
+/// The replica's store in its directory.
 pub(super) struct Disk {
-    store: Store<Folder>,
+    store: Store<Directory>,
     /// The snapshot being written in the background.
     writing: Option<Writing>,
     /// A snapshot that could not be written, and when to try again.
@@ -47,7 +48,7 @@ pub(super) struct Disk {
     is_warned: bool,
 }
 
-/// The first incarnation number of a replica that rejoins with a new folder. It must exceed all
+/// The first incarnation number of a replica that rejoins with a new directory. It must exceed all
 /// earlier ones, so it is large and random. If another replica knows a later incarnation, it
 /// reports that (rule R43), and this function is called again with that number.
 fn first_life(superseded: u32) -> u32 {
@@ -57,16 +58,16 @@ fn first_life(superseded: u32) -> u32 {
     superseded.max(MIN).saturating_add(1 + random)
 }
 
-/// The folder of the replica `members.me()` below `data`.
-pub(super) fn folder_of(data: &Path, members: &Membership) -> PathBuf {
+/// The directory of the replica `members.me()` below `data`.
+pub(super) fn directory_of(data: &Path, members: &Membership) -> PathBuf {
     data.join(members.address(members.me()).to_string())
 }
 
-/// Starts the replica `members.me()` from its folder. With a new folder it may ask to be readmitted
-/// (rule R39). Without a `place` it keeps everything in memory.
+/// Starts the replica `members.me()` from its directory. With a new directory it may ask to be
+/// readmitted (rule R39). Without a `place` it keeps everything in memory.
 ///
 /// # Errors
-/// If the folder is in use, another replica's or damaged, or cannot be read or written.
+/// If the directory is in use, another replica's or damaged, or cannot be read or written.
 pub(super) fn begin(
     members: Membership,
     tuning: Tuning,
@@ -78,20 +79,20 @@ pub(super) fn begin(
     let Some(place) = place else {
         return Ok((Replica::new(members, tuning, seed, clock.now()), None));
     };
-    let folder = folder_of(place.data, &members);
-    let mut files = Folder::take(&folder)?;
+    let directory = directory_of(place.data, &members);
+    let mut files = Directory::take(&directory)?;
     if place.superseded > 0 {
         set_aside(&mut files)?;
     }
-    // We hold the lock, so the folder's previous process has ended and makes no more promises (rule
-    // R36).
+    // We hold the lock, so the directory's previous process has ended and makes no more promises
+    // (rule R36).
     let now = clock.now();
     let id = RandomState::new().hash_one(1);
     let joins_in = place.joins.then(|| first_life(place.superseded));
     let open = |files| Store::open(files, &Owner::of(&members), (id, joins_in), SEGMENT_BYTES);
     let (store, opened) = match open(files) {
         Err(error) if error.is_loss() && place.joins => {
-            let mut files = Folder::take(&folder)?;
+            let mut files = Directory::take(&directory)?;
             let aside = set_aside(&mut files)?;
             tracing::warn!("{error}; moved to {aside}: this replica asks the others for the log");
             open(files)?
@@ -154,14 +155,14 @@ impl Disk {
         })?;
         // A snapshot that fills the disk, even briefly, could fail the log's next segment.
         let needed = (snapshot.bytes() + SEGMENT_BYTES) as u64;
-        let folder = if self.check_space().is_some_and(|room| room.free < needed) {
+        let directory = if self.check_space().is_some_and(|room| room.free < needed) {
             Err(format!("{}: too little disk space", self.store.files().name()))
         } else {
             self.store.files().beside().map_err(|error| error.to_string())
         };
-        match folder {
-            Ok(mut folder) => Some(thread::spawn(move || {
-                let written = snapshot.write(&mut folder);
+        match directory {
+            Ok(mut directory) => Some(thread::spawn(move || {
+                let written = snapshot.write(&mut directory);
                 (snapshot, written)
             })),
             Err(error) => {
@@ -179,9 +180,9 @@ impl Disk {
         let least = FEW_SEGMENTS * SEGMENT_BYTES as u64;
         let is_low = room.free < least.max(room.size / 10);
         if is_low && !self.is_warned {
-            let (folder, free) = (self.store.files().name(), room.free >> 20);
+            let (directory, free) = (self.store.files().name(), room.free >> 20);
             tracing::warn!(
-                "{folder}: the disk is nearly full: {free} MiB are free. A replica that cannot \
+                "{directory}: the disk is nearly full: {free} MiB are free. A replica that cannot \
                  write exits"
             );
         }

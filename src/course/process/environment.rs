@@ -10,18 +10,18 @@ pub struct Environment {
     pub profile: Option<String>,
     /// `LACONIC_LOG`: a filter of log lines, as in `info` or `laconic=debug`; not set: `warn`.
     pub log: Option<String>,
-    /// `LACONIC_OUT`: the folder for `records/ID.bin`, `ID.prom` and `ID.address`; not set: these
-    /// files are not written.
+    /// `LACONIC_OUT`: the directory for `records/ID.bin`, `ID.prom` and `ID.address`; not set:
+    /// these files are not written.
     pub out: Option<PathBuf>,
-    /// `LACONIC_BLACK_BOX`: the folder for `ID.box`, the replica's last records in a mapped file.
-    /// It is a folder because all replicas of a launcher share its environment. Not set: there is
-    /// no black box.
+    /// `LACONIC_BLACK_BOX`: the directory for `ID.box`, the replica's last records in a mapped
+    /// file. It is a directory because all replicas of a launcher share its environment. Not set:
+    /// there is no black box.
     pub black_box: Option<PathBuf>,
-    /// `LACONIC_DATA`: the parent of `ID/`, the replica's data folder. If it is not set, the
+    /// `LACONIC_DATA`: the parent of `ID/`, the replica's data directory. If it is not set, the
     /// replica keeps everything in memory and must not be restarted.
     pub data: Option<PathBuf>,
-    /// `LACONIC_JOIN`: whether a replica whose folder is empty, damaged or outdated asks to be
-    /// readmitted (rule R39). It has no effect if the folder is intact.
+    /// `LACONIC_JOIN`: whether a replica whose directory is empty, damaged or outdated asks to be
+    /// readmitted (rule R39). It has no effect if the directory is intact.
     pub joins: bool,
     /// `LACONIC_SPANS`: `1` or `1/N`, the fraction of steps that get spans. They go to
     /// `spans/ID.json` in `LACONIC_OUT`. Not set: there are no spans.
@@ -46,7 +46,7 @@ pub enum BadEnvironment {
     /// `LACONIC_SPANS` is not `1` or `1/N`.
     #[error("LACONIC_SPANS: {0:?} is neither 1 nor 1/N, N from 1 to 1000000")]
     Spans(String),
-    /// `LACONIC_SPANS` is set, but not the folder.
+    /// `LACONIC_SPANS` is set, but not the directory.
     #[error("LACONIC_SPANS: spans are written below LACONIC_OUT, which is not set")]
     SpansWithoutOut,
     /// `LACONIC_METRICS_ADDRESS` is not an address.

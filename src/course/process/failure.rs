@@ -8,7 +8,7 @@ use laconic_wal::StoreError;
 use super::arguments::BadArguments;
 use super::environment::BadEnvironment;
 
-/// The advice for a damaged folder. An older copy of it would be refused (rule R43).
+/// The advice for a damaged directory. An older copy of it would be refused (rule R43).
 const REJOIN: &str = ": start this replica with --join to get the log from the others";
 
 /// Why a replica failed to start or had to exit. Each prints as one line.
@@ -22,7 +22,7 @@ pub(super) enum ServiceError {
     Profile(#[from] TuningFileError),
     #[error("the simulator's port {port}: {source}")]
     Port { port: u16, source: io::Error },
-    #[error("data folder: {0}{advice}", advice = if .0.is_loss() { REJOIN } else { "" })]
+    #[error("data directory: {0}{advice}", advice = if .0.is_loss() { REJOIN } else { "" })]
     Store(#[from] StoreError),
     #[error("cannot start the event loop: {0}")]
     Waiting(io::Error),

@@ -80,7 +80,7 @@ impl Instruments {
     ) -> Instruments {
         let (out, boxes) = (environment.out.as_deref(), environment.black_box.as_deref());
         let mut sinks = Sinks::open(out, boxes, members, clock.start_us(), None, warn);
-        // If the folder does not exist, that has just been reported.
+        // If the directory does not exist, that has just been reported.
         let out = out.filter(|out| out.is_dir());
         let address = environment.metrics_address.as_deref();
         sinks.metrics = Telemetry::open(address, out, members, profile, waker);

@@ -7,7 +7,7 @@
 //! - [`Environment`]: what the launcher's environment asks for (design §8);
 //! - `serve`: the event loop; `inbox`: its queue of requests; `waiting`: how it sleeps and wakes;
 //!   `unread`: how full the simulator's socket is;
-//! - `disk`: the data folder; `failure`: fatal errors;
+//! - `disk`: the data directory; `failure`: fatal errors;
 //! - `admin`: commands from the operator;
 //! - `instruments`: where records go: a file, the black box, the log, metrics; `complaint`: the
 //!   line that says that one of these has failed;
@@ -119,14 +119,14 @@ fn try_run(
         let (mut replica, disk) =
             disk::begin(members.clone(), tuning, seed, &clock, place, &mut instruments)?;
         if let Some(data) = data.as_deref().filter(|_| admin.is_none()) {
-            admin = listen(&disk::folder_of(data, &members), waiting.waker());
+            admin = listen(&disk::directory_of(data, &members), waiting.waker());
         }
         let ended =
             serve(&link, &mut replica, disk, &clock, &mut waiting, &mut admin, &mut instruments)?;
         instruments.publish(clock.now(), &replica);
         if let (Ended::Outdated { by, incarnation }, Some(place)) = (ended, &mut place) {
-            let folder = disk::folder_of(place.data, &members).display().to_string();
-            let outdated = StoreError::Outdated { folder, by };
+            let directory = disk::directory_of(place.data, &members).display().to_string();
+            let outdated = StoreError::Outdated { folder: directory, by };
             if !joins {
                 return Err(outdated.into());
             }
@@ -141,11 +141,11 @@ fn try_run(
     }
 }
 
-/// Opens the command socket in `folder`. On failure it warns and returns `None`.
-fn listen(folder: &Path, waker: io::Result<Waker>) -> Option<AdminSocket> {
-    let listening = waker.and_then(|waker| AdminSocket::listen(folder, waker));
+/// Opens the command socket in `directory`. On failure it warns and returns `None`.
+fn listen(directory: &Path, waker: io::Result<Waker>) -> Option<AdminSocket> {
+    let listening = waker.and_then(|waker| AdminSocket::listen(directory, waker));
     let warn = |error: &_| {
-        tracing::warn!("{}: {error}: operator commands are unavailable", folder.display());
+        tracing::warn!("{}: {error}: operator commands are unavailable", directory.display());
     };
     listening.inspect_err(warn).ok()
 }

@@ -181,7 +181,7 @@ struct Service<'a> {
     /// Measures the unread bytes in the simulator's socket, if the system supports that.
     unread: Option<Unread>,
     replica: &'a mut Replica,
-    /// The data folder, if there is one.
+    /// The data directory, if there is one.
     disk: Option<Disk>,
     /// Commands from the operator.
     admin: &'a mut Option<AdminSocket>,

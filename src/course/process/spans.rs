@@ -160,7 +160,7 @@ impl Spans {
     /// the file cannot be opened, there is one line on stderr and no spans.
     ///
     /// # Errors
-    /// If `LACONIC_SPANS` is not a sampling, or there is no folder to write to.
+    /// If `LACONIC_SPANS` is not a sampling, or there is no directory to write to.
     pub fn open(
         environment: &Environment,
         members: &Membership,
@@ -376,9 +376,9 @@ struct SpanFile {
 impl SpanFile {
     fn create(out: &Path, members: &Membership) -> Option<SpanFile> {
         let me: Member = members.me();
-        let folder = out.join("spans");
-        let path = folder.join(format!("{}.json", members.address(me)));
-        let created = std::fs::create_dir_all(&folder).and_then(|()| File::create(&path));
+        let directory = out.join("spans");
+        let path = directory.join(format!("{}.json", members.address(me)));
+        let created = std::fs::create_dir_all(&directory).and_then(|()| File::create(&path));
         match created {
             Ok(file) => Some(SpanFile { path, file: Some(file) }),
             Err(error) => {

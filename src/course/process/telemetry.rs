@@ -31,7 +31,7 @@ pub(super) struct Telemetry {
 }
 
 impl Telemetry {
-    /// Opens the metrics if there is an `address` to serve at, or a folder `out` for the last
+    /// Opens the metrics if there is an `address` to serve at, or a directory `out` for the last
     /// figures. If something fails, there is one line on stderr, and the replica goes on without
     /// it.
     pub fn open(
@@ -89,7 +89,7 @@ impl Telemetry {
         self.sink.publish_room(room.free, room.size);
     }
 
-    /// Writes the last published figures into the run's folder.
+    /// Writes the last published figures into the run's directory.
     pub fn write(&self) {
         if let Some(path) = &self.file {
             self.process.publish();

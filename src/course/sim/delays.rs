@@ -245,8 +245,8 @@ mod tests {
 
     #[test]
     fn a_file_is_read_back_and_refused_with_its_name_and_what_is_wrong() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("mine.json");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("mine.json");
         let delays = Delays::embedded();
         std::fs::write(&file, serde_json::to_string(&delays).unwrap()).unwrap();
         assert_eq!(Delays::load(&file).unwrap(), delays);
@@ -262,7 +262,7 @@ mod tests {
             let refused = Delays::load(&file).unwrap_err();
             assert!(refused.contains("mine.json") && refused.contains(wrong), "{refused}");
         }
-        assert!(Delays::load(&folder.path().join("none")).unwrap_err().contains("none"));
+        assert!(Delays::load(&directory.path().join("none")).unwrap_err().contains("none"));
         let mut earlier = serde_json::to_value(&delays).unwrap();
         earlier.as_object_mut().unwrap().remove("sync_us");
         std::fs::write(&file, earlier.to_string()).unwrap();

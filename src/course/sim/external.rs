@@ -1,4 +1,4 @@
-//! A run that another simulator has done, such as the course's own. Its folder has only what the
+//! A run that another simulator has done, such as the course's own. Its directory has only what the
 //! replicas wrote through `LACONIC_OUT`: their records, and their last metrics.
 //!
 //! [`ExternalRun`] works out from these what our own simulator would have saved beside them:
@@ -29,7 +29,7 @@ use last_metrics::LastMetrics;
 /// the last one was not killed: the run was over.
 const STOPPING_TIME: Micros = Micros::from_seconds(1);
 
-/// Why the folder of an external run cannot be read. Each prints as one line.
+/// Why the directory of an external run cannot be read. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum ExternalError {
     /// It has no records that can be read.
@@ -37,7 +37,8 @@ pub enum ExternalError {
     Records(#[from] RecordFileError),
     /// Its replicas did not run at the same time.
     #[error(
-        "{earlier}: is from an earlier run than {later}: give each run an empty LACONIC_OUT folder"
+        "{earlier}: is from an earlier run than {later}: give each run an empty LACONIC_OUT \
+         directory"
     )]
     SeveralRuns {
         /// The records of a replica that had stopped.
@@ -69,7 +70,7 @@ pub struct ExternalRun {
     pub json: Value,
     /// The requests, each from its receipt by a replica to that replica's answer.
     pub requests: Vec<ClientRequest>,
-    /// What is missing from the folder, one line each.
+    /// What is missing from the directory, one line each.
     pub problems: Vec<String>,
     /// Those of the `problems` that say that a replica's records are missing or begin late.
     pub missing_records: Vec<String>,
@@ -79,24 +80,24 @@ pub struct ExternalRun {
 }
 
 impl ExternalRun {
-    /// Whether `folder` has the records of replicas, but none of our simulator's files.
-    pub fn is_in(folder: &Path) -> bool {
-        let has = |name| folder.join(name).exists();
+    /// Whether `directory` has the records of replicas, but none of our simulator's files.
+    pub fn is_in(directory: &Path) -> bool {
+        let has = |name| directory.join(name).exists();
         has("records") && !has("run.json") && !has("simulator.bin")
     }
 
-    /// Reads the run in `folder`.
+    /// Reads the run in `directory`.
     ///
     /// # Errors
     /// If it has no records, or those of several runs.
-    pub fn read(folder: &Path) -> Result<ExternalRun, ExternalError> {
-        let records = RunRecords::open(folder)?;
+    pub fn read(directory: &Path) -> Result<ExternalRun, ExternalError> {
+        let records = RunRecords::open(directory)?;
         let mut problems = Vec::new();
-        let mut files = open_replicas(folder, records.start_us(), &mut problems)?;
+        let mut files = open_replicas(directory, records.start_us(), &mut problems)?;
         let replicas = count_replicas(&files);
         let requests = follow(records, replicas, &mut files);
         check_one_run(&files)?;
-        let missing_records = gaps(folder, replicas, &files);
+        let missing_records = gaps(directory, replicas, &files);
         problems.extend_from_slice(&missing_records);
 
         let ended_at = files.iter().map(|one| one.stopped_at).max().unwrap_or_default();
@@ -104,7 +105,7 @@ impl ExternalRun {
         let killed = files.iter().filter(is_killed).map(|one| (one.stopped_at, one.member));
         let mut kills = Vec::from_iter(killed);
         kills.sort();
-        let json = describe(folder, replicas, ended_at, &files, &requests);
+        let json = describe(directory, replicas, ended_at, &files, &requests);
         Ok(ExternalRun { json, requests, problems, missing_records, replicas, kills })
     }
 
@@ -138,14 +139,14 @@ impl ExternalRun {
     }
 }
 
-/// The replicas whose record files in `folder` can be opened, by rank. Whoever reads the records
+/// The replicas whose record files in `directory` can be opened, by rank. Whoever reads the records
 /// reports the other files.
 fn open_replicas(
-    folder: &Path,
+    directory: &Path,
     start_us: u64,
     problems: &mut Vec<String>,
 ) -> Result<Vec<ReplicaFiles>, RecordFileError> {
-    let inner = folder.join("records");
+    let inner = directory.join("records");
     let unreadable = |source| RecordFileError::Io { path: inner.clone(), source };
     let mut paths = Vec::new();
     for entry in std::fs::read_dir(&inner).map_err(unreadable)? {
@@ -159,7 +160,7 @@ fn open_replicas(
             continue;
         };
         let name = records.with_extension("prom");
-        let metrics = LastMetrics::read(&folder.join(name.file_name().unwrap_or_default()));
+        let metrics = LastMetrics::read(&directory.join(name.file_name().unwrap_or_default()));
         let metrics = metrics.map_err(|problem| problems.push(problem)).ok();
         let started_at = Micros(reader.header().clock_start_us.saturating_sub(start_us));
         files.push(ReplicaFiles {
@@ -174,7 +175,7 @@ fn open_replicas(
         });
     }
     if files.is_empty() {
-        return Err(RecordFileError::NoRecords(folder.to_owned()));
+        return Err(RecordFileError::NoRecords(directory.to_owned()));
     }
     Ok(files)
 }
@@ -243,9 +244,9 @@ fn check_one_run(files: &[ReplicaFiles]) -> Result<(), ExternalError> {
 }
 
 /// One line for each replica whose records are missing or begin late.
-fn gaps(folder: &Path, replicas: usize, files: &[ReplicaFiles]) -> Vec<String> {
+fn gaps(directory: &Path, replicas: usize, files: &[ReplicaFiles]) -> Vec<String> {
     let gap = |member: Member| match files.iter().find(|one| one.member == member) {
-        None => Some(format!("{}: has no records of replica {member}", folder.display())),
+        None => Some(format!("{}: has no records of replica {member}", directory.display())),
         Some(own) if own.has_restarted => Some(format!(
             "{}: the replica has restarted, and the file has only its latest start",
             own.records.display()
@@ -263,7 +264,7 @@ fn profile_of(tuning: &Tuning) -> &'static str {
 
 /// The content of `run.json`. The settings are those of the first replica that has left any.
 fn describe(
-    folder: &Path,
+    directory: &Path,
     replicas: usize,
     ended_at: Micros,
     files: &[ReplicaFiles],
@@ -274,7 +275,7 @@ fn describe(
     let counted = |one: &ReplicaFiles| one.metrics.as_ref().map_or(one.sent, LastMetrics::sent);
     let served = || requests.iter().filter(|one| one.answer == Some(AnswerKind::Ok));
     let gets = served().filter(|one| one.operation == OperationKind::Get).count();
-    let place = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let place = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
     json!({
         "laconic_version": first.map_or("unknown", |(metrics, _)| metrics.version()),
         // These keep the advice above the fewest messages that the course's scenarios accept.

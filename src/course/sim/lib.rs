@@ -12,8 +12,8 @@
 //!   where these delays come from, real runs;
 //! - [`real`]: the real engine;
 //! - [`pace`]: how long both engines work at least on a request or a datagram;
-//! - [`recorder`]: where a run's records go; [`folder`]: the files of a run; [`external`]: the
-//!   folder of a run that another simulator has done;
+//! - [`recorder`]: where a run's records go; [`directory`]: the files of a run; [`external`]: the
+//!   directory of a run that another simulator has done;
 //! - [`fold`]: the message table, and whether each put's `ok` came too early; [`accounting`]: the
 //!   balance of messages sent and counted;
 //! - [`history`]: whether the clients' answers are linearizable; [`ideal_store`]: whether any store
@@ -25,9 +25,9 @@ pub mod calibration;
 pub mod campaign;
 pub mod course;
 pub mod delays;
+pub mod directory;
 pub mod external;
 pub mod fold;
-pub mod folder;
 pub mod history;
 pub mod ideal_store;
 pub mod outcome;

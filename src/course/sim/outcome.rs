@@ -24,7 +24,7 @@ pub struct Setup {
     pub engine: &'static str,
     /// `course` (the 100 ms poll) or `precise`.
     pub timing: &'static str,
-    /// The profile's name, or the foreign program's. For a file, its name without the folder.
+    /// The profile's name, or the foreign program's. For a file, its name without the directory.
     pub profile: String,
     /// Whether the replicas are a foreign program, whose messages have no known causes.
     pub foreign: bool,

@@ -1,4 +1,4 @@
-//! Where a run's records go besides the fold: nowhere, into memory, or into the run's folder.
+//! Where a run's records go besides the fold: nowhere, into memory, or into the run's directory.
 
 use std::path::Path;
 
@@ -18,18 +18,18 @@ pub enum Recorder {
 }
 
 impl Recorder {
-    /// Files in the run's folder `out`, which is created: `records/ID.bin` for each replica and
+    /// Files in the run's directory `out`, which is created: `records/ID.bin` for each replica and
     /// `simulator.bin`.
     ///
     /// # Errors
-    /// If a folder or file cannot be created.
+    /// If a directory or file cannot be created.
     pub fn files(out: &Path, replicas: usize) -> Result<Recorder, RecordFileError> {
-        let folder = out.join("records");
-        std::fs::create_dir_all(&folder)
-            .map_err(|source| RecordFileError::Io { path: folder.clone(), source })?;
+        let directory = out.join("records");
+        std::fs::create_dir_all(&directory)
+            .map_err(|source| RecordFileError::Io { path: directory.clone(), source })?;
         let mut files = Vec::new();
         for source in (0..replicas).map(|rank| Member(rank as u8)) {
-            let path = folder.join(format!("{source}.bin"));
+            let path = directory.join(format!("{source}.bin"));
             let header = FileHeader { source, clock_start_us: 0 };
             files.push(RecordFile::create(&path, header)?);
         }

@@ -34,18 +34,18 @@ pub enum TuneError {
         /// Number of shards.
         shards: u64,
     },
-    /// The folder belongs to a different search.
-    #[error("{path}: holds another search, with another {key}: name another folder, or --force")]
+    /// The directory belongs to a different search.
+    #[error("{path}: holds another search, with another {key}: name another directory, or --force")]
     OtherSearch {
         /// The journal's path.
         path: PathBuf,
         /// What differs.
         key: String,
     },
-    /// Folders that are to be merged do not belong together.
+    /// Directories that are to be merged do not belong together.
     #[error("{path}: {reason}")]
     NotMergeable {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
         /// Why it does not fit the others.
         reason: String,

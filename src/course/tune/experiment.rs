@@ -8,7 +8,7 @@ use laconic_records::archive::RecordFileError;
 use laconic_records::{ClientRequest, Record, Sink};
 use laconic_replica::Replica;
 use laconic_sim::delays::Delays;
-use laconic_sim::folder::{Tuned, client_requests, run_json};
+use laconic_sim::directory::{Tuned, client_requests, run_json};
 use laconic_sim::outcome::{RunMeasurements, RunOutcome, Setup, judge};
 use laconic_sim::scenario::{Extensions, Scenario};
 use laconic_sim::virtual_time;

@@ -27,9 +27,9 @@ const FINALISTS: &str = "finalists.json";
 /// The files with the Pareto front.
 const FRONT: [&str; 4] = ["front.csv", "front.json", "front.svg", "front.html"];
 
-/// The files that a search has in `folder`, or will have.
-pub fn files_of_a_search(folder: &Path) -> Vec<PathBuf> {
-    [JOURNAL, FINALISTS].iter().chain(&FRONT).map(|name| folder.join(name)).collect()
+/// The files that a search has in `directory`, or will have.
+pub fn files_of_a_search(directory: &Path) -> Vec<PathBuf> {
+    [JOURNAL, FINALISTS].iter().chain(&FRONT).map(|name| directory.join(name)).collect()
 }
 
 fn write(path: PathBuf, text: &str) -> Result<PathBuf, TuneError> {
@@ -45,31 +45,31 @@ struct ShardFile {
     finalists: Vec<Finalist>,
 }
 
-/// Leaves the finalists of a shard in its folder. Returns the file.
+/// Leaves the finalists of a shard in its directory. Returns the file.
 ///
 /// # Errors
 /// If it cannot be written.
 pub fn leave_finalists(
-    folder: &Path,
+    directory: &Path,
     search: &Search,
     finalists: &[Finalist],
 ) -> Result<PathBuf, TuneError> {
     let file = ShardFile { search: search.head_of_shard(), finalists: finalists.to_vec() };
-    write(folder.join(FINALISTS), &format!("{}\n", json!(file)))
+    write(directory.join(FINALISTS), &format!("{}\n", json!(file)))
 }
 
-/// Reads the search and its finalists from the `folders` of all its shards.
+/// Reads the search and its finalists from the `directories` of all its shards.
 ///
 /// # Errors
 /// If a shard is unfinished, missing or duplicated, or belongs to a different search.
-pub fn gather(folders: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneError> {
+pub fn gather(directories: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneError> {
     let mut first: Option<(Value, Search)> = None;
     let (mut seen, mut finalists) = (Vec::new(), Vec::new());
-    for folder in folders {
-        let refused = |reason: String| TuneError::NotMergeable { path: folder.clone(), reason };
-        let path = folder.join(FINALISTS);
+    for directory in directories {
+        let refused = |reason: String| TuneError::NotMergeable { path: directory.clone(), reason };
+        let path = directory.join(FINALISTS);
         let text = text_file::read(&path).map_err(|source| {
-            if source.kind() == ErrorKind::NotFound && folder.is_dir() {
+            if source.kind() == ErrorKind::NotFound && directory.is_dir() {
                 let words = "holds no finished shard";
                 return refused(format!("{words}: there is no {FINALISTS}"));
             }
@@ -102,11 +102,14 @@ pub fn gather(folders: &[PathBuf]) -> Result<(Search, Vec<Finalist>), TuneError>
         finalists.extend(more);
     }
     let Some((_, search)) = first else {
-        return Err(TuneError::NotMergeable { path: PathBuf::new(), reason: "no folder".into() });
+        return Err(TuneError::NotMergeable {
+            path: PathBuf::new(),
+            reason: "no directory".into(),
+        });
     };
     if let Some(missing) = (1..=search.shard.of).find(|number| !seen.contains(number)) {
         let reason = format!("shard {missing} of {} is missing", search.shard.of);
-        let path = folders.last().cloned().unwrap_or_default();
+        let path = directories.last().cloned().unwrap_or_default();
         return Err(TuneError::NotMergeable { path, reason });
     }
     Ok((search, finalists))
@@ -147,16 +150,16 @@ fn search_of(head: &Value) -> Result<Search, String> {
     })
 }
 
-/// Writes the front into `folder`, in each of its forms. Returns the files.
+/// Writes the front into `directory`, in each of its forms. Returns the files.
 ///
 /// # Errors
 /// If one cannot be written.
 pub fn write_front(
-    folder: &Path,
+    directory: &Path,
     search: &Search,
     found: &Found,
 ) -> Result<Vec<PathBuf>, TuneError> {
-    let [table, data, picture, site] = FRONT.map(|name| folder.join(name));
+    let [table, data, picture, site] = FRONT.map(|name| directory.join(name));
     let mut written =
         vec![write(table, &csv(search, found))?, write(data, &format!("{:#}\n", json!(found)))?];
     let chart = plot(search, found).chart();

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::error::TuneError;
 use super::figures::RunFigures;
 
-/// The journal's name in a search's folder.
+/// The journal's name in a search's directory.
 pub const JOURNAL: &str = "journal.jsonl";
 
 /// Which run a line is about.
@@ -44,15 +44,15 @@ pub struct SearchJournal {
 }
 
 impl SearchJournal {
-    /// Opens or creates the journal of the search `head` in `folder`. `force` replaces another
+    /// Opens or creates the journal of the search `head` in `directory`. `force` replaces another
     /// search's journal.
     ///
     /// # Errors
     /// If it belongs to a different search, is unreadable, or has a malformed complete line.
-    pub fn open(folder: &Path, head: &Value, force: bool) -> Result<SearchJournal, TuneError> {
-        let path = folder.join(JOURNAL);
+    pub fn open(directory: &Path, head: &Value, force: bool) -> Result<SearchJournal, TuneError> {
+        let path = directory.join(JOURNAL);
         let failed = |source| JournalError::Io { path: path.clone(), source };
-        std::fs::create_dir_all(folder).map_err(failed)?;
+        std::fs::create_dir_all(directory).map_err(failed)?;
         let (lines, found) = Journal::<Line>::open(&path, head, force)?;
         let done = found.into_iter().map(|Line { key, figures }| (key, figures)).collect();
         Ok(SearchJournal { lines, done: Mutex::new(done) })
@@ -108,15 +108,15 @@ mod tests {
 
     #[test]
     fn saved_lines_are_read_again_and_a_torn_last_line_is_dropped() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1, "runs": 9});
-        let journal = SearchJournal::open(folder.path(), &head, false).unwrap();
+        let journal = SearchJournal::open(directory.path(), &head, false).unwrap();
         (1..=3).for_each(|seed| journal.keep(key(seed), figures(seed)).unwrap());
         drop(journal);
-        let path = folder.path().join(JOURNAL);
+        let path = directory.path().join(JOURNAL);
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, &text[..text.len() - 9]).unwrap();
-        let journal = SearchJournal::open(folder.path(), &head, false).unwrap();
+        let journal = SearchJournal::open(directory.path(), &head, false).unwrap();
         assert_eq!(journal.runs_done(), 2);
         assert_eq!(journal.get(&key(2)), Some(figures(2)));
         assert_eq!(journal.get(&key(3)), None);
@@ -126,26 +126,32 @@ mod tests {
 
     #[test]
     fn another_search_is_refused_with_what_differs_and_replaced_if_forced() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1, "runs": 9});
-        SearchJournal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
+        SearchJournal::open(directory.path(), &head, false)
+            .unwrap()
+            .keep(key(1), figures(1))
+            .unwrap();
         let other = json!({"seed": 2, "runs": 9});
-        let refused = SearchJournal::open(folder.path(), &other, false).unwrap_err().to_string();
+        let refused = SearchJournal::open(directory.path(), &other, false).unwrap_err().to_string();
         assert!(refused.contains(JOURNAL) && refused.contains("another seed"), "{refused}");
-        assert_eq!(SearchJournal::open(folder.path(), &head, false).unwrap().runs_done(), 1);
-        assert_eq!(SearchJournal::open(folder.path(), &other, true).unwrap().runs_done(), 0);
-        assert!(SearchJournal::open(folder.path(), &head, false).is_err());
+        assert_eq!(SearchJournal::open(directory.path(), &head, false).unwrap().runs_done(), 1);
+        assert_eq!(SearchJournal::open(directory.path(), &other, true).unwrap().runs_done(), 0);
+        assert!(SearchJournal::open(directory.path(), &head, false).is_err());
     }
 
     #[test]
     fn a_line_in_the_middle_that_is_none_is_named() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let head = json!({"seed": 1});
-        SearchJournal::open(folder.path(), &head, false).unwrap().keep(key(1), figures(1)).unwrap();
-        let path = folder.path().join(JOURNAL);
+        SearchJournal::open(directory.path(), &head, false)
+            .unwrap()
+            .keep(key(1), figures(1))
+            .unwrap();
+        let path = directory.path().join(JOURNAL);
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, text + "{\"tuning\": 3}\n").unwrap();
-        let refused = SearchJournal::open(folder.path(), &head, false).unwrap_err().to_string();
+        let refused = SearchJournal::open(directory.path(), &head, false).unwrap_err().to_string();
         assert!(refused.contains("journal.jsonl:3: missing field"), "{refused}");
     }
 }

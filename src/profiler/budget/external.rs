@@ -90,7 +90,7 @@ pub(super) fn unknown(report: &BudgetReport) -> Vec<Block> {
                  and whether a loss or a partition kept a message from arriving.";
     let mut blocks = vec![heading("Unknown"), Block::Paragraph(words.to_owned())];
     if has_gaps(&report.run) {
-        let words = "The folder has gaps, so the counts cover only the records that it has.";
+        let words = "The directory has gaps, so the counts cover only the records that it has.";
         blocks.push(Block::Paragraph(words.to_owned()));
     }
     blocks

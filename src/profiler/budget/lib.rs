@@ -3,7 +3,7 @@
 //! # How to read it
 //!
 //! `Analysis` is one fold over a run's records, in time order. Besides them it needs only what the
-//! run's folder says about the clients and the simulator's own count. In reading order:
+//! run's directory says about the clients and the simulator's own count. In reading order:
 //!
 //! - `message`: a message and the hops that led to it;
 //! - `analysis`: the fold, which hands each record to the folds below;

@@ -127,7 +127,7 @@ pub struct RunSummary {
     /// How the run was judged; none if it was killed before that.
     pub verdict: Option<RunVerdict>,
     /// The command line that repeats the run. Scenario and profile files of the user's own are
-    /// named without their folder, and a remark says so.
+    /// named without their directory, and a remark says so.
     pub command: String,
     /// Version of the program that ran it.
     pub ran_by: String,

@@ -31,7 +31,8 @@ pub struct Sinks<M> {
 }
 
 impl<M> Sinks<M> {
-    /// Creates the files of `members.me()` in the folders that are given. `warn` reports a failure.
+    /// Creates the files of `members.me()` in the directories that are given. `warn` reports a
+    /// failure.
     pub fn open(
         out: Option<&Path>,
         boxes: Option<&Path>,
@@ -43,20 +44,20 @@ impl<M> Sinks<M> {
         let (source, id) = (members.me(), members.address(members.me()));
 
         let records = out.and_then(|out| {
-            let folder = out.join("records");
+            let directory = out.join("records");
             let header = FileHeader { source, clock_start_us };
-            let file = match fs::create_dir_all(&folder) {
-                Ok(()) => RecordFile::create(&folder.join(format!("{id}.bin")), header),
-                Err(source) => Err(RecordFileError::Io { path: folder.clone(), source }),
+            let file = match fs::create_dir_all(&directory) {
+                Ok(()) => RecordFile::create(&directory.join(format!("{id}.bin")), header),
+                Err(source) => Err(RecordFileError::Io { path: directory.clone(), source }),
             };
-            private::restrict(&folder, "bin");
+            private::restrict(&directory, "bin");
             file.inspect_err(|error| warn(Output::Records, error)).ok()
         });
 
-        let black_box = boxes.and_then(|folder| {
-            private::restrict(folder, "box");
+        let black_box = boxes.and_then(|directory| {
+            private::restrict(directory, "box");
             let header = BoxHeader { source, replicas: members.count() as u8, clock_start_us };
-            let file = BlackBox::create(&folder.join(format!("{id}.box")), header);
+            let file = BlackBox::create(&directory.join(format!("{id}.box")), header);
             file.inspect_err(|error| warn(Output::BlackBox, error)).ok()
         });
 

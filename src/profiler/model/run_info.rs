@@ -1,5 +1,5 @@
-//! What a run's folder says besides its records and its history: how the run was done, and what the
-//! simulator counted.
+//! What a run's directory says besides its records and its history: how the run was done, and what
+//! the simulator counted.
 
 use std::path::{Path, PathBuf};
 
@@ -59,7 +59,7 @@ pub struct RunInfo {
     pub ran_by: String,
 }
 
-/// Why a run's folder cannot be analysed. Each prints as one line.
+/// Why a run's directory cannot be analysed. Each prints as one line.
 #[derive(Debug, thiserror::Error)]
 pub enum FactsError {
     /// A file cannot be read.
@@ -230,8 +230,8 @@ impl RunInfo {
         command
     }
 
-    /// The command line that repeats the run. Folders are not kept with a run, so it says which of
-    /// the names are files of the user's own.
+    /// The command line that repeats the run. Directories are not kept with a run, so it says which
+    /// of the names are files of the user's own.
     pub fn command(&self) -> String {
         let scenario = self.scenario_argument();
         let mut command = self.command_without_profile();
@@ -271,12 +271,12 @@ impl RunInfo {
     }
 }
 
-/// The JSON document in `folder/run.json`.
+/// The JSON document in `directory/run.json`.
 ///
 /// # Errors
 /// If it cannot be read.
-pub fn read_run(folder: &Path) -> Result<Value, FactsError> {
-    let path = folder.join("run.json");
+pub fn read_run(directory: &Path) -> Result<Value, FactsError> {
+    let path = directory.join("run.json");
     let text = read(&path)?;
     serde_json::from_str(&text)
         .map_err(|error| FactsError::Malformed { path, reason: text_file::json_reason(&error) })

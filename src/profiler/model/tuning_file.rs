@@ -141,22 +141,22 @@ pub fn base_of(text: &str) -> Option<String> {
 struct Text {
     file: String,
     text: String,
-    /// The folder that paths in it are relative to.
-    folder: PathBuf,
+    /// The directory that paths in it are relative to.
+    directory: PathBuf,
 }
 
 impl Text {
     fn of(file: &str, text: &str) -> Text {
-        let folder = Path::new(file).parent().unwrap_or(Path::new(""));
-        Text { file: file.to_owned(), text: text.to_owned(), folder: folder.to_owned() }
+        let directory = Path::new(file).parent().unwrap_or(Path::new(""));
+        Text { file: file.to_owned(), text: text.to_owned(), directory: directory.to_owned() }
     }
 
-    /// An embedded profile, or a file whose path is relative to `folder`.
-    fn find(name_or_path: &str, folder: &Path) -> Result<Text, TuningFileError> {
+    /// An embedded profile, or a file whose path is relative to `directory`.
+    fn find(name_or_path: &str, directory: &Path) -> Result<Text, TuningFileError> {
         if let Some((name, text)) = EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
             return Ok(Text::of(&format!("profiles/{name}.toml"), text));
         }
-        let path = folder.join(name_or_path);
+        let path = directory.join(name_or_path);
         if !path.exists() {
             return Err(TuningFileError::Unknown(name_or_path.to_owned()));
         }
@@ -211,7 +211,8 @@ impl Layers {
         let Some(name) = base.get_ref().as_str() else {
             return Err(refused("must be the name of a profile or a path, in quotes"));
         };
-        let found = Text::find(name, &text.folder).map_err(|error| refused(&error.to_string()))?;
+        let found =
+            Text::find(name, &text.directory).map_err(|error| refused(&error.to_string()))?;
         if self.0.iter().any(|(_, above)| above.is(&found)) {
             return Err(refused(&format!("{name:?} leads back to this profile, in a circle")));
         }

@@ -55,7 +55,7 @@ impl Raft {
         self.core.roll_call.is_none()
     }
 
-    /// The members whose folders this one has just found outdated.
+    /// The members whose directories this one has just found outdated.
     #[doc(hidden)]
     pub fn refused(&self, now: Micros) -> MemberSet {
         self.core.incarnations.refused(now)

@@ -124,7 +124,7 @@ impl Incarnations {
         self.announced.get(member.rank()).copied().unwrap_or(self.own)
     }
 
-    /// The members that are ignored, because their folders are outdated.
+    /// The members that are ignored, because their directories are outdated.
     pub fn refused(&self, now: Micros) -> MemberSet {
         if now < self.refused_until { self.refused } else { MemberSet::EMPTY }
     }

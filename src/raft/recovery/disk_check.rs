@@ -3,8 +3,8 @@
 //! member must stop.
 //!
 //! A managed member announces an incarnation to each peer separately (rule R80). The number for a
-//! peer rises only after that peer has confirmed the last one. So a folder that a peer would refuse
-//! stays refused, however often the member starts, and whoever else accepts it.
+//! peer rises only after that peer has confirmed the last one. So a directory that a peer would
+//! refuse stays refused, however often the member starts, and whoever else accepts it.
 //!
 //! The announcements are stored in the list of the others' incarnations. This member's own place
 //! has its first one. Behind the last rank follow the later ones, by the rank of their receiver.
@@ -55,8 +55,8 @@ impl Core {
             return;
         }
         if first.number == 0 {
-            // The folder is new, repaired, or of an earlier version. No announcement has exceeded
-            // its incarnation.
+            // The directory is new, repaired, or of an earlier version. No announcement has
+            // exceeded its incarnation.
             let known = &mut self.incarnations.known;
             *known = known.iter().take(self.count).copied().collect();
             return self.store_first_announcement();
@@ -84,7 +84,7 @@ impl Core {
 
     /// `member` has confirmed this start, so it will hear a higher number from the next. Returns
     /// whether it must hear one now: a repeated announcement does not tell this start from a copy
-    /// of the folder that was made before it.
+    /// of the directory that was made before it.
     pub fn on_confirmed(&mut self, member: Member) -> bool {
         let Incarnation { mark, .. } = self.incarnations.process;
         let mut announced = self.incarnations.announced_to(member);

@@ -1,9 +1,9 @@
 //! A managed member from its start until it has caught up with a leader (rules R79 and R80).
 //!
-//! Its folder may have forgotten entries without showing it: the disk has lost a write, or the
-//! folder is an old copy. Raft's election is then no longer safe. But the members tell each other
-//! where their logs end when they start (rule R43). So this one supports only the longest log that
-//! it has heard of, and only members that have had the chance to object to its folder.
+//! Its directory may have forgotten entries without showing it: the disk has lost a write, or the
+//! directory is an old copy. Raft's election is then no longer safe. But the members tell each
+//! other where their logs end when they start (rule R43). So this one supports only the longest log
+//! that it has heard of, and only members that have had the chance to object to its directory.
 
 use super::disk_check;
 use crate::message::question::Question;
@@ -110,7 +110,7 @@ pub(crate) fn admits(
         Message::Vote(request) => request.last,
         Message::PreVoteReply(reply) if reply.granted => own,
         Message::VoteReply(reply) if reply.granted => own,
-        // An outdated folder may have forgotten a later term, and repeats its requests' numbers.
+        // An outdated directory may have forgotten a later term, and repeats its requests' numbers.
         Message::Append(_) => return context.core.is_accepted_by(from),
         _ => return true,
     };

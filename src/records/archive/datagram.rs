@@ -1,5 +1,5 @@
-//! `datagrams.jsonl` in a run's folder: one line for each datagram that the simulator read or sent.
-//! It is used to infer a lexicon, and to repeat the analysis with a corrected one.
+//! `datagrams.jsonl` in a run's directory: one line for each datagram that the simulator read or
+//! sent. It is used to infer a lexicon, and to repeat the analysis with a corrected one.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 
 use crate::Fate;
 
-/// The file's name in a run's folder.
+/// The file's name in a run's directory.
 pub const FILE: &str = "datagrams.jsonl";
 
 /// A datagram, and what became of it.
@@ -73,7 +73,7 @@ pub enum DatagramsError {
         /// The error.
         source: io::Error,
     },
-    /// The folder has no datagrams: it is a run of Laconic's own replicas, or from an older
+    /// The directory has no datagrams: it is a run of Laconic's own replicas, or from an older
     /// version.
     #[error("{0}: has no datagrams: only runs of other programs keep them (sim --real --replica)")]
     None(PathBuf),
@@ -89,16 +89,16 @@ pub enum DatagramsError {
     },
 }
 
-/// Reads the datagrams of the run in `folder`. If the last line was cut off, it is left out.
+/// Reads the datagrams of the run in `directory`. If the last line was cut off, it is left out.
 ///
 /// # Errors
 /// If the file is missing, unreadable or malformed.
-pub fn read(folder: &Path) -> Result<Vec<Datagram>, DatagramsError> {
-    let path = folder.join(FILE);
+pub fn read(directory: &Path) -> Result<Vec<Datagram>, DatagramsError> {
+    let path = directory.join(FILE);
     let file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(DatagramsError::None(folder.to_owned()));
+            return Err(DatagramsError::None(directory.to_owned()));
         }
         Err(source) => return Err(DatagramsError::Io { path, source }),
     };
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_datagram_comes_back_and_what_is_no_json_is_null() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let to = [(Member(1), Fate::Delivered), (Member(2), Fate::Dropped)];
         let lines = [
             line(Micros(5), Some(Member(0)), &to, br#"{"type":"x","n":1.50}"#),
@@ -148,8 +148,8 @@ mod tests {
             line(Micros(7), Some(Member(1)), &[], b"\xff"),
             "{\"at_us\":8,".to_owned(),
         ];
-        std::fs::write(folder.path().join(FILE), lines.concat()).unwrap();
-        let read = read(folder.path()).unwrap();
+        std::fs::write(directory.path().join(FILE), lines.concat()).unwrap();
+        let read = read(directory.path()).unwrap();
         assert_eq!(read.len(), 3);
         assert_eq!(
             (read[0].at, read[0].from, &read[0].to[..]),

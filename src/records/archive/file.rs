@@ -43,7 +43,7 @@ pub enum RecordFileError {
         /// The file's version.
         found: u32,
     },
-    /// The folder has no record files.
+    /// The directory has no record files.
     #[error("{0}: holds no record files")]
     NoRecords(PathBuf),
 }
@@ -253,8 +253,8 @@ mod tests {
 
     #[test]
     fn every_fact_comes_back_from_disk() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("0.bin");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("0.bin");
         let header = FileHeader { source: Member(2), clock_start_us: 1 << 50 };
         let mut file = RecordFile::create(&path, header).unwrap();
         let records: Vec<Record> = (1..)
@@ -293,8 +293,8 @@ mod tests {
 
     #[test]
     fn a_torn_or_damaged_end_is_told_apart_from_whole_records() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("0.bin");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("0.bin");
         let header = FileHeader { source: Member(0), clock_start_us: 0 };
         let mut file = RecordFile::create(&path, header).unwrap();
         for at in 0..3 {

@@ -30,12 +30,12 @@ pub enum HistoryError {
     },
 }
 
-/// Reads `folder/history.jsonl`, in the order in which requests were sent.
+/// Reads `directory/history.jsonl`, in the order in which requests were sent.
 ///
 /// # Errors
 /// If the file cannot be read or a line is malformed.
-pub fn read_history(folder: &Path) -> Result<Vec<ClientRequest>, HistoryError> {
-    let path = folder.join("history.jsonl");
+pub fn read_history(directory: &Path) -> Result<Vec<ClientRequest>, HistoryError> {
+    let path = directory.join("history.jsonl");
     let io = |source| HistoryError::Io { path: path.clone(), source };
     let lines = BufReader::new(File::open(&path).map_err(io)?).lines();
     let read = |(line, text): (usize, io::Result<String>)| {
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_history_comes_back_as_it_was_written() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let silent = ClientRequest { answered_at_us: None, answer: None, value: None, ..request() };
         let all = [request(), silent];
         let lines: String = all.iter().map(|request| request.json_line() + "\n").collect();
@@ -82,15 +82,15 @@ mod tests {
                 + r#""key":"k","value":"v","invoked_at_us":7,"#
                 + r#""answered_at_us":9,"answer":"redirect"}"#
         );
-        std::fs::write(folder.path().join("history.jsonl"), &lines).unwrap();
-        assert_eq!(read_history(folder.path()).unwrap(), all);
+        std::fs::write(directory.path().join("history.jsonl"), &lines).unwrap();
+        assert_eq!(read_history(directory.path()).unwrap(), all);
         assert_eq!(all[0].answered(), Some((Micros(9), AnswerKind::Redirect)));
     }
 
     #[test]
     fn a_line_that_is_none_is_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let missing = read_history(folder.path()).unwrap_err().to_string();
+        let directory = tempfile::tempdir().unwrap();
+        let missing = read_history(directory.path()).unwrap_err().to_string();
         assert!(missing.contains("history.jsonl: No such file"), "{missing}");
         let good = request().json_line();
         for (from, to, words) in [
@@ -102,9 +102,9 @@ mod tests {
         ] {
             let bad = good.replace(from, to);
             assert_ne!(bad, good);
-            std::fs::write(folder.path().join("history.jsonl"), format!("{good}\n{bad}\n"))
+            std::fs::write(directory.path().join("history.jsonl"), format!("{good}\n{bad}\n"))
                 .unwrap();
-            let error = read_history(folder.path()).unwrap_err().to_string();
+            let error = read_history(directory.path()).unwrap_err().to_string();
             assert!(error.contains("history.jsonl: line 2: ") && error.contains(words), "{error}");
         }
     }

@@ -1,22 +1,22 @@
-//! Records on disk: what a run leaves in its folder, and how it is read again, even if damaged.
+//! Records on disk: what a run leaves in its directory, and how it is read again, even if damaged.
 //!
 //! - `file`: one source's records, frame after frame; `run`: all records of a run in time order;
-//! - `folder`: which files of a folder belong to the run;
+//! - `directory`: which files of a directory belong to the run;
 //! - `history`: what the clients saw;
 //! - [`datagram`]: what another program sent; `program`, `symptom`, `ground`: what was learned from
 //!   that.
 
 pub mod datagram;
+mod directory;
 mod file;
-mod folder;
 mod ground;
 mod history;
 mod program;
 mod run;
 mod symptom;
 
+pub use directory::RunFiles;
 pub use file::{FileHeader, ReadRecords, RecordFile, RecordFileError, RecordReader, read_records};
-pub use folder::RunFiles;
 pub use ground::Ground;
 pub use history::{HistoryError, read_history};
 pub use program::Program;

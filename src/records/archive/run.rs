@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use laconic_raft::{Member, Micros};
 
+use super::directory::RunFiles;
 use super::file::{RecordFileError, RecordReader};
-use super::folder::RunFiles;
 use crate::{Record, SIMULATOR};
 
 /// The records of a run. Their times are the run's: 0 is when the simulator's clock began or,
@@ -26,13 +26,13 @@ pub struct RunRecords {
 }
 
 impl RunRecords {
-    /// Opens the record files of the run's folder `run`, or the one file that `run` names. In a
-    /// folder with a `run.json`, only the files of the run's own replicas count. A file that is
+    /// Opens the record files of the run's directory `run`, or the one file that `run` names. In a
+    /// directory with a `run.json`, only the files of the run's own replicas count. A file that is
     /// missing, cannot be read, is not a record file or is of another version is reported as a
     /// problem.
     ///
     /// # Errors
-    /// If there is no such folder, or it holds no record files.
+    /// If there is no such directory, or it holds no record files.
     pub fn open(run: &Path) -> Result<RunRecords, RecordFileError> {
         let mut readers = Vec::new();
         let mut problems = Vec::new();
@@ -115,17 +115,17 @@ impl Iterator for RunRecords {
     }
 }
 
-/// The record files of a run's folder, replicas first, or the file itself. A `run.json` that cannot
-/// be read does not say which files count; that is a problem.
+/// The record files of a run's directory, replicas first, or the file itself. A `run.json` that
+/// cannot be read does not say which files count; that is a problem.
 fn files_of(run: &Path, problems: &mut Vec<String>) -> Result<Vec<PathBuf>, RecordFileError> {
     if run.is_file() {
         return Ok(vec![run.to_owned()]);
     }
     let io = |source| RecordFileError::Io { path: run.to_owned(), source };
     let records = run.join("records");
-    let folder = if records.is_dir() { &records } else { run };
+    let directory = if records.is_dir() { &records } else { run };
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).map_err(io)? {
+    for entry in std::fs::read_dir(directory).map_err(io)? {
         let path = entry.map_err(io)?.path();
         if path.extension().is_some_and(|ending| ending == "bin") {
             files.push(path);
@@ -144,11 +144,11 @@ fn files_of(run: &Path, problems: &mut Vec<String>) -> Result<Vec<PathBuf>, Reco
     if files.is_empty() {
         return Err(RecordFileError::NoRecords(run.to_owned()));
     }
-    // The folder `records` alone is a part of a run, and lacks no file of the simulator.
+    // The directory `records` alone is a part of a run, and lacks no file of the simulator.
     let is_whole = run.join("run.json").is_file();
-    let folder = if is_whole { &records } else { folder };
+    let directory = if is_whole { &records } else { directory };
     let of_replicas = of_run.into_iter().flat_map(|of_run| of_run.record_files());
-    let wanted = of_replicas.map(|name| folder.join(name)).chain(is_whole.then_some(simulator));
+    let wanted = of_replicas.map(|name| directory.join(name)).chain(is_whole.then_some(simulator));
     let missing = wanted.filter(|path| !files.contains(path));
     problems.extend(missing.map(|path| format!("{}: is missing", path.display())));
     Ok(files)
@@ -193,8 +193,8 @@ mod tests {
         let records = run.path().join("records");
         std::fs::create_dir(&records).unwrap();
         write(&records.join("0001.bin"), Member(1), 0, &[1]);
-        let missing = |folder: &Path| {
-            let problems = RunRecords::open(folder).unwrap().problems().join("\n");
+        let missing = |directory: &Path| {
+            let problems = RunRecords::open(directory).unwrap().problems().join("\n");
             problems.replace(&format!("{}/", run.path().display()), "")
         };
         assert_eq!(missing(run.path()), "", "without run.json nobody knows");

@@ -1,4 +1,4 @@
-//! Saves checked backups, and keeps the latest in a folder.
+//! Saves checked backups, and keeps the latest in a directory.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -16,9 +16,9 @@ use laconic_util::words::size;
 use rustix::fs::{FlockOperation, flock, statvfs};
 use tempfile::NamedTempFile;
 
-use crate::calls::{alarms, current_state, folder_of};
+use crate::calls::{alarms, current_state, directory_of};
 
-/// The folder for a download. The next run deletes what a killed one has left there.
+/// The directory for a download. The next run deletes what a killed one has left there.
 const UNFINISHED: &str = ".unfinished-backup";
 /// A member that works answers a call within 7 s, if only to say that it has timed out.
 const SILENCE: Duration = Duration::from_secs(10);
@@ -39,7 +39,7 @@ pub fn check_health(client: &mut Client) -> Result<(), Failure> {
 /// # Errors
 /// If it is no whole backup.
 pub fn read(path: &Path) -> Result<State, Failure> {
-    snapshot_contents(path, unpack(path, &folder_of(path))?)
+    snapshot_contents(path, unpack(path, &directory_of(path))?)
 }
 
 /// Saves a backup as `path`, from the first of the `clients` that can give one.
@@ -51,48 +51,53 @@ pub fn save(clients: Vec<Client>, path: &Path) -> Result<(), Failure> {
     if path.exists() && !path.is_file() {
         return Err(Failure::input(path.display(), "is no plain file"));
     }
-    let (file, _) = from_any(clients, &folder_of(path), &[])?;
+    let (file, _) = from_any(clients, &directory_of(path), &[])?;
     persist(file, path).map_err(|error| Failure::environment(path.display(), error))
 }
 
-/// Adds a backup to `folder`, and then deletes all but the `kept` latest. Returns what it has done.
+/// Adds a backup to `directory`, and then deletes all but the `kept` latest. Returns what it has
+/// done.
 ///
 /// # Errors
 /// If none of the `clients` can give a backup, or the disk fails.
-pub fn rotate(clients: Vec<Client>, folder: &Path, kept: NonZeroUsize) -> Result<String, Failure> {
-    let failed = |error: io::Error| Failure::environment(folder.display(), error);
-    DirBuilder::new().recursive(true).mode(0o700).create(folder).map_err(failed)?;
-    let lock = File::open(folder).map_err(failed)?;
+pub fn rotate(
+    clients: Vec<Client>,
+    directory: &Path,
+    kept: NonZeroUsize,
+) -> Result<String, Failure> {
+    let failed = |error: io::Error| Failure::environment(directory.display(), error);
+    DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(failed)?;
+    let lock = File::open(directory).map_err(failed)?;
     // A network file system may have no such locks.
     if flock(&lock, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::AGAIN) {
         let cause = "another backup is running, or a member has its data here";
-        return Err(Failure::environment(folder.display(), cause));
+        return Err(Failure::environment(directory.display(), cause));
     }
-    let unfinished = folder.join(UNFINISHED);
+    let unfinished = directory.join(UNFINISHED);
     if unfinished.exists() {
         fs::remove_dir_all(&unfinished).map_err(failed)?;
     }
     fs::create_dir(&unfinished).map_err(failed)?;
-    let (file, state) = from_any(clients, &unfinished, &backups_in(folder).map_err(failed)?)?;
+    let (file, state) = from_any(clients, &unfinished, &backups_in(directory).map_err(failed)?)?;
 
     let new = Name::now(state.keys.revision());
-    persist(file, &new.path_in(folder)).map_err(failed)?;
+    persist(file, &new.path_in(directory)).map_err(failed)?;
     fs::remove_dir(&unfinished).map_err(failed)?;
-    let saved = format!("{}: {}\n", new.path_in(folder).display(), describe(&state));
-    Ok(saved + &delete_old(folder, &new, kept).map_err(failed)?)
+    let saved = format!("{}: {}\n", new.path_in(directory).display(), describe(&state));
+    Ok(saved + &delete_old(directory, &new, kept).map_err(failed)?)
 }
 
-/// Downloads into `folder`. The disk also has the `earlier` backups.
+/// Downloads into `directory`. The disk also has the `earlier` backups.
 fn from_any(
     clients: Vec<Client>,
-    folder: &Path,
+    directory: &Path,
     earlier: &[PathBuf],
 ) -> Result<(NamedTempFile, State), Failure> {
     let mut causes = Vec::new();
     for mut client in clients {
         client.set_silence(SILENCE);
-        let has_room = check_room(&mut client, folder, earlier);
-        match has_room.and_then(|()| current_state(&mut client, folder)) {
+        let has_room = check_room(&mut client, directory, earlier);
+        match has_room.and_then(|()| current_state(&mut client, directory)) {
             Ok(backup) => return Ok(backup),
             Err(failure) => causes.push(failure.to_string()),
         }
@@ -102,9 +107,10 @@ fn from_any(
 }
 
 /// A backup must not fill a disk, which the member may share.
-fn check_room(client: &mut Client, folder: &Path, earlier: &[PathBuf]) -> Result<(), Failure> {
+fn check_room(client: &mut Client, directory: &Path, earlier: &[PathBuf]) -> Result<(), Failure> {
     let needed = 2 * status(client)?.db_size.unsigned_abs();
-    let room = statvfs(folder).map_err(|error| Failure::environment(folder.display(), error))?;
+    let room =
+        statvfs(directory).map_err(|error| Failure::environment(directory.display(), error))?;
     let free = room.f_bavail * room.f_frsize;
     let is_known = room.f_blocks > 0;
     if !is_known || free > needed {
@@ -120,16 +126,17 @@ fn check_room(client: &mut Client, folder: &Path, earlier: &[PathBuf]) -> Result
             oldest.display()
         );
     }
-    Err(Failure::environment(folder.display(), cause))
+    Err(Failure::environment(directory.display(), cause))
 }
 
 fn persist(file: NamedTempFile, path: &Path) -> io::Result<()> {
     file.as_file().sync_all()?;
     file.persist(path)?;
-    File::open(folder_of(path))?.sync_all()
+    File::open(directory_of(path))?.sync_all()
 }
 
-/// The name of a backup in a folder. The revision decides the order, because a clock can be wrong.
+/// The name of a backup in a directory. The revision decides the order, because a clock can be
+/// wrong.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Name {
     revision: Revision,
@@ -151,39 +158,39 @@ impl Name {
         (is_time && name.revision.to_string() == revision).then_some(name)
     }
 
-    fn path_in(&self, folder: &Path) -> PathBuf {
-        folder.join(format!("backup-{}-r{}.db", self.time, self.revision))
+    fn path_in(&self, directory: &Path) -> PathBuf {
+        directory.join(format!("backup-{}-r{}.db", self.time, self.revision))
     }
 }
 
-/// The backups in `folder`, oldest first.
-fn names_in(folder: &Path) -> io::Result<Vec<Name>> {
+/// The backups in `directory`, oldest first.
+fn names_in(directory: &Path) -> io::Result<Vec<Name>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         names.extend(entry?.file_name().to_str().and_then(Name::parse));
     }
     names.sort();
     Ok(names)
 }
 
-fn backups_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
-    Ok(names_in(folder)?.iter().map(|name| name.path_in(folder)).collect())
+fn backups_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    Ok(names_in(directory)?.iter().map(|name| name.path_in(directory)).collect())
 }
 
 /// Returns a line for each backup that it deletes or spares.
-fn delete_old(folder: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
-    let mut names = names_in(folder)?;
+fn delete_old(directory: &Path, new: &Name, kept: NonZeroUsize) -> io::Result<String> {
+    let mut names = names_in(directory)?;
     names.retain(|name| name != new);
     // Backups of a store that was wiped must not replace those that have its data.
     let (older, ahead) = names.split_at(names.partition_point(|it| it.revision <= new.revision));
     let mut lines = String::new();
-    for path in ahead.iter().map(|name| name.path_in(folder)) {
+    for path in ahead.iter().map(|name| name.path_in(directory)) {
         // Under this name it also stays when the store has passed its revision again.
         let spared = path.with_extension("kept.db");
         fs::rename(path, &spared)?;
         lines += &format!("{}: kept for good, as it is ahead of the store\n", spared.display());
     }
-    for path in older.iter().rev().skip(kept.get() - 1).map(|name| name.path_in(folder)) {
+    for path in older.iter().rev().skip(kept.get() - 1).map(|name| name.path_in(directory)) {
         fs::remove_file(&path)?;
         lines += &format!("{}: deleted\n", path.display());
     }

@@ -79,7 +79,7 @@ impl fmt::Display for PageError {
             PageError::Connection(error) => write!(f, "{error}"),
             PageError::NeedsRoot => write!(f, "this needs the role root: see --user"),
             PageError::Unavailable { text, .. } => {
-                write!(f, "{text}; `laconic doctor FOLDER` reads its history without a quorum")
+                write!(f, "{text}; `laconic doctor DIR` reads its history without a quorum")
             }
             PageError::NoSuchPage(status) => {
                 write!(f, "it answers {status}; is it a current version of Laconic?")

@@ -34,7 +34,7 @@ fn may_pass(error: &Error) -> bool {
         code_of(error),
         None | Some(Code::Unavailable | Code::DeadlineExceeded | Code::Unknown)
     );
-    is_temporary && Cause::of(error) != Cause::LostFolder
+    is_temporary && Cause::of(error) != Cause::LostDirectory
 }
 
 impl Client {

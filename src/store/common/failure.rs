@@ -14,18 +14,18 @@ pub enum Failure {
     /// A port, the disk or another member failed.
     #[error("{0}")]
     Environment(String),
-    /// The member's folder says that it was removed from the cluster.
+    /// The member's directory says that it was removed from the cluster.
     #[error("{0}")]
     Removed(String),
 }
 
 /// The advice for a member whose data is lost.
 pub const REPLACE: &str = "replace this member with `etcdctl member remove`, \
-     `member add` and an empty folder; without a quorum, use --force-new-cluster on an intact \
+     `member add` and an empty directory; without a quorum, use --force-new-cluster on an intact \
      member, or --restore a backup";
 
-/// Why an outdated folder cannot catch up (rule R80).
-pub const FORKED: &str = "another member knows a later state of this folder, which has been \
+/// Why an outdated directory cannot catch up (rule R80).
+pub const FORKED: &str = "another member knows a later state of this directory, which has been \
      in use since, and may have other writes than the cluster";
 
 /// What an operator must know about a store that a move has closed.
@@ -47,8 +47,8 @@ impl Failure {
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Failure {
         match error {
-            StoreError::Dismissed { folder } => {
-                Failure::Removed(format!("{folder}: this member was removed from the cluster"))
+            StoreError::Dismissed { folder: directory } => {
+                Failure::Removed(format!("{directory}: this member was removed from the cluster"))
             }
             StoreError::System { ref source, .. } if source.kind() == ErrorKind::InvalidData => {
                 Failure::environment(error, REPLACE)

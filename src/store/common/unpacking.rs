@@ -37,7 +37,8 @@ pub fn start_of(file: &mut File) -> io::Result<Vec<u8>> {
     Ok(start)
 }
 
-/// Whether the entry `name` of an archive has only what macOS notes about another file or a folder.
+/// Whether the entry `name` of an archive has only what macOS notes about another file or a
+/// directory.
 pub fn is_added_by_macos(name: &[u8]) -> bool {
     let file = name.rsplit(|byte| *byte == b'/').next().unwrap_or(name);
     name.starts_with(b"__MACOSX/") || file.starts_with(b"._") || file == b".DS_Store"
@@ -48,7 +49,7 @@ fn other_format(start: &[u8]) -> Option<&'static str> {
     OTHERS.iter().find(|(_, at, magic)| has(*at, magic)).map(|(name, ..)| *name)
 }
 
-/// The unpacked content of `path`. If that needs a copy, it is made in the folder `scratch`.
+/// The unpacked content of `path`. If that needs a copy, it is made in the directory `scratch`.
 pub fn unpack(path: &Path, scratch: &Path) -> Result<File, Failure> {
     unpack_leaving(path, scratch, 0)
 }
@@ -59,7 +60,7 @@ pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File,
     let mut file = File::open(path).map_err(|error| source.wrong(error))?;
     let kind = file.metadata().map_err(|error| source.wrong(error))?;
     if kind.is_dir() {
-        return Err(source.wrong("is a folder: name a file from `etcdctl snapshot save`"));
+        return Err(source.wrong("is a directory: name a file from `etcdctl snapshot save`"));
     }
     if !kind.is_file() {
         file = source.copy(file)?;

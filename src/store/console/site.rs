@@ -34,7 +34,7 @@ const USUAL_WINDOW: Micros = Micros::from_seconds(300);
 pub enum Source {
     /// A running cluster.
     Live(Following),
-    /// What a file or a folder holds.
+    /// What a file or a directory holds.
     Saved(Evidence),
 }
 

@@ -59,7 +59,7 @@ pub struct Etcd {
     pub has_plain_lines: bool,
     /// Whether some input lacks its time or its year, so that the present stands in for it.
     pub has_assumed_times: bool,
-    /// Whether the database is in a data folder, whose WAL was not read.
+    /// Whether the database is in a data directory, whose WAL was not read.
     pub has_unread_wal: bool,
 }
 

@@ -112,9 +112,9 @@ pub struct Absent {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Evidence {
-    /// The history of each member that answered, or whose folder was read.
+    /// The history of each member that answered, or whose directory was read.
     pub members: Vec<MemberHistory>,
-    /// The members that did not answer. A folder says nothing about the others.
+    /// The members that did not answer. A directory says nothing about the others.
     pub absent: Vec<Absent>,
     /// The given endpoints that belong to another cluster.
     pub foreign: Vec<String>,

@@ -105,8 +105,8 @@ figures! {
         max longest_read_us: u64,
         /// The snapshots from other members that did not fit.
         max lacks_room: u64,
-        /// 1 if the data folder was gone.
-        max lacks_folder: u64,
+        /// 1 if the data directory was gone.
+        max lacks_directory: u64,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The file `history` in a member's folder.
+//! The file `history` in a member's directory.
 //!
 //! It is a series of records: a magic word, the length and the XXH3 of the content, both little
 //! endian, and the content, which is deflated JSON. Each save writes the member's state, and then
@@ -98,13 +98,13 @@ pub fn decode(mut bytes: &[u8]) -> Stored {
     stored
 }
 
-/// Reads the history in a member's `folder`.
+/// Reads the history in a member's `directory`.
 ///
 /// # Errors
 /// If there is none, or it cannot be read.
-pub fn read(folder: &Path) -> io::Result<Stored> {
+pub fn read(directory: &Path) -> io::Result<Stored> {
     let mut bytes = Vec::new();
-    File::open(folder.join(NAME))?.take(MAX_BYTES).read_to_end(&mut bytes)?;
+    File::open(directory.join(NAME))?.take(MAX_BYTES).read_to_end(&mut bytes)?;
     Ok(decode(&bytes))
 }
 
@@ -112,9 +112,9 @@ pub fn read(folder: &Path) -> io::Result<Stored> {
 ///
 /// # Errors
 /// If it is gone, or cannot be written.
-pub fn append(folder: &Path, records: &[u8]) -> io::Result<u64> {
-    let mut file = File::options().append(true).open(folder.join(NAME))?;
-    // It has the names of keys, and a copied folder can have other modes. This fails for another
+pub fn append(directory: &Path, records: &[u8]) -> io::Result<u64> {
+    let mut file = File::options().append(true).open(directory.join(NAME))?;
+    // It has the names of keys, and a copied directory can have other modes. This fails for another
     // user's file, whose mode is not ours to change.
     let _ = file.set_permissions(Permissions::from_mode(0o600));
     file.write_all(records)?;
@@ -125,13 +125,13 @@ pub fn append(folder: &Path, records: &[u8]) -> io::Result<u64> {
 ///
 /// # Errors
 /// If it cannot be written. The old file then stays.
-pub fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
-    let new = folder.join(format!("{NAME}{}", names::UNFINISHED));
+pub fn replace(directory: &Path, records: &[u8]) -> io::Result<u64> {
+    let new = directory.join(format!("{NAME}{}", names::UNFINISHED));
     let replaced = File::create(&new).and_then(|mut file| {
         file.write_all(records)?;
         // Otherwise a power loss could take the whole week.
         file.sync_data()?;
-        fs::rename(&new, folder.join(NAME))
+        fs::rename(&new, directory.join(NAME))
     });
     if replaced.is_err() {
         // It may not exist.

@@ -1,7 +1,7 @@
 //! What a member counts, and remembers of its past.
 //!
 //! Each [`ServedRequest`] goes into the member's [`Usage`], which keeps its [`counts`]. A
-//! [`folder`] stores them.
+//! [`directory`] stores them.
 //!
 //! Each second becomes a [`Slice`]: what the clients did and suffered (`uses`, `errors`), how each
 //! resource fared (`figures`), how full everything is (`levels`), and the `events`. `meters` and
@@ -11,13 +11,13 @@
 
 pub mod budget_words;
 pub mod counts;
+pub mod directory;
 mod errors;
 mod etcd;
 mod events;
 mod evidence;
 mod figures;
 pub mod file;
-pub mod folder;
 mod hiding;
 mod levels;
 mod memory;

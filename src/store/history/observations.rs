@@ -1,5 +1,5 @@
 //! Converts between histories and observations. A budget is made of observations, and a diagnosis
-//! of histories. An earlier version, or the folder of `--out`, offers only observations.
+//! of histories. An earlier version, or the directory of `--out`, offers only observations.
 
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;

@@ -25,9 +25,10 @@ pub struct Quorum {
     pub connected: BTreeSet<u8>,
     /// Whether a leader answers it.
     pub has_leader: bool,
-    /// Whether its data folder was deleted or moved. Versions up to 0.4.0 do not say that.
+    /// Whether its data directory was deleted or moved. Versions up to 0.4.0 do not say that.
     #[serde(default)]
-    pub lacks_folder: bool,
+    #[serde(rename = "lacks_folder")]
+    pub lacks_directory: bool,
 }
 
 impl Evidence {
@@ -52,7 +53,7 @@ impl Evidence {
         let reason = "the members that answer have no connection to it";
         let problem = "A member without a leader cannot check a login, so this answer has only \
                        what /status and /metrics show to everyone. For a member's history, run \
-                       `laconic doctor FOLDER` on its machine";
+                       `laconic doctor DIR` on its machine";
         let mut evidence = Evidence {
             absent: missing.map(|&rank| Absent { rank, reason: reason.to_owned() }).collect(),
             is_live: true,
@@ -63,9 +64,9 @@ impl Evidence {
 
         for member in &mut evidence.members {
             let rank = member.state.rank;
-            let lacks_folder = answers.iter().any(|it| it.rank == rank && it.lacks_folder);
+            let lacks_directory = answers.iter().any(|it| it.rank == rank && it.lacks_directory);
             for slice in &mut member.slices {
-                slice.disk.lacks_folder = lacks_folder.into();
+                slice.disk.lacks_directory = lacks_directory.into();
             }
         }
         Some(evidence)

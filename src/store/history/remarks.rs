@@ -79,7 +79,8 @@ pub struct Setup {
     /// Its `--name`.
     pub name: Option<String>,
     /// Its `--data-dir`.
-    pub folder: Option<String>,
+    #[serde(rename = "folder")]
+    pub directory: Option<String>,
     /// Its first peer URL.
     pub peer_url: Option<String>,
 }

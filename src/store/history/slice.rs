@@ -1,5 +1,5 @@
-//! All that one member has measured in one period. Members send it as JSON, and folders store it,
-//! so a field must keep its name and its meaning.
+//! All that one member has measured in one period. Members send it as JSON, and directories store
+//! it, so a field must keep its name and its meaning.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -146,7 +146,7 @@ pub struct Slice {
     pub processor: Processor,
     /// The writes of the log, each with its sync.
     pub syncs: Work,
-    /// The disk's reads, and whether the member lacks room or its folder.
+    /// The disk's reads, and whether the member lacks room or its directory.
     pub disk: Disk,
     /// The jobs that apply entries.
     pub applying: Work,

@@ -213,6 +213,7 @@ pub enum Error {
          request"
     )]
     CutOff,
+    // Released clients recognise this error by its text.
     #[error("etcdserver: this member has lost its data folder, and has not started the request")]
     FilesGone,
     #[error("RangeStream does not support custom sort orders")]

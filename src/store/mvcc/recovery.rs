@@ -1,5 +1,5 @@
 //! The ways back from a lost quorum: a backup of one member's whole log, a new cluster from a
-//! backup, and a new cluster from one member's folder (rule R57).
+//! backup, and a new cluster from one member's directory (rule R57).
 
 use std::sync::Arc;
 
@@ -76,7 +76,7 @@ pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
 }
 
 /// Replaces a member's log and state with `snapshot`. A crash leaves either the old or the new.
-/// If that gives up lost entries, it keeps the old files, and returns their folder (rule R82).
+/// If that gives up lost entries, it keeps the old files, and returns their directory (rule R82).
 ///
 /// # Errors
 /// Any I/O error.

@@ -41,7 +41,7 @@ pub enum DamageEvent {
         /// Its rank.
         from: u8,
     },
-    /// Another member has an outdated folder.
+    /// Another member has an outdated directory.
     Refused {
         /// Its rank.
         rank: u8,

@@ -1,10 +1,10 @@
 //! `laconic serve`: a member of the multi-version store as a process, with etcd's v3 API.
 //!
-//! Each folder uses only those below it.
+//! Each directory uses only those below it.
 //!
-//! | folder | job |
+//! | directory | job |
 //! | --- | --- |
-//! | `lifecycle` | opens the data folder, starts the other parts, and stops them |
+//! | `lifecycle` | opens the data directory, starts the other parts, and stops them |
 //! | `api` | serves clients: gRPC, JSON, health checks and metrics |
 //! | `driver` | runs the node, and performs its actions |
 //! | `history` | samples the sensors each second, and saves that for the doctor |

@@ -42,7 +42,7 @@ pub fn new_key(algorithm: &'static EcdsaSigningAlgorithm) -> Vec<u8> {
     EcdsaKeyPair::generate_pkcs8(algorithm, &SystemRandom::new()).unwrap().as_ref().to_vec()
 }
 
-/// A folder that is deleted with its files when the test ends.
+/// A directory that is deleted with its files when the test ends.
 pub struct Files(TempDir);
 
 impl Files {

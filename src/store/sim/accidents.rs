@@ -120,7 +120,7 @@ impl Cluster {
         self.hosts[host].files.disk().clone()
     }
 
-    /// Gives the stopped `host` the folder `copy`.
+    /// Gives the stopped `host` the directory `copy`.
     pub fn roll_back(&mut self, host: usize, copy: Disk) {
         self.note(host, format_args!("is rolled back"));
         self.hosts[host].was_rolled_back = true;
@@ -195,7 +195,8 @@ impl Cluster {
         self.count("logs without their last pages");
     }
 
-    /// The victim's disk has only claimed to sync its last writes. Nothing in its folder shows it.
+    /// The victim's disk has only claimed to sync its last writes. Nothing in its directory shows
+    /// it.
     fn lost_writes(&mut self, cast: &Cast) {
         let synced = self.copy_of_disk(cast.victim);
         self.write_last(cast);
@@ -206,10 +207,10 @@ impl Cluster {
         self.count("lost writes");
     }
 
-    /// The victim returns with a folder from before its last start, or with an empty one.
-    fn old_folder(&mut self, cast: &Cast) {
+    /// The victim returns with a directory from before its last start, or with an empty one.
+    fn old_directory(&mut self, cast: &Cast) {
         let mut copy = self.copy_of_disk(cast.victim);
-        // With an empty folder, only a founder among others starts without asking the cluster.
+        // With an empty directory, only a founder among others starts without asking the cluster.
         if self.setup.members > 1 && self.one_in(2) {
             copy = SharedFiles::new(0).disk().clone();
         }
@@ -234,7 +235,7 @@ impl Cluster {
         self.count("old folders");
     }
 
-    /// All stop, and the victim's next start moves its files out of a folder that it has shared.
+    /// All stop, and the victim's next start moves its files out of a directory that it has shared.
     fn upgrade(&mut self, cast: &Cast) {
         self.write_last(cast);
         let names = self.files_of_start(cast.victim);
@@ -246,17 +247,17 @@ impl Cluster {
             let name = self.random.pick(&names).expect("a member has files");
             self.spoil_page(cast.victim, name, 0);
         }
-        self.convert_folder(cast.victim);
+        self.convert_directory(cast.victim);
         self.boot(cast, AT_ANY_TIME);
     }
 
-    /// The victim's folder is moved away while it runs, and comes back for its next start.
-    fn lost_folder(&mut self, cast: &Cast) {
+    /// The victim's directory is moved away while it runs, and comes back for its next start.
+    fn lost_directory(&mut self, cast: &Cast) {
         let victim = cast.victim;
         self.write_some();
         self.run_for(SECOND);
         let log_end = self.process(victim).synced.index;
-        self.input(victim, Node::on_folder_lost);
+        self.input(victim, Node::on_directory_lost);
         let refusal = self.input(victim, |node, now| node.write(now, Write::Compact(1)));
         assert!(self.node(victim).waiting_requests() == 0, "request {refusal} is not refused");
         let is_alone = self.hosts.len() == 1;
@@ -266,7 +267,7 @@ impl Cluster {
             assert!(self.run_until(Micros::from_seconds(20), has_other_leader), "it keeps leading");
             self.write_some();
         }
-        assert!(self.process(victim).synced.index == log_end, "a lost folder takes a write");
+        assert!(self.process(victim).synced.index == log_end, "a lost directory takes a write");
         // The others must have everything, also if the victim was in the bare majority before.
         self.switch_off(&self.running());
         self.boot(cast, TOGETHER);
@@ -293,12 +294,12 @@ impl Cluster {
         let is_alone = self.hosts.len() == 1;
         let accidents: [fn(&mut Cluster, &Cast); 7] = [
             Cluster::upgrade,
-            Cluster::lost_folder,
+            Cluster::lost_directory,
             Cluster::bad_pages,
             Cluster::power_loss_during_write,
             Cluster::bad_end,
             Cluster::lost_writes,
-            Cluster::old_folder,
+            Cluster::old_directory,
         ];
         let survivable = if is_alone { &accidents[..4] } else { &accidents[..] };
         for _ in 0..2 {

@@ -93,7 +93,7 @@ impl Cluster {
         self.damaged_host == Some(host) || self.hosts[host].was_rolled_back
     }
 
-    /// Another member has objected to the folder of `host`, so its process ends.
+    /// Another member has objected to the directory of `host`, so its process ends.
     pub fn on_objection(&mut self, host: usize, flag: Flag) {
         assert!(self.may_have_forgotten(host), "an intact disk counts as outdated");
         self.count("outdated folders");
@@ -128,7 +128,7 @@ impl Cluster {
             Err(Unusable::NoCopy { intact, .. }) => intact,
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
         };
-        let folder = match open(true) {
+        let directory = match open(true) {
             Ok((disk, recovered)) => force(disk, recovered, own.id, said) + "/",
             Err(refusal) => {
                 assert!(said.index == 0, "the advised command fails: {refusal:?}");
@@ -136,14 +136,14 @@ impl Cluster {
             }
         };
         let names = own.files.clone().names().expect("the disk works");
-        let is_kept = |name: &String| names.contains(&format!("{folder}{name}"));
+        let is_kept = |name: &String| names.contains(&format!("{directory}{name}"));
         assert!(with_values.iter().all(is_kept), "a recovery deletes the old files");
         self.count("lone members that give up entries");
         None
     }
 }
 
-/// Carries out `--force-new-cluster`. Returns the folder with the old files.
+/// Carries out `--force-new-cluster`. Returns the directory with the old files.
 fn force(
     mut disk: Disk<SharedFiles>,
     mut recovered: Recovered,

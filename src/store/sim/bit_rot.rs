@@ -195,7 +195,7 @@ pub fn check(cluster: &mut Cluster) {
         }
     }
     cluster.run_for(SETTLING);
-    // An election can reveal a forked folder, whose member the operator removes (rule R80).
+    // An election can reveal a forked directory, whose member the operator removes (rule R80).
     for &host in hosts.iter().filter(|host| !cluster.hosts[**host].is_retired) {
         let applied = cluster.node(host).state().index;
         assert!(applied == cluster.judge.commit(), "damage keeps a member at index {applied}");

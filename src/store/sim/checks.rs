@@ -137,7 +137,7 @@ fn check_space(cluster: &mut Cluster) {
     }
     for host in hosts {
         cluster.wait_for_clean_up(host);
-        cluster.check_folder(host, 200, 0);
+        cluster.check_directory(host, 200, 0);
         let Host { process: Some(process), files, .. } = &cluster.hosts[host] else { continue };
         let log = process.node.raft().log();
         let kept = log.last_index() - log.cleaned_through();

@@ -97,7 +97,7 @@ pub struct Host {
     pub sync_times: Option<Times>,
     /// The bytes of the messages that it has sent to each rank.
     pub sent_bytes: [u64; RANKS],
-    /// Whether it has had an old copy of its folder, or an empty one.
+    /// Whether it has had an old copy of its directory, or an empty one.
     pub was_rolled_back: bool,
     /// How many processes it has run.
     pub starts: u64,

@@ -1,6 +1,6 @@
-//! Upgrades a folder of a version up to 0.3, which has other people's files too, and interrupts
-//! that again and again (rule R88). The run goes on with the subfolder, so the judge notices if it
-//! lacks anything.
+//! Upgrades a directory of a version up to 0.3, which has other people's files too, and interrupts
+//! that again and again (rule R88). The run goes on with the subdirectory, so the judge notices if
+//! it lacks anything.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use laconic_campaign::SharedFiles;
 use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity};
 use laconic_wal::Files;
 use laconic_wal::names::{
-    HISTORY, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, RESERVE, SEGMENT, SNAPSHOT, STATE, SUBFOLDER,
-    UNFINISHED_MARKER, VALUES,
+    HISTORY, IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, RESERVE, SEGMENT, SNAPSHOT, STATE,
+    SUBDIRECTORY, UNFINISHED_MARKER, VALUES,
 };
 
 use crate::cluster::Cluster;
@@ -33,7 +33,7 @@ fn store(files: &mut SharedFiles, name: &str, content: &[u8]) {
     synced.expect("the disk works");
 }
 
-/// Whether an earlier version would start in this folder.
+/// Whether an earlier version would start in this directory.
 fn admits_earlier_version(files: &mut SharedFiles) -> bool {
     [IDENTITY, IDENTITY_COPY].iter().any(|name| files.read(name).is_ok_and(|it| is_identity(&it)))
 }
@@ -49,7 +49,7 @@ impl Cluster {
         }
     }
 
-    /// Adds some files to the folder of `host`, and returns them.
+    /// Adds some files to the directory of `host`, and returns them.
     fn add_foreign_files(&mut self, host: usize) -> BTreeMap<String, Vec<u8>> {
         let mut files = self.hosts[host].files.clone();
         let first_segment = files.list(SEGMENT.prefix).swap_remove(0);
@@ -74,8 +74,8 @@ impl Cluster {
         added
     }
 
-    /// Treats the folder of the stopped `host` as a flat one, and converts it.
-    pub fn convert_folder(&mut self, host: usize) {
+    /// Treats the directory of the stopped `host` as a flat one, and converts it.
+    pub fn convert_directory(&mut self, host: usize) {
         let mut files = self.hosts[host].files.clone();
         let foreign = self.add_foreign_files(host);
         // The simulated member needs no identity.
@@ -106,7 +106,7 @@ impl Cluster {
         for (name, content) in foreign {
             assert!(files.read(&name).is_ok_and(|it| it == content), "{name} has changed");
         }
-        files.disk().enter(SUBFOLDER);
+        files.disk().enter(SUBDIRECTORY);
         for name in [IDENTITY, IDENTITY_COPY] {
             assert!(files.read(name).is_ok_and(|it| it == IDENTITY_MAGIC), "{name} is lost");
             files.remove(name).and_then(|()| files.sync_folder()).expect("the disk works");

@@ -220,6 +220,6 @@ pub fn check(cluster: &mut Cluster) {
     assert!(cluster.judge.commit() > commit, "a recovered cluster commits nothing");
     cluster.check_files_are_whole();
     for host in hosts {
-        cluster.check_folder(host, 200, 0);
+        cluster.check_directory(host, 200, 0);
     }
 }

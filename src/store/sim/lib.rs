@@ -10,12 +10,12 @@
 //! - `notices` checks when followers hear of commits, and `balance` that no run beats its minimum.
 //! - `distance` checks followers that commit before their leader, and sets traps for them.
 //! - `scaling` counts what many watchers and many permissions cost.
-//! - `rescue` damages files, and recovers clusters from backups and folders.
+//! - `rescue` damages files, and recovers clusters from backups and directories.
 //! - `case` makes one run out of these. Then `checks` tests that the cluster has recovered, and
 //!   `conditions` that it keeps working under a lasting condition. `space` fills and empties the
 //!   store, `bit_rot` damages its values, and `damage` its logs. `starvation` takes the CPU away.
 //! - `accidents` ends a run with a new cluster on pages of the real size, and with `quota`.
-//!   `conversion` upgrades a folder that has other people's files, and is interrupted.
+//!   `conversion` upgrades a directory that has other people's files, and is interrupted.
 //!   `advice` starts members as a supervisor does, and follows their messages as an operator does.
 //! - `budgets` gives some runs a budget, and ends them with a new cluster under a changing load.
 //!   `floods` ends others with a greedy client beside a quiet one.

@@ -35,7 +35,7 @@ const MAX_BUSY_TURNS: u32 = 1_000;
 
 pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
     let segment_bytes = SEGMENT_BYTES.max(MIN_SEGMENT_PAGES * files.page_bytes());
-    ValueFiles::open(files.clone(), segment_bytes).expect("a folder can be listed")
+    ValueFiles::open(files.clone(), segment_bytes).expect("a directory can be listed")
 }
 
 impl Cluster {

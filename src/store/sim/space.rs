@@ -28,7 +28,7 @@ fn key(group: u8, batch: u8) -> Bytes {
 
 impl Cluster {
     /// The size of all files of `host`.
-    pub fn folder_bytes(&self, host: usize) -> u64 {
+    pub fn directory_bytes(&self, host: usize) -> u64 {
         let files = &self.hosts[host].files;
         files.list("").iter().flat_map(|name| files.size(name)).sum()
     }
@@ -41,19 +41,19 @@ impl Cluster {
     /// Gives `host` the time for a clean-up if it needs one. Its last write can have begun a
     /// segment just after a clean-up, and the next one follows only after a pause.
     pub fn wait_for_clean_up(&mut self, host: usize) {
-        self.run_until(SETTLING, |it| it.folder_bytes(host) <= it.allowed_bytes(host, 200));
+        self.run_until(SETTLING, |it| it.directory_bytes(host) <= it.allowed_bytes(host, 200));
     }
 
-    /// Checks that the folder of `host` has at most this `percent` of the store, the slack, and
+    /// Checks that the directory of `host` has at most this `percent` of the store, the slack, and
     /// `kept_bytes`.
-    pub fn check_folder(&self, host: usize, percent: u64, kept_bytes: u64) {
+    pub fn check_directory(&self, host: usize, percent: u64, kept_bytes: u64) {
         let store = self.node(host).state().size();
-        let folder = self.folder_bytes(host);
+        let directory = self.directory_bytes(host);
         let files = &self.hosts[host].files;
         let with_size = |name: String| format!("{name} {}", files.size(&name).unwrap_or(0));
         assert!(
-            folder <= self.allowed_bytes(host, percent) + kept_bytes,
-            "a folder is too large for its store: {folder} bytes for {store}: {:?}",
+            directory <= self.allowed_bytes(host, percent) + kept_bytes,
+            "a directory is too large for its store: {directory} bytes for {store}: {:?}",
             Vec::from_iter(files.list("").into_iter().map(with_size))
         );
     }
@@ -142,7 +142,7 @@ pub fn check(cluster: &mut Cluster) {
         cluster.count("stopped backups");
         backup = Some(cluster.node(host).snapshot().pin());
         // Values that leave a sparse file go to a new one, which the backup may then keep.
-        kept_bytes = cluster.folder_bytes(host) * 3 / 2;
+        kept_bytes = cluster.directory_bytes(host) * 3 / 2;
         for byte in 2..5 {
             cluster.fill_groups(host, byte);
             cluster.must_compact(host);
@@ -151,13 +151,13 @@ pub fn check(cluster: &mut Cluster) {
         cluster.count("nearly full disks");
         cluster.run_for(Micros::from_seconds(2));
         let free = cluster.random.below(3 * SEGMENT_BYTES as u64) + cluster.extra_room(host);
-        cluster.hosts[host].files.set_capacity(cluster.folder_bytes(host) + free);
+        cluster.hosts[host].files.set_capacity(cluster.directory_bytes(host) + free);
     }
     let errors = cluster.counted("disk errors");
     cluster.delete_groups(host);
     assert_eq!(cluster.counted("disk errors"), errors, "a clean-up fills the disk");
     for other in cluster.running() {
-        cluster.check_folder(other, 200, if other == host { kept_bytes } else { 0 });
+        cluster.check_directory(other, 200, if other == host { kept_bytes } else { 0 });
     }
     let saves = cluster.counted("saves begun");
     cluster.run_for(SETTLING);
@@ -168,6 +168,6 @@ pub fn check(cluster: &mut Cluster) {
         assert!(is_whole, "a file is removed under a backup");
     }
     assert_eq!(cluster.defragment(host), Ok(()), "a defragmentation fails");
-    cluster.check_folder(host, 120, 0);
+    cluster.check_directory(host, 120, 0);
     cluster.hosts[host].files.set_capacity(u64::MAX);
 }

@@ -134,8 +134,8 @@ mod tests {
 
     #[test]
     fn a_text_is_the_same_in_every_encoding_and_packed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log");
         let text = "1->2 MsgApp \u{1f980} é\n".repeat(9_000);
         let utf_16 = |order: fn(u16) -> [u8; 2], text: &str| -> Vec<u8> {
             text.encode_utf16().flat_map(order).collect()

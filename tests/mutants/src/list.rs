@@ -74,8 +74,8 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// The crate's folder: `src/raft` of `src/raft/log/mod.rs`.
-    pub fn folder(&self) -> &str {
+    /// The crate's directory: `src/raft` of `src/raft/log/mod.rs`.
+    pub fn directory(&self) -> &str {
         let is_nested = ["src/course/", "src/profiler/", "src/store/"]
             .iter()
             .any(|at| self.file.starts_with(at));

@@ -78,7 +78,7 @@ fn run(arguments: &Arguments) -> Result<(), Problem> {
     std::fs::create_dir_all(&place)
         .map_err(|error| Problem(format!("{}: {error}", place.display())))?;
     let (listed, mut texts) = list::list(&project)?;
-    let listed = listed.into_iter().filter(|mutant| subject.crates.contains(&mutant.folder()));
+    let listed = listed.into_iter().filter(|mutant| subject.crates.contains(&mutant.directory()));
     let mut mutants: Vec<Mutant> = listed.step_by(arguments.every.get()).collect();
     texts.retain(|file, _| mutants.iter().any(|mutant| mutant.file == *file));
     let mut idle = HashMap::new();

@@ -19,14 +19,14 @@ pub fn read(path: &Path) -> Result<String, Problem> {
     fs::read_to_string(path).map_err(|error| Problem(format!("{}: {error}", path.display())))
 }
 
-/// Writes a file and the folders above it, if its bytes are not there already: cargo builds what
-/// is newer than what it built.
+/// Writes a file and the directories above it, if its bytes are not there already: cargo builds
+/// what is newer than what it built.
 pub fn write(path: &Path, bytes: &[u8]) -> Result<(), Problem> {
     if fs::read(path).is_ok_and(|old| old == bytes) {
         return Ok(());
     }
-    let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
-    folder
+    let directory = path.parent().map_or(Ok(()), fs::create_dir_all);
+    directory
         .and_then(|()| fs::write(path, bytes))
         .map_err(|error| Problem(format!("{}: {error}", path.display())))
 }

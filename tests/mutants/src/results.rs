@@ -71,20 +71,20 @@ impl Results {
         Ok(())
     }
 
-    /// The table by folder: the score is what was caught, by a failed test or by time, of what
+    /// The table by directory: the score is what was caught, by a failed test or by time, of what
     /// compiles and was tried.
     pub fn table(&self, mutants: &[Mutant]) -> String {
-        let mut folders: BTreeMap<&str, Vec<&Mutant>> = BTreeMap::new();
+        let mut directories: BTreeMap<&str, Vec<&Mutant>> = BTreeMap::new();
         for mutant in mutants {
-            folders.entry(mutant.folder()).or_default().push(mutant);
+            directories.entry(mutant.directory()).or_default().push(mutant);
         }
-        let mut table = "| folder | mutants | not tried | unviable | inexpressible | caught | \
+        let mut table = "| directory | mutants | not tried | unviable | inexpressible | caught | \
              timed out | survived | unreached | score |\n| --- |"
             .to_owned();
         table += &" --- |".repeat(9);
         table.push('\n');
         let all = ("all", mutants.iter().collect());
-        for (folder, mutants) in folders.into_iter().chain([all]) {
+        for (directory, mutants) in directories.into_iter().chain([all]) {
             let count =
                 |outcome| mutants.iter().filter(|mutant| self.of(mutant) == outcome).count();
             let caught = count(Some(Outcome::Caught));
@@ -98,7 +98,7 @@ impl Results {
             let unviable = count(Some(Outcome::Unviable));
             let inexpressible = count(Some(Outcome::Inexpressible));
             table += &format!(
-                "| {folder} | {number} | {untried} | {unviable} | {inexpressible} | {caught} | \
+                "| {directory} | {number} | {untried} | {unviable} | {inexpressible} | {caught} | \
                  {timed_out} | {survived} | {unreached} | {score:.1} % |\n"
             );
         }

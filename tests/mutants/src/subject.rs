@@ -2,9 +2,9 @@
 
 /// A part of the project, and the tests that judge its mutants.
 pub struct Subject {
-    /// Its folder below `target`.
+    /// Its directory below `target`.
     pub name: &'static str,
-    /// The folders of the crates that have its mutants.
+    /// The directories of the crates that have its mutants.
     pub crates: &'static [&'static str],
     /// Cargo's arguments that select the packages with its tests.
     pub packages: &'static [&'static str],

@@ -82,8 +82,8 @@ fn import_of_switch(subject: &Subject, name: &str) -> Option<&'static str> {
     if name == ROOT_WITH_SWITCH {
         return Some("pub mod mutant;");
     }
-    let folder = name.strip_suffix("/lib.rs")?;
-    subject.crates.contains(&folder).then_some("use laconic_raft::mutant;")
+    let directory = name.strip_suffix("/lib.rs")?;
+    subject.crates.contains(&directory).then_some("use laconic_raft::mutant;")
 }
 
 /// Writes the file `name` into the copy at `root`.

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::workdir::Workdir;
 
-/// A scenario, in a folder that has all inputs.
+/// A scenario, in a directory that has all inputs.
 pub struct Case {
     pub workdir: Workdir,
     pub scenario: &'static str,

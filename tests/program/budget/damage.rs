@@ -18,9 +18,9 @@ fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Does a run and keeps it in `folder`.
-fn keep(folder: &Path) -> String {
-    let run = folder.join("run").display().to_string();
+/// Does a run and keeps it in `directory`.
+fn keep(directory: &Path) -> String {
+    let run = directory.join("run").display().to_string();
     let output = laconic(&["sim", "simple-1", "--seed", "1", "--out", &run]);
     assert!(output.status.success(), "{}", stderr(&output));
     run
@@ -39,8 +39,8 @@ fn assert_partial(run: &str, words: &str) {
 
 #[test]
 fn a_whole_run_is_analysed_and_its_books_balance() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = keep(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let run = keep(directory.path());
     let output = laconic(&["budget", &run, "--full", "--seeds", "0"]);
     assert_eq!((output.status.code(), stderr(&output)), (Some(0), String::new()));
     assert!(stdout(&output).contains("0 lost by the kernel."), "{}", stdout(&output));
@@ -48,8 +48,8 @@ fn a_whole_run_is_analysed_and_its_books_balance() {
 
 #[test]
 fn unreadable_record_files_give_a_partial_report() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = keep(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let run = keep(directory.path());
     let path = Path::new(&run).join("records/0001.bin");
     let whole = fs::read(&path).unwrap();
     fs::write(&path, &whole[..whole.len() - 100]).unwrap();
@@ -77,8 +77,8 @@ fn unreadable_record_files_give_a_partial_report() {
 
 #[test]
 fn an_invalid_run_is_refused_in_one_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = keep(folder.path());
+    let directory = tempfile::tempdir().unwrap();
+    let run = keep(directory.path());
     let refused = |run: &str, words: &str| {
         let output = laconic(&["budget", run, "--seeds", "0"]);
         let errors = stderr(&output);
@@ -103,8 +103,8 @@ fn an_invalid_run_is_refused_in_one_line() {
 
 #[test]
 fn a_budget_exceeded_is_told_and_has_status_3() {
-    let folder = tempfile::tempdir().unwrap();
-    let profile = folder.path().join("mine.toml");
+    let directory = tempfile::tempdir().unwrap();
+    let profile = directory.path().join("mine.toml");
     let course = include_str!("../../../profiles/course.toml");
     let state =
         |limits: &str| fs::write(&profile, format!("{course}\n[budget]\n{limits}\n")).unwrap();
@@ -128,7 +128,7 @@ fn a_budget_exceeded_is_told_and_has_status_3() {
     let (_, line) = run(&["sim", "simple-1", "--json"]);
     let outcome: serde_json::Value = serde_json::from_str(&line).unwrap();
     assert_eq!(outcome["limits"][0]["exceeded"], true, "{line}");
-    let kept = folder.path().join("kept").display().to_string();
+    let kept = directory.path().join("kept").display().to_string();
     run(&["sim", "simple-1", "--out", &kept]);
     assert_eq!(laconic(&["budget", &kept, "--seeds", "0"]).status.code(), Some(3));
 }

@@ -1,4 +1,4 @@
-//! The report on a folder that only the replicas have written, through `LACONIC_OUT`.
+//! The report on a directory that only the replicas have written, through `LACONIC_OUT`.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::workdir::{Done, Workdir};
 
-/// Replicas of 0.3.0 wrote this folder under the course's own simulator, in its scenario crash-2.
-/// That simulator counted 1,198 messages.
+/// Replicas of 0.3.0 wrote this directory under the course's own simulator, in its scenario
+/// crash-2. That simulator counted 1,198 messages.
 const COURSE_RUN: &str = "tests/released/55edc3c/course-run";
 
 fn copy(from: &Path, to: &Path) {
@@ -22,7 +22,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A folder to work in, with the course's run as `course`.
+/// A directory to work in, with the course's run as `course`.
 fn with_course_run() -> Workdir {
     let workdir = Workdir::new();
     copy(&Path::new(env!("CARGO_MANIFEST_DIR")).join(COURSE_RUN), &workdir.path().join("course"));
@@ -74,7 +74,7 @@ fn what_only_a_simulator_knows_is_unknown_and_not_zero() {
 }
 
 #[test]
-fn the_other_commands_read_the_folder_too() {
+fn the_other_commands_read_the_directory_too() {
     let workdir = with_course_run();
     let log = workdir.run("records course --as message-log");
     assert_eq!(log.status, 0, "{}", log.err);
@@ -87,7 +87,7 @@ fn the_other_commands_read_the_folder_too() {
 }
 
 #[test]
-fn a_folder_with_gaps_gets_a_partial_report_that_names_them() {
+fn a_directory_with_gaps_gets_a_partial_report_that_names_them() {
     let partial = |removed: &[&str], words: &str| {
         let workdir = with_course_run();
         for name in removed {
@@ -142,7 +142,7 @@ fn the_files_of_an_earlier_run_are_not_mixed_in() {
     workdir.run("budget course").assert_refused(2, &["is from an earlier run than", "0002.bin"]);
 }
 
-/// Our own simulator is the control: without its files, the folder is that of an external run.
+/// Our own simulator is the control: without its files, the directory is that of an external run.
 #[test]
 #[ignore = "slow"]
 fn slow_the_replicas_files_alone_give_the_same_counts_settings_and_advice() {

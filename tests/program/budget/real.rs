@@ -18,10 +18,10 @@ fn short(drops: f64, events: &[(EventKind, u64)]) -> Scenario {
 }
 
 fn assert_balanced(name: &str, scenario: &Scenario) {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join(format!("{name}.json"));
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join(format!("{name}.json"));
     std::fs::write(&file, scenario.to_json().to_string()).unwrap();
-    let run = folder.path().join("run");
+    let run = directory.path().join("run");
     let laconic =
         |words: &[&str]| Command::new(env!("CARGO_BIN_EXE_laconic")).args(words).output().unwrap();
     let (file, run) = (file.display().to_string(), run.display().to_string());

@@ -31,14 +31,14 @@ pub struct Member {
 }
 
 impl Member {
-    /// Starts the member whose data is in `folder/name`.
-    pub fn start(folder: &Path, name: &str, peer_address: &str, flags: &[&str]) -> Member {
-        let (address, log) = (free_address(), folder.join(format!("{name}.log")));
+    /// Starts the member whose data is in `directory/name`.
+    pub fn start(directory: &Path, name: &str, peer_address: &str, flags: &[&str]) -> Member {
+        let (address, log) = (free_address(), directory.join(format!("{name}.log")));
         let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
         // A supervised member stops when its input closes, so it cannot outlive the test.
         command
             .args(["serve", "--supervised", "--name", name, "--data-dir"])
-            .arg(folder.join(name));
+            .arg(directory.join(name));
         command.arg(format!("--listen-client-urls=http://{address}"));
         command.arg(format!("--listen-peer-urls=http://{peer_address}"));
         command.arg(format!("--initial-advertise-peer-urls=http://{peer_address}"));

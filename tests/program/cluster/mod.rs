@@ -34,11 +34,12 @@ fn is_leader(member: &mut Member) -> bool {
 
 #[test]
 fn three_members_serve_puts_gets_and_watches_across_restarts() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let peers = ["m1", "m2", "m3"].map(|name| (name, free_address()));
     let listed = peers.each_ref().map(|(name, address)| format!("{name}=http://{address}"));
     let flags = ["--initial-cluster", &listed.join(",")];
-    let mut members = peers.map(|(name, peer)| Member::start(folder.path(), name, &peer, &flags));
+    let mut members =
+        peers.map(|(name, peer)| Member::start(directory.path(), name, &peer, &flags));
     let leader = members.iter_mut().position(is_leader).unwrap_or(0);
     members.swap(0, leader);
     let [leader, writer, watcher] = &mut members;

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-/// Imports `text`, and returns what the command said with the folder that it made.
+/// Imports `text`, and returns what the command said with the directory that it made.
 fn import(text: &[u8], out: &Path) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_laconic"))
         .args(["import", "-", "--force", "-o"])
@@ -59,8 +59,8 @@ fn log_of(puts: u64) -> String {
 
 #[test]
 fn a_few_keys_are_enough_for_a_budget() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let output = import(log_of(40).as_bytes(), &run);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report = budget(&run);
@@ -79,8 +79,8 @@ fn a_few_keys_are_enough_for_a_budget() {
 
 #[test]
 fn an_invalid_message_log_is_refused_in_one_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let good = log_of(3);
     let with = |line: &str| format!("{good}{line}\n");
     let long = "x".repeat(2 << 20);
@@ -119,8 +119,8 @@ fn an_invalid_message_log_is_refused_in_one_line() {
 /// header is streamed.
 #[test]
 fn a_log_is_the_same_run_in_whatever_way_it_comes() {
-    let folder = tempfile::tempdir().unwrap();
-    let (run, file) = (folder.path().join("run"), folder.path().join("log.jsonl"));
+    let directory = tempfile::tempdir().unwrap();
+    let (run, file) = (directory.path().join("run"), directory.path().join("log.jsonl"));
     let log = log_of(40);
     let header = "{\"message_log\":1,\"replicas\":[\"a\",\"b\",\"c\"]}\n";
     let mut late: Vec<&str> = log.lines().collect();
@@ -160,8 +160,8 @@ fn a_log_is_the_same_run_in_whatever_way_it_comes() {
 /// Another program's messages show its leader, its logs, and the time of the failure.
 #[test]
 fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let opening =
         "{\"at_us\":0,\"from\":\"a\",\"to\":\"b\",\"kind\":\"append\",\"term\":3,\"index\":0}\n";
     // The last put goes to one follower, who has no time to answer.
@@ -213,7 +213,7 @@ fn an_imported_run_tells_of_its_last_failure_and_has_metrics() {
 /// Each member logs what it sends and what it gets, and its clock may be a little off.
 #[test]
 fn the_logs_of_members_make_one_run() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut logs = [String::new(), String::new(), String::new()];
     let mut tell = |member: usize, at_ms: u64, text: &str| {
         let (second, part) = (at_ms / 1_000, at_ms % 1_000);
@@ -234,9 +234,10 @@ fn the_logs_of_members_make_one_run() {
             tell(0, at + 4, &answer);
         }
     }
-    let paths: Vec<_> = (0..3).map(|member| folder.path().join(format!("{member}.log"))).collect();
+    let paths: Vec<_> =
+        (0..3).map(|member| directory.path().join(format!("{member}.log"))).collect();
     paths.iter().zip(&logs).for_each(|(path, log)| std::fs::write(path, log).unwrap());
-    let run = folder.path().join("run");
+    let run = directory.path().join("run");
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
     command.args(["import", "raft-text"]).args(&paths).args(["--force", "-o"]).arg(&run);
     let output = command.output().unwrap();
@@ -253,8 +254,8 @@ fn the_logs_of_members_make_one_run() {
 /// Non-Raft messages are counted, and missing records are reported.
 #[test]
 fn books_hold_every_message_and_tell_what_is_missing() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let gossip = "{\"at_us\":9e5,\"from\":\"a\",\"to\":\"b\",\"kind\":\"gossip\"}\n";
     let unseen = gossip.replace("}", ",\"fate\":\"lost_in_socket\"}");
     let output = import((log_of(40) + gossip + &unseen).as_bytes(), &run);
@@ -278,8 +279,8 @@ fn books_hold_every_message_and_tell_what_is_missing() {
 /// Times that count from 1970, and a clock that was set in the middle, cost no memory and no time.
 #[test]
 fn times_from_1970_and_clocks_that_jump_cost_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let since_1970 = 1_772_625_605_000_000_u64;
     let opening =
         "{\"at_us\":0,\"from\":\"a\",\"to\":\"b\",\"kind\":\"append\",\"term\":3,\"index\":0}\n";
@@ -311,7 +312,7 @@ fn times_from_1970_and_clocks_that_jump_cost_nothing() {
         if name == "all" {
             assert_eq!(report["run"]["duration_us"].as_u64().unwrap() / 100_000, 40, "{name}");
         }
-        let out = folder.path().join("out");
+        let out = directory.path().join("out");
         let out = out.to_str().unwrap();
         for words in [
             &["budget", "--format", "html", "-o", out][..],

@@ -25,7 +25,7 @@ fn unpacked(name: &str) -> String {
     std::io::read_to_string(GzDecoder::new(File::open(place(name)).unwrap())).unwrap()
 }
 
-/// Writes the run of a program, as `sim --real --replica` keeps it, into the new folder `run`.
+/// Writes the run of a program, as `sim --real --replica` keeps it, into the new directory `run`.
 fn keep_run(run: &Path, datagrams: &str, outcome: Value) {
     std::fs::create_dir(run).unwrap();
     let mut described = json!({
@@ -61,11 +61,11 @@ fn laconic(arguments: &[&dyn AsRef<OsStr>]) -> (String, String, Option<i32>) {
 /// Of a program that floods the network only the beginning is kept.
 #[test]
 fn datagrams_that_were_cut_are_told_and_the_history_stays() {
-    let folder = tempfile::tempdir().unwrap();
-    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    let directory = tempfile::tempdir().unwrap();
+    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
     let text = unpacked("kept/healthy.jsonl.gz");
-    std::fs::write(folder.path().join(datagram::FILE), &text).unwrap();
-    let datagrams = datagram::read(folder.path()).unwrap();
+    std::fs::write(directory.path().join(datagram::FILE), &text).unwrap();
+    let datagrams = datagram::read(directory.path()).unwrap();
     let between =
         datagrams.iter().filter(|sent| sent.from.is_some() && sent.body["type"] != "hello");
     let counted: usize = between.map(|sent| sent.to.len()).sum();
@@ -85,8 +85,8 @@ fn datagrams_that_were_cut_are_told_and_the_history_stays() {
 
 #[test]
 fn verify_refuses_the_run_of_another_program() {
-    let folder = tempfile::tempdir().unwrap();
-    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    let directory = tempfile::tempdir().unwrap();
+    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
     keep_run(&run, &unpacked("kept/healthy.jsonl.gz"), json!({}));
     assert_eq!(laconic(&[&"import", &run, &"-o", &out]).2, Some(0));
     let (said, told, status) = laconic(&[&"budget", &out, &"--verify"]);
@@ -96,10 +96,10 @@ fn verify_refuses_the_run_of_another_program() {
 
 #[test]
 fn a_lexicon_path_that_matches_nothing_is_refused_with_its_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let (run, out) = (folder.path().join("run"), folder.path().join("out"));
+    let directory = tempfile::tempdir().unwrap();
+    let (run, out) = (directory.path().join("run"), directory.path().join("out"));
     keep_run(&run, &unpacked("kept/beside.jsonl.gz"), json!({}));
-    let mine = folder.path().join("mine.toml");
+    let mine = directory.path().join("mine.toml");
     let right = std::fs::read_to_string(place("kept/beside.toml")).unwrap();
     let import = |text: &str| {
         std::fs::write(&mine, text).unwrap();
@@ -115,9 +115,9 @@ fn a_lexicon_path_that_matches_nothing_is_refused_with_its_line() {
 
 #[test]
 fn no_floor_exceeds_what_was_spent() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for program in ["p01-run", "p07-run", "p07-crash", "p12-run", "p16-crash"] {
-        let (run, out) = (folder.path().join(program), folder.path().join("out"));
+        let (run, out) = (directory.path().join(program), directory.path().join("out"));
         keep_run(&run, &unpacked(&format!("labelled/{program}.jsonl.gz")), json!({}));
         assert_eq!(laconic(&[&"import", &run, &"--force", &"-o", &out]).2, Some(0));
         let (said, _, _) = laconic(&[&"budget", &out, &"--format", &"json"]);
@@ -152,12 +152,12 @@ fn causes_in(run: &Path) -> BTreeMap<(u8, u8), Vec<Why>> {
 /// Runs with chains and runs without them are explained by different code.
 #[test]
 fn our_own_replica_gets_the_causes_that_it_records() {
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("4730kvstore");
+    let directory = tempfile::tempdir().unwrap();
+    let program = directory.path().join("4730kvstore");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
     let compare = |profile: &str| {
         let own = tempfile::tempdir().unwrap();
-        let run = folder.path().join(profile);
+        let run = directory.path().join(profile);
         let output = Command::new(env!("CARGO_BIN_EXE_laconic"))
             .args(["sim", "scenarios/short.json", "--real", "--seed", "1", "--replica"])
             .args([program.as_os_str(), "--out".as_ref(), run.as_os_str()])

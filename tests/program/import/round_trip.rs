@@ -28,8 +28,8 @@ fn budget(run: &str) -> Value {
 }
 
 fn check_round_trips(runs: &[(&str, &str)]) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
     for &(scenario, profile) in runs {
         let (run, log, back) = (path("run"), path("log"), path("back"));
         let arguments = ["--seed", "3", "--profile", profile, "--force", "--out", &run];

@@ -24,7 +24,7 @@ const ON_NO_PANEL: [&str; 3] = [
     "laconic_messages_per_read",
 ];
 
-pub(super) fn folder() -> PathBuf {
+pub(super) fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("dashboards")
 }
 
@@ -50,7 +50,7 @@ impl Asked {
 }
 
 pub(super) fn boards() -> Vec<Board> {
-    let files = fs::read_dir(folder().join("grafana")).unwrap();
+    let files = fs::read_dir(directory().join("grafana")).unwrap();
     let mut boards: Vec<Board> = files
         .map(|file| {
             let path = file.unwrap().path();

@@ -39,7 +39,7 @@ impl Running {
         Running::start_of(3, None, address, out)
     }
 
-    /// Starts it as one of `members`, with a disk if there is a folder for its `data`.
+    /// Starts it as one of `members`, with a disk if there is a directory for its `data`.
     fn start_of(members: u16, data: Option<&Path>, address: &str, out: &Path) -> Running {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();

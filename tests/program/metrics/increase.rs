@@ -57,16 +57,16 @@ fn unscraped(prometheus: &Prometheus, run: &RealRun, replicas: usize) -> BTreeMa
 #[test]
 #[ignore = "needs prometheus (Debian package)"]
 fn the_increase_over_a_whole_run_is_what_its_report_says_for_every_cause() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
     let scenario = Scenario::load("crash-4").unwrap();
     let options = RealOptions {
         discovery: Some(discovery.clone()),
         hold: Duration::from_secs(2),
-        ..options(folder.path())
+        ..options(directory.path())
     };
     // Prometheus does not know the targets yet, and must still see the first election.
-    let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
+    let prometheus = Prometheus::start(directory.path(), &[&discovery], &[]);
 
     let run = run(&scenario, &options).unwrap();
     assert_eq!(run.conclusion.counts.killed, 2);
@@ -89,10 +89,11 @@ fn the_increase_over_a_whole_run_is_what_its_report_says_for_every_cause() {
 #[test]
 #[ignore = "needs prometheus (Debian package)"]
 fn the_first_election_is_seen_when_another_scenario_has_used_the_file() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
-    let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
-    let options = RealOptions { discovery: Some(discovery), out: None, ..options(folder.path()) };
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
+    let prometheus = Prometheus::start(directory.path(), &[&discovery], &[]);
+    let options =
+        RealOptions { discovery: Some(discovery), out: None, ..options(directory.path()) };
     for name in ["first", "second"] {
         let lifetime = Micros::from_seconds(1);
         let scenario = Scenario { name: name.into(), lifetime, requests: 1, ..short_scenario() };
@@ -105,9 +106,9 @@ fn the_first_election_is_seen_when_another_scenario_has_used_the_file() {
 
 #[test]
 fn a_scrape_is_answered_as_soon_as_the_discovery_file_exists() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
-    let options = RealOptions { discovery: Some(discovery.clone()), ..options(folder.path()) };
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
+    let options = RealOptions { discovery: Some(discovery.clone()), ..options(directory.path()) };
     let scenario = Scenario { lifetime: Micros::from_seconds(3), ..short_scenario() };
 
     let runner = std::thread::spawn(move || run(&scenario, &options).map(drop).unwrap());

@@ -14,7 +14,7 @@ use laconic::sim::real::{RealOptions, run};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::dashboards::folder as dashboards;
+use super::dashboards::directory as dashboards;
 use super::real::options;
 use super::{Place, get, ledger, short_scenario};
 
@@ -37,12 +37,12 @@ impl Drop for Prometheus {
 
 impl Prometheus {
     /// Scrapes the targets in the files `discoveries`, and evaluates the rule files `rules` of the
-    /// folder `dashboards`.
-    pub fn start(folder: &Path, discoveries: &[&Path], rules: &[&str]) -> Prometheus {
+    /// directory `dashboards`.
+    pub fn start(directory: &Path, discoveries: &[&Path], rules: &[&str]) -> Prometheus {
         let free = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = free.local_addr().unwrap().to_string();
         drop(free);
-        let configuration = folder.join("prometheus.yml");
+        let configuration = directory.join("prometheus.yml");
         let rules: Vec<PathBuf> = rules.iter().map(|name| dashboards().join(name)).collect();
         let text = format!(
             "global: {{scrape_interval: 250ms, scrape_timeout: 250ms, \
@@ -55,7 +55,7 @@ impl Prometheus {
         fs::write(&configuration, text).unwrap();
         let child = Command::new("prometheus")
             .arg(format!("--config.file={}", configuration.display()))
-            .arg(format!("--storage.tsdb.path={}", folder.join("data").display()))
+            .arg(format!("--storage.tsdb.path={}", directory.join("data").display()))
             .arg(format!("--web.listen-address={address}"))
             .arg("--enable-feature=exemplar-storage")
             .stderr(Stdio::null())
@@ -150,9 +150,9 @@ fn sample(pair: &Value) -> f64 {
 #[test]
 #[ignore = "needs prometheus (Debian package)"]
 fn prometheus_keeps_the_mids_of_requests_as_exemplars() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
-    let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
+    let prometheus = Prometheus::start(directory.path(), &[&discovery], &[]);
     let mut scenario = short_scenario();
     // A lost message is sent again after at least 10 ms, so some requests are slow.
     scenario.drops = 0.2;
@@ -160,7 +160,7 @@ fn prometheus_keeps_the_mids_of_requests_as_exemplars() {
     let options = RealOptions {
         discovery: Some(discovery),
         hold: Duration::from_secs(2),
-        ..options(folder.path())
+        ..options(directory.path())
     };
     let run = run(&scenario, &options).unwrap();
     let exemplars = prometheus.exemplars("laconic_client_request_duration_seconds_bucket");
@@ -184,13 +184,13 @@ fn prometheus_keeps_the_mids_of_requests_as_exemplars() {
 #[test]
 #[ignore = "needs prometheus (Debian package)"]
 fn prometheus_finds_all_replicas_and_ends_with_their_ledgers() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
-    let prometheus = Prometheus::start(folder.path(), &[&discovery], &[]);
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
+    let prometheus = Prometheus::start(directory.path(), &[&discovery], &[]);
     let options = RealOptions {
         discovery: Some(discovery),
         hold: Duration::from_secs(5),
-        ..options(folder.path())
+        ..options(directory.path())
     };
     let scenario = short_scenario();
     let (run, max_up) = std::thread::scope(|scope| {

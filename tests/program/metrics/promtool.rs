@@ -27,20 +27,20 @@ fn promtool(arguments: &[&str], input: &str, silent: bool) {
     assert!(output.status.success() && (!silent || said.is_empty()), "{arguments:?}: {said}");
 }
 
-fn laconic(arguments: &[&str], folder: &Path) {
-    let output = Command::new(PROGRAM).args(arguments).current_dir(folder).output().unwrap();
+fn laconic(arguments: &[&str], directory: &Path) {
+    let output = Command::new(PROGRAM).args(arguments).current_dir(directory).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
 #[ignore = "needs promtool (Debian package prometheus)"]
 fn promtool_finds_nothing_to_say_of_a_leader_and_of_followers() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let mut leaders = 0;
     let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/short.json");
-    laconic(&["sim", scenario, "--real", "--seed", "1", "--out", "run"], folder.path());
+    laconic(&["sim", scenario, "--real", "--seed", "1", "--out", "run"], directory.path());
     for rank in 0..5 {
-        let path = folder.path().join(format!("run/{rank:04X}.prom"));
+        let path = directory.path().join(format!("run/{rank:04X}.prom"));
         let text = std::fs::read_to_string(path).unwrap();
         leaders += usize::from(text.contains(",role=\"leader\"} 1\n"));
         promtool(&["check", "metrics"], &text, true);
@@ -51,10 +51,10 @@ fn promtool_finds_nothing_to_say_of_a_leader_and_of_followers() {
 #[test]
 #[ignore = "needs promtool (Debian package prometheus)"]
 fn prometheus_takes_a_virtual_run_as_blocks() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     for scenario in ["simple-2", "crash-4"] {
-        laconic(&["sim", scenario, "--seed", "1", "--open-metrics", "run.om"], folder.path());
-        let (text, data) = (folder.path().join("run.om"), folder.path().join(scenario));
+        laconic(&["sim", scenario, "--seed", "1", "--open-metrics", "run.om"], directory.path());
+        let (text, data) = (directory.path().join("run.om"), directory.path().join(scenario));
         let (text, data) = (text.to_str().unwrap(), data.to_str().unwrap());
         promtool(&["tsdb", "create-blocks-from", "openmetrics", text, data], "", false);
         let blocks = std::fs::read_dir(data).unwrap().flatten();

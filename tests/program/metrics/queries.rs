@@ -47,10 +47,10 @@ fn scenarios() -> [Scenario; 2] {
     [scenario, leaderless]
 }
 
-/// A program in `folder` that starts replicas with a disk each.
-fn with_disks(folder: &Path) -> PathBuf {
-    let (program, laconic) = (folder.join("with-disks"), env!("CARGO_BIN_EXE_laconic"));
-    let text = format!("#!/bin/sh\nLACONIC_DATA={folder:?} exec {laconic:?} replica \"$@\"\n");
+/// A program in `directory` that starts replicas with a disk each.
+fn with_disks(directory: &Path) -> PathBuf {
+    let (program, laconic) = (directory.join("with-disks"), env!("CARGO_BIN_EXE_laconic"));
+    let text = format!("#!/bin/sh\nLACONIC_DATA={directory:?} exec {laconic:?} replica \"$@\"\n");
     fs::write(&program, text).unwrap();
     fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
     program
@@ -76,12 +76,12 @@ fn every_panel_and_every_rule_has_finite_data_in_a_real_run_with_faults_beside_a
     let scenarios = scenarios();
     let mut options = files.clone().map(|file| {
         let name = file.file_stem().unwrap();
-        let folder = bench.path().join("of").join(name);
-        fs::create_dir_all(&folder).unwrap();
+        let directory = bench.path().join("of").join(name);
+        fs::create_dir_all(&directory).unwrap();
         RealOptions {
             discovery: Some(file.clone()),
             profile: Some(profile.display().to_string()),
-            ..options(&folder)
+            ..options(&directory)
         }
     });
     options[0].program = Some(with_disks(bench.path()));

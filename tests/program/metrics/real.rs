@@ -13,10 +13,10 @@ use tempfile::TempDir;
 
 use super::{assert_as_registered, exposed, get, ledger, short_scenario};
 
-pub(super) fn options(folder: &Path) -> RealOptions {
-    let program = folder.join("4730kvstore");
+pub(super) fn options(directory: &Path) -> RealOptions {
+    let program = directory.join("4730kvstore");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_laconic"), &program).unwrap();
-    let out = Some(folder.join("out"));
+    let out = Some(directory.join("out"));
     RealOptions { seed: 1, program: Some(program), out, ..RealOptions::default() }
 }
 
@@ -69,14 +69,14 @@ fn assert_is_ledger(run: &RealRun, member: Member, text: &str) {
 
 #[test]
 fn the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behind() {
-    let folder = TempDir::new().unwrap();
-    let discovery = folder.path().join("discovery.json");
+    let directory = TempDir::new().unwrap();
+    let discovery = directory.path().join("discovery.json");
     let options = RealOptions {
         discovery: Some(discovery.clone()),
         // A follower notices that its socket is closed within an election timeout. A whole round of
         // scrapes must follow, which takes seconds on a busy machine.
         hold: Duration::from_secs(12),
-        ..options(folder.path())
+        ..options(directory.path())
     };
     let scenario = short_scenario();
     let (run, last) = std::thread::scope(|scope| {
@@ -94,24 +94,24 @@ fn the_last_scrape_before_the_end_is_the_ledger_and_so_is_what_is_left_behind() 
         let named = by_series(text).keys().all(|series| series.label("replica") == Some(replica));
         assert!(named, "{replica}: {text}");
         assert_is_ledger(&run, member, text);
-        assert_is_ledger(&run, member, &last_figures(&folder.path().join("out"), member));
+        assert_is_ledger(&run, member, &last_figures(&directory.path().join("out"), member));
     }
     let leads = |text: &&String| text.contains(",role=\"leader\"} 1\n");
     assert!(last.values().filter(leads).count() <= 1);
-    assert!(!folder.path().join("out/0000.address").exists());
+    assert!(!directory.path().join("out/0000.address").exists());
 }
 
 #[test]
 fn killed_replicas_leave_their_ledger_behind_too() {
-    let folder = TempDir::new().unwrap();
+    let directory = TempDir::new().unwrap();
     let mut scenario = short_scenario();
     let kill = |kind, seconds| Event { kind, at: Micros::from_seconds(seconds) };
     scenario.events = vec![kill(EventKind::KillLeader, 2), kill(EventKind::KillNonLeader, 4)];
     scenario.drops = 0.1;
-    let run = run(&scenario, &options(folder.path())).unwrap();
+    let run = run(&scenario, &options(directory.path())).unwrap();
     assert_eq!((run.conclusion.counts.killed, run.exits.len()), (2, 2));
     println!("exits: {:?}", run.exits);
-    let out: PathBuf = folder.path().join("out");
+    let out: PathBuf = directory.path().join("out");
     for member in (0..5).map(Member) {
         let text = last_figures(&out, member);
         assert_as_registered(&text);

@@ -1,4 +1,4 @@
-//! Real replicas with folders, the network between them, and a client.
+//! Real replicas with directories, the network between them, and a client.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
@@ -27,11 +27,11 @@ pub struct Answer {
     value: Value,
 }
 
-/// Real replicas with folders, the network between them, and a client.
+/// Real replicas with directories, the network between them, and a client.
 pub struct Cluster {
-    /// The folder that has those of all replicas.
+    /// The directory that has those of all replicas.
     place: PathBuf,
-    /// The temporary data folder.
+    /// The temporary data directory.
     pub data: TempDir,
     /// By rank.
     pub replicas: Vec<Replica>,
@@ -50,7 +50,7 @@ impl Cluster {
         Cluster::below(data, place, count)
     }
 
-    /// The same with their folders in `place`, which is in `data`.
+    /// The same with their directories in `place`, which is in `data`.
     pub fn below(data: TempDir, place: PathBuf, count: usize) -> Cluster {
         let (replicas, answers) = (Vec::new(), Vec::new());
         let mut cluster = Cluster { place, data, replicas, answers, sent: 0, put: 0 };
@@ -61,7 +61,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn folder(&self, rank: usize) -> PathBuf {
+    pub fn directory(&self, rank: usize) -> PathBuf {
         self.place.join(format!("{rank:04X}"))
     }
 
@@ -216,15 +216,15 @@ impl Cluster {
         }
     }
 
-    /// Runs `laconic` with these words and the folder of all replicas.
+    /// Runs `laconic` with these words and the directory of all replicas.
     pub fn run(&mut self, words: &[&str]) -> Output {
         let place = self.place.clone();
         self.run_in(&place, words)
     }
 
-    pub fn run_in(&mut self, folder: &Path, words: &[&str]) -> Output {
+    pub fn run_in(&mut self, directory: &Path, words: &[&str]) -> Output {
         let mut command = Command::new(PROGRAM);
-        command.args(words).arg(folder);
+        command.args(words).arg(directory);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         self.carry_until("the command ends", |_| child.try_wait().unwrap());
         child.wait_with_output().unwrap()
@@ -232,9 +232,9 @@ impl Cluster {
 
     /// Waits until replica `rank` is admitted.
     pub fn joined(&mut self, rank: usize) {
-        let (folder, line) = (self.folder(rank), format!("{rank:04X} votes\n"));
+        let (directory, line) = (self.directory(rank), format!("{rank:04X} votes\n"));
         self.carry_until("it is taken in", |cluster| {
-            let told = cluster.run_in(&folder, &["members"]).stdout;
+            let told = cluster.run_in(&directory, &["members"]).stdout;
             String::from_utf8_lossy(&told).contains(&line).then_some(())
         });
     }

@@ -1,4 +1,4 @@
-//! Folders with missing data: the replica reports it, and no acknowledged put is lost.
+//! Directories with missing data: the replica reports it, and no acknowledged put is lost.
 
 use std::fs::{self, OpenOptions};
 use std::path::Path;
@@ -9,9 +9,9 @@ use serde_json::json;
 use super::cluster::Cluster;
 use super::copy;
 
-/// The newest segment in a folder.
-fn newest(folder: &Path) -> std::path::PathBuf {
-    let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+/// The newest segment in a directory.
+fn newest(directory: &Path) -> std::path::PathBuf {
+    let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let segments = files.filter(|path| path.to_string_lossy().contains("/log-"));
     segments.max().unwrap()
 }
@@ -42,7 +42,7 @@ fn nothing_is_lost(cluster: &mut Cluster) {
 #[test]
 fn a_log_that_was_cut_off_is_refused_and_no_acknowledged_put_disappears() {
     let mut cluster = with_one_behind(|_| {});
-    let segment = newest(&cluster.folder(1));
+    let segment = newest(&cluster.directory(1));
     let file = OpenOptions::new().write(true).open(&segment).unwrap();
     file.set_len(2_000).unwrap();
     let refusal = cluster.refusal(1, 3);
@@ -51,14 +51,14 @@ fn a_log_that_was_cut_off_is_refused_and_no_acknowledged_put_disappears() {
 }
 
 #[test]
-fn an_empty_folder_of_a_replica_that_has_lived_is_refused_when_others_say_so() {
+fn an_empty_directory_of_a_replica_that_has_lived_is_refused_when_others_say_so() {
     let mut cluster = with_one_behind(|cluster| {
         // Replica 2 stores the first start of 1 only with its next entries (rule R43).
         cluster.end(0, Signal::TERM);
         cluster.serves();
         cluster.restart(0, 3, "");
     });
-    fs::remove_dir_all(cluster.folder(1)).unwrap();
+    fs::remove_dir_all(cluster.directory(1)).unwrap();
     cluster.restart(1, 3, "");
     cluster.restart(2, 3, "");
     assert_eq!(cluster.ended(1).code(), Some(4));
@@ -67,12 +67,12 @@ fn an_empty_folder_of_a_replica_that_has_lived_is_refused_when_others_say_so() {
     nothing_is_lost(&mut cluster);
 }
 
-/// Puts back a copy of replica 1's folder that was made before it last began.
+/// Puts back a copy of replica 1's directory that was made before it last began.
 fn with_old_copy() -> Cluster {
     let cluster = with_one_behind(|cluster| {
         cluster.end(1, Signal::TERM);
         let aside = cluster.data.path().join("copy");
-        copy(&cluster.folder(1), &aside);
+        copy(&cluster.directory(1), &aside);
         // Replica 2 must learn of the new start. It has, once the two have served without a third.
         cluster.serves();
         cluster.end(0, Signal::TERM);
@@ -80,14 +80,14 @@ fn with_old_copy() -> Cluster {
         cluster.serves();
         cluster.restart(0, 3, "");
     });
-    let (folder, aside) = (cluster.folder(1), cluster.data.path().join("copy"));
-    fs::remove_dir_all(&folder).unwrap();
-    fs::rename(aside, folder).unwrap();
+    let (directory, aside) = (cluster.directory(1), cluster.data.path().join("copy"));
+    fs::remove_dir_all(&directory).unwrap();
+    fs::rename(aside, directory).unwrap();
     cluster
 }
 
 #[test]
-fn an_old_copy_of_a_folder_is_refused_when_others_say_so() {
+fn an_old_copy_of_a_directory_is_refused_when_others_say_so() {
     let mut cluster = with_old_copy();
     cluster.restart(1, 3, "");
     cluster.restart(2, 3, "");
@@ -101,17 +101,17 @@ fn with_join_an_old_copy_is_put_aside_and_the_replica_is_readmitted() {
     cluster.restart(1, 3, "--join");
     nothing_is_lost(&mut cluster);
     cluster.joined(1);
-    assert!(newest(&cluster.folder(1).join("aside-1")).exists(), "what it had is not deleted");
+    assert!(newest(&cluster.directory(1).join("aside-1")).exists(), "what it had is not deleted");
     cluster.end(0, Signal::KILL);
     assert_eq!(cluster.ask(&json!({"leader": "FFFF", "type": "get", "key": "x"})), "new");
 }
 
 #[test]
-fn with_join_a_damaged_folder_is_put_aside_and_the_replica_is_readmitted() {
+fn with_join_a_damaged_directory_is_put_aside_and_the_replica_is_readmitted() {
     let mut cluster = Cluster::of(3);
     cluster.serves();
     cluster.end(1, Signal::TERM);
-    fs::write(newest(&cluster.folder(1)), "no log").unwrap();
+    fs::write(newest(&cluster.directory(1)), "no log").unwrap();
     // It is the only file, and looks as if it was just being created. Only the other replicas can
     // detect the loss.
     cluster.restart(1, 3, "--join");
@@ -127,7 +127,7 @@ fn a_replica_is_readmitted_with_one_new_disk_after_the_other() {
     for _ in 0..4 {
         cluster.serves();
         cluster.end(1, Signal::KILL);
-        fs::remove_dir_all(cluster.folder(1)).unwrap();
+        fs::remove_dir_all(cluster.directory(1)).unwrap();
         cluster.restart(1, 3, "--join");
         cluster.joined(1);
     }

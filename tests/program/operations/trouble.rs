@@ -81,7 +81,7 @@ fn a_replica_goes_on_when_the_port_of_its_simulator_opens_again() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn commands_reach_a_replica_whose_folder_has_a_long_name() {
+fn commands_reach_a_replica_whose_directory_has_a_long_name() {
     let data = tempfile::tempdir().unwrap();
     let long = data.path().join("a".repeat(120));
     let mut cluster = Cluster::below(data, long, 3);
@@ -93,9 +93,9 @@ fn commands_reach_a_replica_whose_folder_has_a_long_name() {
 #[test]
 fn a_missing_permission_is_reported() {
     let data = tempfile::tempdir().unwrap();
-    let folder = data.path().join("closed");
-    fs::create_dir(&folder).unwrap();
-    fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
+    let directory = data.path().join("closed");
+    fs::create_dir(&directory).unwrap();
+    fs::set_permissions(&directory, Permissions::from_mode(0o700)).unwrap();
     fs::set_permissions(data.path(), Permissions::from_mode(0o755)).unwrap();
     let mut command = Command::new(PROGRAM);
     if geteuid().is_root() {
@@ -107,11 +107,11 @@ fn a_missing_permission_is_reported() {
         command = Command::new(copy);
         command.uid(65_534);
     } else {
-        fs::set_permissions(&folder, Permissions::from_mode(0o0)).unwrap();
+        fs::set_permissions(&directory, Permissions::from_mode(0o0)).unwrap();
     }
-    let told = command.arg("members").arg(&folder).output().unwrap();
-    // Otherwise the folder could not be removed.
-    fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
+    let told = command.arg("members").arg(&directory).output().unwrap();
+    // Otherwise the directory could not be removed.
+    fs::set_permissions(&directory, Permissions::from_mode(0o700)).unwrap();
     let words = String::from_utf8(told.stderr).unwrap();
     assert!(words.contains("closed: Permission denied"), "{words}");
     assert_eq!(told.status.code(), Some(4));

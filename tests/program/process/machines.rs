@@ -23,10 +23,10 @@ fn with_disk(mount: &str) -> Command {
 #[test]
 #[ignore = "needs a kernel that lets it mount a small disk of its own (unshare, of util-linux)"]
 fn on_a_disk_that_is_full_a_replica_serves_on_and_says_so() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut command = with_disk("mount -t tmpfs -o size=256k none \"$LACONIC_OUT\"");
     command.env("LACONIC_SPANS", "1");
-    let out = folder.path();
+    let out = directory.path();
     let boxes = out.join("boxes");
     let replica = Running::launch(command, &[("LACONIC_OUT", out), ("LACONIC_BLACK_BOX", &boxes)]);
     (1..=3_000).for_each(|term| replica.assert_serves(term));
@@ -46,9 +46,9 @@ fn on_a_disk_that_is_full_a_replica_serves_on_and_says_so() {
 #[test]
 #[ignore = "needs a kernel that lets it mount a small disk of its own (unshare, of util-linux)"]
 fn a_snapshot_that_does_not_fit_on_the_disk_stops_no_replica() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let command = with_disk("mount -t tmpfs -o size=28m none \"$LACONIC_DATA\"");
-    let replica = Running::launch(command, &[("LACONIC_DATA", folder.path())]);
+    let replica = Running::launch(command, &[("LACONIC_DATA", directory.path())]);
     let value = "v".repeat(1_000);
     for round in 0..400 {
         let put = |place| json!([1, ["0100", format!("{place}"), format!("{place}"), value]]);
@@ -72,9 +72,9 @@ fn a_snapshot_that_does_not_fit_on_the_disk_stops_no_replica() {
 #[test]
 #[ignore = "needs a kernel that lets it mount a disk in memory (unshare, of util-linux)"]
 fn on_a_disk_that_is_written_through_the_cache_alone_a_replica_stores() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let command = with_disk("mount -t ramfs none \"$LACONIC_DATA\"");
-    let replica = Running::launch(command, &[("LACONIC_DATA", folder.path())]);
+    let replica = Running::launch(command, &[("LACONIC_DATA", directory.path())]);
     // It answers what it has stored.
     (1..=10).for_each(|term| replica.assert_serves(term));
     let (status, printed) = replica.stop(Signal::TERM);
@@ -85,8 +85,8 @@ fn on_a_disk_that_is_written_through_the_cache_alone_a_replica_stores() {
 #[test]
 #[ignore = "needs root, a loop device and btrfs-progs"]
 fn on_a_full_disk_that_copies_on_write_a_replica_with_a_black_box_serves_on() {
-    let folder = tempfile::tempdir().unwrap();
-    let (disk, image) = (folder.path().join("disk"), folder.path().join("image"));
+    let directory = tempfile::tempdir().unwrap();
+    let (disk, image) = (directory.path().join("disk"), directory.path().join("image"));
     std::fs::create_dir(&disk).unwrap();
     File::create(&image).unwrap().set_len(120 << 20).unwrap();
     let script = "mkfs.btrfs -q -M \"$IMAGE\" && mount -o loop \"$IMAGE\" \"$LACONIC_BLACK_BOX\" \
@@ -111,14 +111,14 @@ fn on_a_full_disk_that_copies_on_write_a_replica_with_a_black_box_serves_on() {
 #[test]
 #[ignore = "needs a kernel with namespaces for time (unshare, of util-linux)"]
 fn the_clock_of_a_replica_counts_the_time_in_which_the_machine_sleeps() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let slept_seconds = 10_000_000;
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--time", "--boottime", &slept_seconds.to_string()]);
     command.args([PROGRAM, "replica"]);
-    let replica = Running::launch(command, &[("LACONIC_OUT", folder.path())]);
+    let replica = Running::launch(command, &[("LACONIC_OUT", directory.path())]);
     replica.assert_serves(1);
     assert_eq!(replica.stop(Signal::TERM).0.code(), Some(0));
-    let header = read_records(&folder.path().join("records/0001.bin")).unwrap().header;
+    let header = read_records(&directory.path().join("records/0001.bin")).unwrap().header;
     assert!(header.clock_start_us > slept_seconds * 1_000_000, "{header:?}");
 }

@@ -200,8 +200,8 @@ fn all_garbage() -> Vec<Vec<u8>> {
 
 #[test]
 fn garbage_of_every_kind_leaves_it_serving() {
-    let folder = tempfile::tempdir().unwrap();
-    let replica = Running::start(&[("LACONIC_OUT", folder.path())]);
+    let directory = tempfile::tempdir().unwrap();
+    let replica = Running::start(&[("LACONIC_OUT", directory.path())]);
     let garbage = all_garbage();
     for (term, bytes) in (1..).zip(&garbage) {
         replica.send(bytes);
@@ -211,7 +211,7 @@ fn garbage_of_every_kind_leaves_it_serving() {
     assert_eq!(status.code(), Some(0), "{printed}");
     let lines = printed.lines().filter(|line| line.contains("cannot be used")).count();
     assert!((1..=10).contains(&lines), "one warning a second at most:\n{printed}");
-    let facts = facts(folder.path()).into_iter();
+    let facts = facts(directory.path()).into_iter();
     let is_told = |fact: &Fact| {
         let implausible = Disposition::Implausible;
         matches!(fact, Fact::Garbage { .. } | Fact::Refused { .. })
@@ -231,8 +231,8 @@ fn facts(out: &Path) -> Vec<Fact> {
 /// A request that names a client and a MID is answered, whatever else is wrong with it.
 #[test]
 fn a_request_that_cannot_be_served_is_answered_fail() {
-    let folder = tempfile::tempdir().unwrap();
-    let replica = Running::start(&[("LACONIC_OUT", folder.path())]);
+    let directory = tempfile::tempdir().unwrap();
+    let replica = Running::start(&[("LACONIC_OUT", directory.path())]);
     let bad = [
         r#""put","key":"k","value":7"#,
         r#""put","key":"k","value":null"#,
@@ -269,7 +269,7 @@ fn a_request_that_cannot_be_served_is_answered_fail() {
     let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!(status.code(), Some(0), "{printed}");
     assert!(printed.contains("cannot be used"), "{printed}");
-    let facts = facts(folder.path());
+    let facts = facts(directory.path());
     let count = |wanted: fn(&Fact) -> bool| facts.iter().filter(|fact| wanted(fact)).count();
     assert_eq!(count(|fact| matches!(fact, Fact::Refused { .. })), bad.len());
     assert_eq!(count(|fact| matches!(fact, Fact::Garbage { .. })), nobody.len());
@@ -282,8 +282,8 @@ fn a_request_that_cannot_be_served_is_answered_fail() {
 
 #[test]
 fn a_stranger_is_never_seen() {
-    let folder = tempfile::tempdir().unwrap();
-    let replica = Running::start(&[("LACONIC_OUT", folder.path())]);
+    let directory = tempfile::tempdir().unwrap();
+    let replica = Running::start(&[("LACONIC_OUT", directory.path())]);
     let stranger = UdpSocket::bind("127.0.0.1:0").unwrap();
     stranger.send_to(append(9).as_bytes(), replica.address).unwrap();
     stranger.send_to(b"garbage", replica.address).unwrap();
@@ -291,7 +291,7 @@ fn a_stranger_is_never_seen() {
     replica.assert_serves(3);
     let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
-    let received = facts(folder.path())
+    let received = facts(directory.path())
         .into_iter()
         .filter(|fact| matches!(fact, Fact::Received { .. } | Fact::Garbage { .. }))
         .count();
@@ -300,14 +300,14 @@ fn a_stranger_is_never_seen() {
 
 #[test]
 fn sigterm_leaves_a_whole_record_file_and_status_0() {
-    let folder = tempfile::tempdir().unwrap();
-    let replica = Running::start(&[("LACONIC_OUT", folder.path())]);
+    let directory = tempfile::tempdir().unwrap();
+    let replica = Running::start(&[("LACONIC_OUT", directory.path())]);
     for term in 1..=300 {
         replica.assert_serves(term);
     }
     let (status, printed) = replica.stop(Signal::TERM);
     assert_eq!((status.code(), printed.as_str()), (Some(0), ""));
-    let sent = facts(folder.path()).into_iter().filter_map(|fact| match fact {
+    let sent = facts(directory.path()).into_iter().filter_map(|fact| match fact {
         Fact::Sent { number, .. } => Some(number),
         _ => None,
     });
@@ -386,13 +386,13 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 
 #[test]
 fn it_outlives_the_simulators_socket() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut replica = Running::start(&[("LACONIC_BLACK_BOX", folder.path())]);
+    let directory = tempfile::tempdir().unwrap();
+    let mut replica = Running::start(&[("LACONIC_BLACK_BOX", directory.path())]);
     // Without a leader it campaigns, and sends to a port that is closed.
     replica.socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let sent = |record: &Record| matches!(record.fact, Fact::Sent { .. });
     wait_until("it campaigns", || {
-        read_box(&folder.path().join("0001.box")).unwrap().records.iter().any(sent)
+        read_box(&directory.path().join("0001.box")).unwrap().records.iter().any(sent)
     });
     assert!(replica.child.0.try_wait().unwrap().is_none(), "still alive");
     let (status, printed) = replica.stop(Signal::TERM);
@@ -420,8 +420,8 @@ fn a_port_where_nobody_listens_is_named_once() {
 #[test]
 fn the_courses_names_need_no_subcommand() {
     for name in ["4730kvstore", "3700kvstore"] {
-        let folder = tempfile::tempdir().unwrap();
-        let program: PathBuf = folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let program: PathBuf = directory.path().join(name);
         std::os::unix::fs::symlink(PROGRAM, &program).unwrap();
         let replica = Running::launch(Command::new(program), &[]);
         replica.assert_serves(1);
@@ -441,12 +441,12 @@ fn lost_instruments(printed: &str) -> Vec<&str> {
     lost
 }
 
-/// The folder cannot be made, so records and last figures are lost, which is said once.
+/// The directory cannot be made, so records and last figures are lost, which is said once.
 #[test]
-fn without_its_folder_a_replica_serves_on_and_says_so() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("file");
-    std::fs::write(&file, "no folder").unwrap();
+fn without_its_directory_a_replica_serves_on_and_says_so() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("file");
+    std::fs::write(&file, "no directory").unwrap();
     let replica = Running::start(&[("LACONIC_OUT", &file), ("LACONIC_BLACK_BOX", &file)]);
     (1..=100).for_each(|term| replica.assert_serves(term));
     let (status, printed) = replica.stop(Signal::TERM);

@@ -22,7 +22,8 @@ impl Trace {
 impl Kept {
     /// The records that have this `fact`.
     fn records(&self, fact: &str) -> Vec<Value> {
-        let lines = String::from_utf8(laconic(self.folder.path(), "records run").stdout).unwrap();
+        let lines =
+            String::from_utf8(laconic(self.directory.path(), "records run").stdout).unwrap();
         let lines = lines.lines().filter(|line| line.contains(&format!(r#""fact":"{fact}""#)));
         lines.map(|line| serde_json::from_str(line).unwrap()).collect()
     }
@@ -71,11 +72,11 @@ fn the_top_rows_say_who_leads_and_who_is_dead() {
 #[test]
 fn without_a_simulator_a_replica_has_a_role_only_until_its_last_record() {
     let kept = Kept::of("crash-4 --seed 1");
-    let folder = kept.folder.path();
-    fs::create_dir(folder.join("course")).unwrap();
-    fs::rename(folder.join("run/records"), folder.join("course/records")).unwrap();
-    assert!(laconic(folder, "trace course -o course.json").status.success());
-    let trace = Trace::parse(&read_trace(&folder.join("course.json")));
+    let directory = kept.directory.path();
+    fs::create_dir(directory.join("course")).unwrap();
+    fs::rename(directory.join("run/records"), directory.join("course/records")).unwrap();
+    assert!(laconic(directory, "trace course -o course.json").status.success());
+    let trace = Trace::parse(&read_trace(&directory.join("course.json")));
 
     let [_, led, silence, ..] = trace.row("leader") else { panic!("{:?}", trace.row("leader")) };
     let id = &led.name[..4];

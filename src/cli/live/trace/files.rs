@@ -31,16 +31,16 @@ pub struct MemberFiles {
     seen: BTreeSet<(u64, u64)>,
 }
 
-/// The files in `folder` that have this `extension`, by name.
-fn files_in(folder: &Path, extension: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// The files in `directory` that have this `extension`, by name.
+fn files_in(directory: &Path, extension: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
     paths.retain(|path| path.is_file() && path.extension().is_some_and(|it| it == extension));
     paths.sort();
     paths
 }
 
-/// Whether `path` is a file of records, or a folder with some.
+/// Whether `path` is a file of records, or a directory with some.
 fn has_records(path: &Path) -> bool {
     if !path.is_dir() {
         return path.extension().is_some_and(|extension| extension == "bin");
@@ -55,7 +55,7 @@ fn is_named_after(path: &Path, name: &str) -> bool {
 }
 
 impl MemberFiles {
-    /// Reads these files and folders. `None` if there is one input, and it may be a saved run.
+    /// Reads these files and directories. `None` if there is one input, and it may be a saved run.
     ///
     /// # Errors
     /// If an input cannot be read, or has no member's trace.
@@ -66,7 +66,7 @@ impl MemberFiles {
             if is_alone && has_records(input) {
                 return Ok(None);
             }
-            let found = if input.is_dir() { Ok(all.add_folder(input)) } else { all.add(input) };
+            let found = if input.is_dir() { Ok(all.add_directory(input)) } else { all.add(input) };
             if found.map_err(|error| Failure::input_at(input, error))? {
                 continue;
             }
@@ -89,9 +89,10 @@ impl MemberFiles {
         self.files.iter().map(|file| file.path.clone()).collect()
     }
 
-    /// Adds the traces in `folder` and in its `traces`. Returns whether there were any.
-    fn add_folder(&mut self, folder: &Path) -> bool {
-        let paths = [files_in(folder, "json"), files_in(&folder.join("traces"), "json")].concat();
+    /// Adds the traces in `directory` and in its `traces`. Returns whether there were any.
+    fn add_directory(&mut self, directory: &Path) -> bool {
+        let paths =
+            [files_in(directory, "json"), files_in(&directory.join("traces"), "json")].concat();
         let mut has_any = false;
         let mut others = Vec::new();
         for path in paths {
@@ -101,7 +102,7 @@ impl MemberFiles {
                 Err(error) => self.problems.push(format!("{}: {error}", path.display())),
             }
         }
-        // The folder may have other JSON files, such as the merged trace.
+        // The directory may have other JSON files, such as the merged trace.
         for path in others {
             let mut names = self.files.iter().flat_map(|file| &file.trace.names);
             if names.any(|name| is_named_after(&path, name)) {

@@ -85,7 +85,7 @@ fn rings_of(files: &[MemberFile]) -> Result<Vec<Vec<Record>>, Failure> {
             let reason = format!("covers the same member and time as {other}: give only one");
             return Err(Failure::input_at(&file.path, reason));
         }
-        // With an empty data folder, a member numbers its messages from the beginning again.
+        // With an empty data directory, a member numbers its messages from the beginning again.
         if matches!(first.fact, Fact::Began { life: 1, .. }) {
             ring.clear();
         }

@@ -19,9 +19,9 @@ pub(super) struct DatagramLog {
 }
 
 impl DatagramLog {
-    /// In the run's `folder`.
-    pub fn create(folder: &Path) -> Result<DatagramLog, RecordFileError> {
-        let path = folder.join(datagram::FILE);
+    /// In the run's `directory`.
+    pub fn create(directory: &Path) -> Result<DatagramLog, RecordFileError> {
+        let path = directory.join(datagram::FILE);
         let file = File::create(&path).map_err(|source| RecordFileError::Io { path, source })?;
         Ok(DatagramLog { file: Some(BufWriter::with_capacity(1 << 18, file)), written: 0 })
     }

@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use super::options::RealError;
 use crate::course::incoming::address_of;
 
-/// The file below `folder` in which `member` says where its metrics endpoint listens.
-pub(super) fn address_file(folder: &Path, member: Member) -> PathBuf {
-    folder.join(format!("{}.address", address_of(member)))
+/// The file below `directory` in which `member` says where its metrics endpoint listens.
+pub(super) fn address_file(directory: &Path, member: Member) -> PathBuf {
+    directory.join(format!("{}.address", address_of(member)))
 }
 
 /// The label that names a target's replica for readers of the file. Prometheus drops labels with
@@ -123,20 +123,20 @@ fn reserve(path: &Path, cluster: &str, member: Member) -> io::Result<TcpListener
     Ok(listener)
 }
 
-/// Writes the discovery file `path` for the replicas of `cluster` that have said below `folder`
+/// Writes the discovery file `path` for the replicas of `cluster` that have said below `directory`
 /// where they listen. A replica without an endpoint gets no target.
 ///
 /// # Errors
 /// If a file cannot be read or written.
 pub(super) fn write(
     path: &Path,
-    folder: &Path,
+    directory: &Path,
     cluster: &str,
     replicas: usize,
 ) -> Result<(), RealError> {
     let mut targets: Vec<Value> = Vec::new();
     for member in (0..replicas as u8).map(Member) {
-        let file = address_file(folder, member);
+        let file = address_file(directory, member);
         match std::fs::read_to_string(&file) {
             Ok(address) => targets.push(target(address.trim(), cluster, member)),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -168,10 +168,10 @@ fn replace(path: &Path, targets: Vec<Value>) -> Result<(), RealError> {
 }
 
 /// Removes the files in which replicas said where they listen, since they no longer do.
-pub(super) fn forget(folder: &Path, replicas: usize) {
+pub(super) fn forget(directory: &Path, replicas: usize) {
     for member in (0..replicas as u8).map(Member) {
         // Most runs have no such file.
-        let _ = std::fs::remove_file(address_file(folder, member));
+        let _ = std::fs::remove_file(address_file(directory, member));
     }
 }
 
@@ -181,18 +181,18 @@ mod tests {
 
     #[test]
     fn a_run_keeps_the_ports_that_the_file_names_and_that_are_free() {
-        let folder = tempfile::TempDir::new().unwrap();
-        let path = folder.path().join("discovery.json");
+        let directory = tempfile::TempDir::new().unwrap();
+        let path = directory.path().join("discovery.json");
         let [kept, busy, nameless] = [0, 1, 2].map(Member);
         let bind = || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let (closed, open) = (bind(), bind());
         let [free, taken] = [&closed, &open].map(|one| one.local_addr().unwrap());
         for (member, address) in [(kept, free.to_string()), (busy, taken.to_string())] {
-            std::fs::write(address_file(folder.path(), member), address).unwrap();
+            std::fs::write(address_file(directory.path(), member), address).unwrap();
         }
-        std::fs::write(address_file(folder.path(), nameless), "no address").unwrap();
+        std::fs::write(address_file(directory.path(), nameless), "no address").unwrap();
         assert_eq!(port(&path, kept), 0, "there is no file yet");
-        write(&path, folder.path(), "short", 4).unwrap();
+        write(&path, directory.path(), "short", 4).unwrap();
         drop(closed);
         assert_eq!(
             [kept, busy, nameless, Member(3)].map(|one| port(&path, one)),

@@ -82,15 +82,15 @@ impl<'a> Engine<'a> {
         extensions: &Extensions,
         options: &'a RealOptions,
         launcher: &'a Launcher,
-        folder: &Path,
+        directory: &Path,
     ) -> Result<Engine<'a>, RealError> {
         let replicas = scenario.replicas;
         let members = (0..replicas as u8).map(Member);
         let nodes = members.clone().map(|member| Node::launch(launcher, member, replicas));
         let nodes = nodes.collect::<Result<_, _>>()?;
-        let kept = options.out.as_ref().map(|_| folder);
-        let printed = options.foreign.then(|| Printed::in_folder(kept));
-        let datagrams = options.foreign.then(|| DatagramLog::create(folder)).transpose()?;
+        let kept = options.out.as_ref().map(|_| directory);
+        let printed = options.foreign.then(|| Printed::in_directory(kept));
+        let datagrams = options.foreign.then(|| DatagramLog::create(directory)).transpose()?;
         Ok(Engine {
             options,
             launcher,

@@ -21,7 +21,7 @@ pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {
     };
     match (error.kind(), error.raw_os_error()) {
         (io::ErrorKind::NotFound, _) if !program.exists() => {
-            "there is no such file; for one in this folder, write --replica ./4730kvstore".into()
+            "there is no such file; for one in this directory, write --replica ./4730kvstore".into()
         }
         (io::ErrorKind::NotFound, _) => match first_line() {
             Some(runner) if runner.ends_with('\r') => {
@@ -30,7 +30,7 @@ pub(super) fn why_not_launched(program: &Path, error: &io::Error) -> String {
             Some(runner) => format!("its first line names {}, which is not there", runner.trim()),
             None => error.to_string(),
         },
-        (io::ErrorKind::PermissionDenied, _) if program.is_dir() => "it is a folder".into(),
+        (io::ErrorKind::PermissionDenied, _) if program.is_dir() => "it is a directory".into(),
         (io::ErrorKind::PermissionDenied, _) => format!("it is not executable: chmod +x {name}"),
         (_, Some(NO_FORMAT)) => {
             "it is not a binary for this machine and has no #! line: add one, such as \

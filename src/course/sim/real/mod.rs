@@ -14,7 +14,7 @@
 //! - `recordings`: what the replicas recorded, on the run's clock;
 //! - `progress`: the progress bar, and the replicas' output.
 //!
-//! Replicas write records into the folder that their environment names, so recording costs them
+//! Replicas write records into the directory that their environment names, so recording costs them
 //! nothing but the writing. A foreign program leaves no records.
 
 mod datagram_log;
@@ -83,7 +83,7 @@ pub fn run_extended(
 ) -> Result<RealRun, RealError> {
     laconic_util::interrupt::watch().map_err(RealError::Wait)?;
     let recordings = Recordings::prepare(options.out.as_deref())?;
-    let launcher = Launcher::new(options, recordings.folder())?;
+    let launcher = Launcher::new(options, recordings.directory())?;
 
     let early_scrapes = match &options.discovery {
         Some(path) if !options.foreign => {
@@ -91,11 +91,12 @@ pub fn run_extended(
         }
         _ => Vec::new(),
     };
-    let mut engine = Engine::launch(scenario, extensions, options, &launcher, recordings.folder())?;
+    let mut engine =
+        Engine::launch(scenario, extensions, options, &launcher, recordings.directory())?;
     engine.start(&recordings)?;
     if let Some(path) = &options.discovery {
         // A replica has another port if some process has taken the announced one meanwhile.
-        discovery::write(path, recordings.folder(), &scenario.name, scenario.replicas)?;
+        discovery::write(path, recordings.directory(), &scenario.name, scenario.replicas)?;
     }
     discovery::pass_on(early_scrapes);
 
@@ -103,7 +104,7 @@ pub fn run_extended(
         engine.turn()?;
     }
     let finished = engine.finish()?;
-    discovery::forget(recordings.folder(), scenario.replicas);
+    discovery::forget(recordings.directory(), scenario.replicas);
     let records = recordings.read()?;
     let mut fold = RunFold::new(scenario.replicas);
     records.iter().for_each(|record| fold.record(record));

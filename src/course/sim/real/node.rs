@@ -62,7 +62,7 @@ impl Node {
             return Ok(());
         };
         let port = socket.local_addr().map_err(RealError::Socket)?.port();
-        // Kill the old process, which may still lock the data folder.
+        // Kill the old process, which may still lock the data directory.
         self.leaving = None;
         self.former = self.peer.take();
         let joins = found == Found::New;

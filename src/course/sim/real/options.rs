@@ -27,8 +27,8 @@ pub struct RealOptions {
     pub precise: bool,
     /// Whether to make no pipes for the replicas' output. A replica that ends is then not noticed.
     pub silence: bool,
-    /// Folder for `records/ID.bin`, `simulator.bin` and the black boxes, `boxes/ID.box`. It must
-    /// not hold another run's files ([`crate::folder`]). `None`: the records are read and
+    /// Directory for `records/ID.bin`, `simulator.bin` and the black boxes, `boxes/ID.box`. It must
+    /// not hold another run's files ([`crate::directory`]). `None`: the records are read and
     /// deleted, and there are no black boxes.
     pub out: Option<PathBuf>,
     /// Whether to show a progress bar, if stderr is a terminal.
@@ -71,10 +71,10 @@ pub enum RealError {
         /// The system's error.
         source: io::Error,
     },
-    /// A replica's data folder could not be renamed.
+    /// A replica's data directory could not be renamed.
     #[error("{}: cannot be renamed: {source}", folder.display())]
     Disk {
-        /// The replica's folder.
+        /// The replica's directory.
         folder: PathBuf,
         /// The system's error.
         source: io::Error,

@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use crate::folder::PRINTED;
+use crate::directory::PRINTED;
 
 /// The size limit of the file.
 const MAX_BYTES: usize = 64 << 20;
@@ -27,10 +27,10 @@ pub(super) struct Printed {
 }
 
 impl Printed {
-    /// Keeps all lines in `folder`, if there is one. If the file cannot be written, the lines are
-    /// lost but for those that are shown.
-    pub fn in_folder(folder: Option<&Path>) -> Printed {
-        let path = folder.map(|folder| folder.join(PRINTED));
+    /// Keeps all lines in `directory`, if there is one. If the file cannot be written, the lines
+    /// are lost but for those that are shown.
+    pub fn in_directory(directory: Option<&Path>) -> Printed {
+        let path = directory.map(|directory| directory.join(PRINTED));
         let file = path.as_ref().and_then(|path| File::create(path).ok()).map(BufWriter::new);
         Printed { path: path.filter(|_| file.is_some()), file, ..Printed::default() }
     }
@@ -92,21 +92,21 @@ mod tests {
 
     #[test]
     fn first_and_last_lines_are_shown_and_all_are_kept() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut printed = Printed::in_folder(Some(folder.path()));
+        let directory = tempfile::tempdir().unwrap();
+        let mut printed = Printed::in_directory(Some(directory.path()));
         let lines: Vec<String> = (1..=100).map(|line| format!("0000: {line}\n")).collect();
         let first = printed.add(lines.concat().as_bytes());
         assert_eq!(first, lines[..20].concat().as_bytes());
         let last = String::from_utf8(printed.finish()).unwrap();
         assert!(last.starts_with("... 70 more lines: all are in "), "{last}");
         assert!(last.ends_with(&lines[90..].concat()), "{last}");
-        let kept = std::fs::read_to_string(folder.path().join(PRINTED)).unwrap();
+        let kept = std::fs::read_to_string(directory.path().join(PRINTED)).unwrap();
         assert_eq!(kept, lines.concat());
     }
 
     #[test]
     fn a_long_line_is_cut_and_few_lines_need_no_end() {
-        let mut printed = Printed::in_folder(None);
+        let mut printed = Printed::in_directory(None);
         let long = [vec![b'x'; 10_000], b"\n".to_vec()].concat();
         assert_eq!(printed.add(&long).len(), MAX_OF_A_LINE + 5);
         assert!(printed.finish().is_empty());

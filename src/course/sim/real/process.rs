@@ -39,8 +39,8 @@ impl Launcher {
     /// A launcher for the program and environment that `options` ask for. Records go below `out`.
     pub fn new(options: &RealOptions, out: &Path) -> Result<Launcher, RealError> {
         let (program, subcommand) = match &options.program {
-            // A name without a folder is a file in the current folder, as in the course, and is not
-            // searched in the path.
+            // A name without a directory is a file in the current directory, as in the course, and
+            // is not searched in the path.
             Some(program) => (std::path::absolute(program), None),
             None => (std::env::current_exe(), Some("replica")),
         };
@@ -62,17 +62,18 @@ impl Launcher {
         Ok(Launcher { program, subcommand, environment, discovery, silence, seed })
     }
 
-    /// Simulates a new disk for `member` by renaming its folder in `LACONIC_DATA`, if that is set.
+    /// Simulates a new disk for `member` by renaming its directory in `LACONIC_DATA`, if that is
+    /// set.
     pub fn lose_disk(&self, member: Member) -> Result<(), RealError> {
         let Some(data) = std::env::var_os("LACONIC_DATA").filter(|data| !data.is_empty()) else {
             return Ok(());
         };
-        let folder = Path::new(&data).join(address_of(member).to_string());
-        let lost = (1..).map(|number| folder.with_extension(format!("lost-{number}")));
+        let directory = Path::new(&data).join(address_of(member).to_string());
+        let lost = (1..).map(|number| directory.with_extension(format!("lost-{number}")));
         let free = lost.into_iter().find(|lost| !lost.exists());
-        match free.map_or(Ok(()), |lost| std::fs::rename(&folder, lost)) {
+        match free.map_or(Ok(()), |lost| std::fs::rename(&directory, lost)) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(RealError::Disk { folder, source })
+                Err(RealError::Disk { folder: directory, source })
             }
             _ => Ok(()),
         }

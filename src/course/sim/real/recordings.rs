@@ -5,46 +5,46 @@ use std::path::{Path, PathBuf};
 use laconic_records::archive::{FileHeader, RecordFile, RecordFileError, RunRecords};
 use laconic_records::{MonotonicClock, Record, SIMULATOR};
 
-use crate::folder::Scratch;
+use crate::directory::Scratch;
 
-/// The folder for the replicas' black boxes, within a run's folder.
+/// The directory for the replicas' black boxes, within a run's directory.
 pub(super) const BOXES: &str = "boxes";
 
-/// The folder with the records of a run.
+/// The directory with the records of a run.
 pub(super) struct Recordings {
-    folder: PathBuf,
+    directory: PathBuf,
     _scratch: Option<Scratch>,
 }
 
 impl Recordings {
-    /// In `out`, or else in a new empty folder. The caller makes sure that `out` holds no other run
-    /// ([`crate::folder`]).
+    /// In `out`, or else in a new empty directory. The caller makes sure that `out` holds no other
+    /// run ([`crate::directory`]).
     pub fn prepare(out: Option<&Path>) -> Result<Recordings, RecordFileError> {
         let scratch = out.is_none().then(Scratch::unused);
-        let folder = scratch.as_ref().map(|scratch| scratch.path().to_owned());
-        let folder = folder.unwrap_or_else(|| out.unwrap_or(Path::new(".")).to_owned());
-        let recordings = Recordings { folder, _scratch: scratch };
-        let records = recordings.folder.join("records");
+        let directory = scratch.as_ref().map(|scratch| scratch.path().to_owned());
+        let directory = directory.unwrap_or_else(|| out.unwrap_or(Path::new(".")).to_owned());
+        let recordings = Recordings { directory, _scratch: scratch };
+        let records = recordings.directory.join("records");
         std::fs::create_dir_all(&records)
             .map_err(|source| RecordFileError::Io { path: records, source })?;
         Ok(recordings)
     }
 
-    /// The folder that replicas get as `LACONIC_OUT`.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// The directory that replicas get as `LACONIC_OUT`.
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Creates the simulator's own record file.
     pub fn create_simulators(&self, clock: &MonotonicClock) -> Result<RecordFile, RecordFileError> {
         let header = FileHeader { source: SIMULATOR, clock_start_us: clock.start_us() };
-        RecordFile::create(&self.folder.join("simulator.bin"), header)
+        RecordFile::create(&self.directory.join("simulator.bin"), header)
     }
 
     /// All records in order of time. Time 0 is when the run began; earlier records are at 0. A
     /// replica that wrote no file, for example because it never started, has no records.
     pub fn read(&self) -> Result<Vec<Record>, RecordFileError> {
-        Ok(RunRecords::open(&self.folder)?.collect())
+        Ok(RunRecords::open(&self.directory)?.collect())
     }
 }
 
@@ -53,14 +53,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_without_a_folder_leaves_nothing() {
+    fn a_run_without_a_directory_leaves_nothing() {
         let out = tempfile::tempdir().unwrap();
         drop(Recordings::prepare(Some(out.path())).unwrap());
         assert!(out.path().join("records").exists());
         let recordings = Recordings::prepare(None).unwrap();
-        let folder = recordings.folder().to_owned();
-        assert!(folder.join("records").exists());
+        let directory = recordings.directory().to_owned();
+        assert!(directory.join("records").exists());
         drop(recordings);
-        assert!(!folder.exists());
+        assert!(!directory.exists());
     }
 }

@@ -152,8 +152,8 @@ mod tests {
 
     #[test]
     fn a_refused_delivery_is_recorded_as_blocked_and_a_partition_by_its_majority_side() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("simulator.bin");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("simulator.bin");
         let header = FileHeader { source: SIMULATOR, clock_start_us: 0 };
         let mut ledger = TrafficLog::new(3, true);
         ledger.open(RecordFile::create(&path, header).unwrap());
@@ -178,8 +178,8 @@ mod tests {
 
     #[test]
     fn a_run_that_is_killed_leaves_what_is_older_than_a_second() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("simulator.bin");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("simulator.bin");
         let header = FileHeader { source: SIMULATOR, clock_start_us: 0 };
         let mut ledger = TrafficLog::new(3, true);
         ledger.open(RecordFile::create(&path, header).unwrap());

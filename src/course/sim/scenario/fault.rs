@@ -203,7 +203,7 @@ impl FaultKind {
     }
 
     /// Whether only the virtual engine supports it. The real engine cannot disturb the machine, and
-    /// does not tamper with data folders.
+    /// does not tamper with data directories.
     pub(super) const fn is_virtual(self) -> bool {
         !matches!(
             self,

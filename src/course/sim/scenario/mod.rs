@@ -126,7 +126,7 @@ pub struct Network {
 /// A scenario: what a run asks of a cluster and what it must show.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// Its name: the file's name without folder and ending.
+    /// Its name: the file's name without directory and ending.
     pub name: String,
     /// How long requests are generated, in whole seconds.
     pub lifetime: Micros,

@@ -264,8 +264,8 @@ fn a_fault_that_changes_nothing_is_a_warning() {
 #[test]
 fn a_scenario_is_loaded_by_name_or_by_path() {
     assert_eq!(Scenario::load("crash-1").unwrap(), Scenario::embedded("crash-1").unwrap().unwrap());
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("mine.json");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("mine.json");
     std::fs::write(&path, SMALLEST).unwrap();
     assert_eq!(Scenario::load(path.to_str().unwrap()).unwrap().name, "mine");
     let line = Scenario::load("simple-3").unwrap_err().to_string();
@@ -277,7 +277,7 @@ fn a_scenario_is_loaded_by_name_or_by_path() {
         line.ends_with("advanced-4, large, lossy, wan, durable, did you mean simple-1?"),
         "{line}"
     );
-    let line = Scenario::load(folder.path().to_str().unwrap()).unwrap_err().to_string();
+    let line = Scenario::load(directory.path().to_str().unwrap()).unwrap_err().to_string();
     assert!(line.contains(": cannot be read: "), "{line}");
 }
 

@@ -1,5 +1,5 @@
-//! Writes a scenario as JSON that reads back as the same scenario. A run's folder keeps it, so that
-//! the run can be repeated.
+//! Writes a scenario as JSON that reads back as the same scenario. A run's directory keeps it, so
+//! that the run can be repeated.
 
 use serde_json::{Value, json};
 

@@ -31,7 +31,7 @@ pub enum Keep {
     Nothing,
     /// They are returned with the run.
     Memory,
-    /// They are written into this folder.
+    /// They are written into this directory.
     Folder(PathBuf),
 }
 

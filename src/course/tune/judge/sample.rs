@@ -6,7 +6,7 @@ use laconic_budget::report::{LimitRow, spent};
 use laconic_budget::{BudgetReport, answers_per_second};
 use laconic_model::limits::{Limits, StatedBy};
 use laconic_raft::{Cause, Micros, Tuning};
-use laconic_sim::folder::client_requests;
+use laconic_sim::directory::client_requests;
 use laconic_sim::history::ClientOperation;
 use laconic_sim::outcome::RunMeasurements;
 use laconic_sim::virtual_time::{Keep, VirtualRun, run_extended};

@@ -141,7 +141,7 @@ families! {
     STORED_ENTRIES: Counter "laconic_stored_entries_total" [""] {}
         WithDisk &[], "Entries of the log that this replica has synced.";
     DISK_FREE: Gauge "laconic_disk_free_bytes" ["bytes"] {}
-        WithDisk &[], "Bytes that are free on the disk of this replica's folder; not in virtual \
+        WithDisk &[], "Bytes that are free on the disk of this replica's directory; not in virtual \
                        time.";
     DISK_SIZE: Gauge "laconic_disk_size_bytes" ["bytes"] {}
         WithDisk &[], "Total size of that disk; not in virtual time.";
@@ -220,7 +220,7 @@ families! {
     COMMITTED_WRITES: Counter "laconic_committed_writes_total" [""] {}
         Always &[], "Writes that this member has committed as the leader.";
     DISK_SYNCS: Counter "laconic_disk_syncs_total" [""] {}
-        Always &[], "All syncs of this member, including those of snapshots and folders.";
+        Always &[], "All syncs of this member, including those of snapshots and directories.";
     DISK_WRITTEN: Counter "laconic_disk_written_bytes_total" ["bytes"] {}
         Always &[], "All bytes that this member has written, as the kernel counts them.";
     MINIMUM_SYNCS: Counter "laconic_minimum_syncs_total" [""] {}

@@ -37,7 +37,7 @@ pub enum BlackBoxError {
     /// The file system reported an error.
     #[error("{path}: {source}")]
     Io {
-        /// Path of the file or folder.
+        /// Path of the file or directory.
         path: PathBuf,
         /// The error.
         source: io::Error,
@@ -69,8 +69,8 @@ pub struct BlackBox {
 }
 
 impl BlackBox {
-    /// Creates the box `path`, with the folders above it. A box that an earlier process left there
-    /// is removed and not overwritten, so a process that still maps it keeps it.
+    /// Creates the box `path`, with the directories above it. A box that an earlier process left
+    /// there is removed and not overwritten, so a process that still maps it keeps it.
     ///
     /// # Errors
     /// If the file cannot be created, allocated in full or mapped; no file is left behind.
@@ -83,8 +83,8 @@ impl BlackBox {
             let path = path.to_owned();
             move |source| BlackBoxError::Io { path, source }
         };
-        if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder).map_err(failed(folder))?;
+        if let Some(directory) = path.parent() {
+            fs::create_dir_all(directory).map_err(failed(directory))?;
         }
         match fs::remove_file(path) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(path)(error)),

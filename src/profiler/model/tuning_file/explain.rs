@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn each_value_has_the_reason_and_the_file_that_it_comes_from() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("mine.toml");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("mine.toml");
         let text = "# Mine: for a test.\n#\n# More.\n\nbase = \"quiet\" # a base\n\
                     linger_us = 2_000# company\nfan_out = 'star'\n\
                     [budget]\nmessages_per_commit = 4 # enough\n";

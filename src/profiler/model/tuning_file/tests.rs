@@ -59,10 +59,10 @@ fn a_profile_has_its_bases_values_where_it_says_nothing() {
     let tuning = Tuning { linger_us: 2_000, ..course.tuning.clone() };
     assert_eq!((profile.tuning, profile.budget.leaderless_us), (tuning, Some(9.0)));
 
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("mine.toml"), mine).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("mine.toml"), mine).unwrap();
     let upper = "base = \"mine.toml\"\n[budget]\nmessages_per_commit = 4\n";
-    let path = folder.path().join("upper.toml");
+    let path = directory.path().join("upper.toml");
     std::fs::write(&path, upper).unwrap();
     let profile = load(path.to_str().unwrap()).unwrap();
     assert_eq!(profile.tuning.linger_us, 2_000);
@@ -90,11 +90,11 @@ fn a_base_that_is_none_is_refused_and_a_fault_is_told_of_the_file_that_has_it() 
     let rule = "with this heartbeat_interval_us, election_timeout_min_us must be ";
     assert!(error.starts_with(&format!("mine.toml:3: {rule}")), "{error}");
 
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text);
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text);
     write("a.toml", "base = \"b.toml\"\n").unwrap();
     write("b.toml", "linger_us = 0\nbase = \"./a.toml\"\n").unwrap();
-    let path = folder.path().join("a.toml");
+    let path = directory.path().join("a.toml");
     let load = || load(path.to_str().unwrap()).unwrap_err().to_string();
     let error = load();
     let rule = "b.toml:2: base: \"./a.toml\" leads back to this profile, in a circle";

@@ -120,15 +120,16 @@ impl Move {
         Ok(())
     }
 
-    /// Takes a snapshot, and restores it on the disk of the data folder.
+    /// Takes a snapshot, and restores it on the disk of the data directory.
     fn try_restore(
         &self,
         flags: &Flags,
         client: &mut Client,
         report: &mut Report,
     ) -> Result<(), Failure> {
-        let folder = std::path::absolute(flags.folder()).unwrap_or_else(|_| flags.folder());
-        let disk = folder.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
+        let directory =
+            std::path::absolute(flags.directory()).unwrap_or_else(|_| flags.directory());
+        let disk = directory.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("/"));
         let failed = |error: std::io::Error| Failure::environment(disk.display(), error);
         let room = statvfs(disk).map_err(|error| failed(error.into()))?;
         // The trial must not fill the disk of a store that serves.

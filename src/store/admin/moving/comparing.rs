@@ -39,14 +39,14 @@ pub fn compare(member: &str, saved: &State, running: &State, report: &mut Report
     }
 }
 
-/// Adds to `report` how the `last` users and roles in `folder` differ from the `saved` ones.
-pub fn compare_users(folder: &str, saved: &Auth, last: &Auth, report: &mut Report) {
+/// Adds to `report` how the `last` users and roles in `directory` differ from the `saved` ones.
+pub fn compare_users(directory: &str, saved: &Auth, last: &Auth, report: &mut Report) {
     let problems = of_users(saved, last);
     if problems.is_empty() {
-        report.good(format!("{folder} has the users and roles of the snapshot"));
+        report.good(format!("{directory} has the users and roles of the snapshot"));
     }
     for problem in problems {
-        report.problem(format!("{folder}: {problem}"));
+        report.problem(format!("{directory}: {problem}"));
     }
 }
 

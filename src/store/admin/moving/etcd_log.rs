@@ -1,8 +1,8 @@
 //! Finds the changes of users and roles in the log of a stopped member of etcd.
 //!
 //! The alarm that closes a store for a move does not stop such changes, and etcd's database may not
-//! have the last ones yet. The log is a folder of files `*.wal`. Each has records, and each record
-//! follows a word of 8 bytes with its length and its padding. A file ends with zeros.
+//! have the last ones yet. The log is a directory of files `*.wal`. Each has records, and each
+//! record follows a word of 8 bytes with its length and its padding. A file ends with zeros.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read};
@@ -96,13 +96,13 @@ impl Request {
 }
 
 /// The changes that were requested since the store was closed, whether or not etcd has committed
-/// and allowed them. `None` if the log in `folder` ends with an open store.
+/// and allowed them. `None` if the log in `directory` ends with an open store.
 ///
 /// # Errors
 /// If the log cannot be read, or is damaged before its last record.
-pub fn changes_while_closed(folder: &Path) -> io::Result<Option<Vec<AuthChange>>> {
+pub fn changes_while_closed(directory: &Path) -> io::Result<Option<Vec<AuthChange>>> {
     let mut paths = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         paths.push(entry?.path());
     }
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));

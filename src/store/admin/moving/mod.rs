@@ -28,7 +28,7 @@ use laconic_server::for_admin::{
     restore_only, snapshot_contents, stopped_state, variables_of,
 };
 
-use crate::calls::{alarms, current_state, folder_of, members};
+use crate::calls::{alarms, current_state, directory_of, members};
 pub use laconic_server::for_admin::{Program, carry};
 pub use report::Report;
 
@@ -200,7 +200,7 @@ impl Move {
     /// If the store is open, or the snapshot is not whole. There is no file then.
     pub fn save(&self, path: &Path) -> Result<String, Failure> {
         let mut client = self.client()?;
-        let (file, state) = current_state(&mut client, &folder_of(path))?;
+        let (file, state) = current_state(&mut client, &directory_of(path))?;
         if !state.alarms.is_closed() {
             let cause = "its snapshot is that of an open store, so later writes would be lost: run \
                          `laconic move close` first, and upgrade an earlier version of Laconic";
@@ -211,18 +211,18 @@ impl Move {
         Ok(describe(&state))
     }
 
-    /// Restores the snapshot at `path` into the empty `folder`, and describes it.
+    /// Restores the snapshot at `path` into the empty `directory`, and describes it.
     ///
     /// # Errors
     /// If the snapshot or the settings are invalid, or the disk fails.
-    pub fn restore(&self, path: &Path, folder: &Path) -> Result<String, Failure> {
-        self.restore_state(path, folder).map(|state| describe(&state))
+    pub fn restore(&self, path: &Path, directory: &Path) -> Result<String, Failure> {
+        self.restore_state(path, directory).map(|state| describe(&state))
     }
 
-    fn restore_state(&self, path: &Path, folder: &Path) -> Result<State, Failure> {
+    fn restore_state(&self, path: &Path, directory: &Path) -> Result<State, Failure> {
         let (mut flags, _) = self.flags()?;
         flags.restore = Some(path.to_owned());
-        flags.data_dir = Some(folder.to_owned());
+        flags.data_dir = Some(directory.to_owned());
         restore_only(&flags)
     }
 
@@ -231,11 +231,11 @@ impl Move {
     /// # Errors
     /// If the snapshot is invalid, or a member does not answer.
     pub fn verify(&self, path: &Path) -> Result<Report, Failure> {
-        let folder = folder_of(path);
-        let saved = snapshot_contents(path, unpack(path, &folder)?)?;
+        let directory = directory_of(path);
+        let saved = snapshot_contents(path, unpack(path, &directory)?)?;
         let mut report = Report::default();
         for mut client in self.clients()? {
-            let (_, running) = current_state(&mut client, &folder)?;
+            let (_, running) = current_state(&mut client, &directory)?;
             comparing::compare(&client.url().to_string(), &saved, &running, &mut report);
         }
         Ok(report)
@@ -243,26 +243,26 @@ impl Move {
 }
 
 /// Compares the users and roles of a stopped member with the snapshot at `path`. A closed store
-/// still changes those, so only now are they final. `folder` is the member's data folder, and
+/// still changes those, so only now are they final. `directory` is the member's data directory, and
 /// `wal_dir` is etcd's flag.
 ///
 /// # Errors
-/// If the snapshot or the folder cannot be read.
+/// If the snapshot or the directory cannot be read.
 pub fn compare_stopped(
     path: &Path,
-    folder: &Path,
+    directory: &Path,
     wal_dir: Option<&Path>,
 ) -> Result<Report, Failure> {
-    let saved = snapshot_contents(path, unpack(path, &folder_of(path))?)?;
-    let name = folder.display().to_string();
-    if !folder.is_dir() {
-        return Err(Failure::input(name, "is no folder"));
+    let saved = snapshot_contents(path, unpack(path, &directory_of(path))?)?;
+    let name = directory.display().to_string();
+    if !directory.is_dir() {
+        return Err(Failure::input(name, "is no directory"));
     }
-    let last = if folder.join(ETCD_DATA).is_dir() {
-        let default = folder.join(ETCD_DATA).join("wal");
+    let last = if directory.join(ETCD_DATA).is_dir() {
+        let default = directory.join(ETCD_DATA).join("wal");
         etcds_last_users(&saved.auth, wal_dir.unwrap_or(&default))?
     } else {
-        let state = stopped_state(folder)?;
+        let state = stopped_state(directory)?;
         state.alarms.is_closed().then(|| Auth::clone(&state.auth))
     };
     let mut report = Report::default();

@@ -20,8 +20,8 @@ pub enum Cause {
     Silence,
     /// The HTTP/2 stream was reset.
     StreamReset,
-    /// The member has lost its data folder.
-    LostFolder,
+    /// The member has lost its data directory.
+    LostDirectory,
     /// The call needs a user, and has named none.
     NoUser,
     /// The user is unknown, or lacks the permission.
@@ -47,7 +47,7 @@ impl Cause {
     /// The cause that the `text` of a member or a proxy names.
     pub fn named_in(text: &str) -> Cause {
         if text.ends_with(&laconic_mvcc::Error::FilesGone.to_string()) {
-            Cause::LostFolder
+            Cause::LostDirectory
         } else if text.contains("user name is empty") {
             Cause::NoUser
         } else if text.contains("permission denied") || text.contains("user name not found") {
@@ -127,7 +127,7 @@ fn a_refusal_has_the_cause_that_its_text_names() {
     use laconic_mvcc::Error::{FilesGone, PermissionDenied, PrefixFull};
 
     for (text, cause, origin) in [
-        (FilesGone.to_string(), Cause::LostFolder, Origin::Etcd),
+        (FilesGone.to_string(), Cause::LostDirectory, Origin::Etcd),
         (PrefixFull.to_string(), Cause::Other, Origin::Laconic),
         (PermissionDenied.to_string(), Cause::Denied, Origin::Etcd),
         ("etcdserver: user name is empty".to_owned(), Cause::NoUser, Origin::Etcd),

@@ -61,7 +61,7 @@ fn explanation(error: &Error) -> Option<String> {
     Some(match cause {
         CertificateError::ExpiredContext { not_after, .. } => format!(
             "its certificate expired at {}, so no client can connect to it. Renew the files of its \
-             --cert-file and --key-file; it needs no restart. Until then, `laconic doctor FOLDER` \
+             --cert-file and --key-file; it needs no restart. Until then, `laconic doctor DIR` \
              reads its history",
             date(not_after)
         ),

@@ -198,7 +198,7 @@ impl Trouble {
     }
 
     /// Sorts what is wrong now first. A member that is down needs someone first, whatever has
-    /// slowed more requests. Only a lost folder is more urgent, because the advice for another
+    /// slowed more requests. Only a lost directory is more urgent, because the advice for another
     /// trouble may be a restart, which would destroy that member's data.
     pub(crate) fn order(&self) -> impl Ord + use<> {
         let urgency = [Kind::LostFolder, Kind::LostMajority, Kind::MissingMember]

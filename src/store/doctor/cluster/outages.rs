@@ -26,24 +26,26 @@ fn advice_for(context: &Context, missing: &[u8], present: &[u8]) -> Advice {
         && missing.iter().all(is_new)
     {
         return Advice::from([
-            format!("Start {all} with an empty data folder and --initial-cluster-state=existing."),
+            format!(
+                "Start {all} with an empty data directory and --initial-cluster-state=existing."
+            ),
             format!(
                 "If you have added that member by mistake, {}restart {} once with \
                  --force-new-cluster. No member can be removed without a majority.",
-                context.by_product("", "copy the data folder, and "),
+                context.by_product("", "copy the data directory, and "),
                 context.name(*survivor)
             ),
         ]);
     }
 
     let mut advice =
-        Advice::from(format!("Start {all} again. Each member must keep its own data folder."));
+        Advice::from(format!("Start {all} again. Each member must keep its own data directory."));
     match present.first() {
         Some(survivor) if context.etcd().is_some() => {
             advice.extend(&Procedure::Recover.advice(context, *survivor));
         }
         _ => advice.then(format!(
-            "If those folders are lost for good, {}, and delete no folder.",
+            "If those directories are lost for good, {}, and delete no directory.",
             context.by_product("follow docs/guides/back-up-and-recover.md", "restore a snapshot"),
         )),
     }

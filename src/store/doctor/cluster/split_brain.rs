@@ -58,7 +58,7 @@ fn from_signs(context: &Context, signs: &[Refusal]) -> Option<Suspect> {
     };
     suspect.add(&format!(
         "The calls end with: {error}. So clients see different data on each side. That happens \
-         after a start with an empty folder, other --initial-cluster flags, a restore, or \
+         after a start with an empty directory, other --initial-cluster flags, a restore, or \
          --force-new-cluster."
     ));
     Some(suspect)

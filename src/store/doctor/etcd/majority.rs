@@ -125,7 +125,7 @@ impl<'a> Outage<'a> {
         }
 
         let mut advice = Advice::from([
-            format!("Start {others}. Each member must keep its own data folder."),
+            format!("Start {others}. Each member must keep its own data directory."),
             format!("If they already run, they may have a majority of their own. {CHECK_NETWORK}"),
         ]);
         if self.finding == Finding::LostMajority {

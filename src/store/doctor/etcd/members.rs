@@ -23,20 +23,20 @@ pub fn divergence_advice(context: &Context, odd: Option<u8>) -> Advice {
         return Advice::from([
             compare,
             "Save a snapshot of each member. Then replace the members that differ from the \
-             majority, each with an empty data folder.",
+             majority, each with an empty data directory.",
             "If the alarm CORRUPT is active, end it with `etcdctl alarm disarm`.",
         ]);
     };
     let name = context.name(rank);
     Advice::from([
         format!("Take {name} out of the clients' endpoints."),
-        format!("{compare} Keep a copy of the data folder of {name}."),
+        format!("{compare} Keep a copy of the data directory of {name}."),
         format!(
             "If the others agree and are a majority, run `etcdctl member remove {:x}`. If the \
              alarm CORRUPT is active, end it with `etcdctl alarm disarm`.",
             peer.id
         ),
-        format!("Add {name} again, with an empty data folder."),
+        format!("Add {name} again, with an empty data directory."),
     ])
 }
 

@@ -34,7 +34,7 @@ pub const TEST_NETWORK: &str =
     "Test the network: `ping HOST` between the members should take a few ms, and lose nothing.";
 
 const MOVE_DATA: &str = "Stop {member}. If it has data, keep them as a copy with \
-    `mv {folder}/member {folder}/member.old`, and do the same with a separate --wal-dir.";
+    `mv {directory}/member {directory}/member.old`, and do the same with a separate --wal-dir.";
 const ADD: &str = "Run `etcdctl member add {name} --peer-urls={url}`.";
 const START: &str = "Start {member} with `--initial-cluster-state=existing`, and with the \
     --initial-cluster that the last command has printed.";
@@ -55,28 +55,28 @@ const REPLACE: &[&str] = &[
     ADD,
     START,
     "Only without a healthy majority, and if none can come back: stop all members, and copy their \
-     data folders. Start the most current intact member once with --force-new-cluster, and then \
-     remove that flag. If none is intact, run \
-     `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER`, which loses all later writes. Never \
-     start the others on their old data: add them one at a time, each with an empty folder.",
+     data directories. Start the most current intact member once with --force-new-cluster, and \
+     then remove that flag. If none is intact, run `etcdutl snapshot restore BACKUP \
+     --data-dir=NEW_DIR`, which loses all later writes. Never start the others on their old data: \
+     add them one at a time, each with an empty directory.",
 ];
 const RESTORE: &[&str] = &[
-    "Stop {member}, and keep its data folder as it is, because no other member has these data.",
+    "Stop {member}, and keep its data directory as it is, because no other member has these data.",
     "Check your latest backup with `etcdutl snapshot status BACKUP`. Without a backup, try a copy \
      of member/snap/db, and restore it with --skip-hash-check.",
-    "Run `etcdutl snapshot restore BACKUP --data-dir=NEW_FOLDER --name={name} \
+    "Run `etcdutl snapshot restore BACKUP --data-dir=NEW_DIR --name={name} \
      --initial-cluster={name}={url} --initial-advertise-peer-urls={url}`, and start {member} on \
-     that folder. All later writes are lost.",
+     that directory. All later writes are lost.",
 ];
 const RECOVER: &[&str] = &[
     "Go on only if a majority is lost for good, and make sure that those members stay off. If \
      several members survive, stop them all, and take the next steps only at the one with the \
      highest Raft index.",
-    "Stop {member}. If its disk has room, copy its data with `cp -a {folder} {folder}.copy`, and \
-     otherwise to another disk.",
+    "Stop {member}. If its disk has room, copy its data with `cp -a {directory} {directory}.copy`, \
+     and otherwise to another disk.",
     "Start {member} once with `--force-new-cluster`, and then remove that flag. k3s and RKE2 call \
      it --cluster-reset. Writes that only the lost members had are gone.",
-    "Add new members one at a time, each with an empty data folder.",
+    "Add new members one at a time, each with an empty data directory.",
 ];
 const REUNITE: &[&str] = &[
     "Compare the revisions and sizes of both sides with `etcdctl endpoint status -w fields`, and \
@@ -84,7 +84,7 @@ const REUNITE: &[&str] = &[
     "Save a backup of each side, with `etcdctl snapshot save FILE`.",
     "The side with the right data needs a healthy majority. There, replace each other member with \
      `etcdctl member remove ID` and `etcdctl member add NAME --peer-urls=URL`. Start it with an \
-     empty folder and --initial-cluster-state=existing.",
+     empty directory and --initial-cluster-state=existing.",
 ];
 
 impl Procedure {
@@ -123,7 +123,7 @@ pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &Setup) -> Stri
         "peer" => peer.unwrap_or("another member").to_owned(),
         "id" => setup.id.map_or("ID".to_owned(), |id| format!("{id:x}")),
         "name" => word(&setup.name, "NAME"),
-        "folder" => word(&setup.folder, "DATA_FOLDER"),
+        "directory" => word(&setup.directory, "DATA_DIR"),
         "url" => word(&setup.peer_url, "PEER_URL"),
         _ => unreachable!("a test fills in every text"),
     };

@@ -110,8 +110,8 @@ fn preconditions(context: &Context, file_bytes: u64) -> Advice {
         if file_bytes > 0 { format!(", up to {}", size(file_bytes)) } else { String::new() };
     let room = format!(
         "Check with `df -h` that each member's disk has free space for a second copy of the \
-         database{amount}. If not, first make room outside the data folder: a defragmentation on \
-         a full disk fails, and can crash etcd."
+         database{amount}. If not, first make room outside the data directory: a defragmentation \
+         on a full disk fails, and can crash etcd."
     );
     let etcdctl = match &answering(context)[..] {
         urls @ [_, ..] if context.peers().count() > 1 => etcdctl_at(&urls[..1]),

@@ -93,7 +93,7 @@ fn unknown_ending(context: &Context, remark: &Remark) -> Suspect {
     suspect.words = format!("{name} has ended with an error that the doctor does not know.");
     suspect.add(&quotation(context, remark));
     suspect.advice = Advice::from([
-        format!("Copy the data folder of {name}, and delete nothing in it."),
+        format!("Copy the data directory of {name}, and delete nothing in it."),
         "Search etcd's issues for this error. A panic is often a bug that a later patch release \
          has fixed."
             .to_owned(),

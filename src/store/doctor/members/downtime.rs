@@ -290,7 +290,7 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
         suspect.add(&what_peers_saw(context, &silence.link));
         suspect.advice = format!(
             "Give the doctor the {} of that member too.",
-            context.by_product("data folder", "log")
+            context.by_product("data directory", "log")
         )
         .into();
         // In the log of another member, an orderly restart of etcd looks like this.

@@ -160,9 +160,9 @@ pub fn stalemate(failure: &str) -> Option<(&str, String)> {
 fn remedy(failure: &str) -> &'static str {
     match Sign::of(failure) {
         Some(Sign::NoInode) => {
-            "Delete small files outside its data folder, which `du --inodes` finds"
+            "Delete small files outside its data directory, which `du --inodes` finds"
         }
-        Some(Sign::NoSpace) => "Free space on its disk, outside its data folder",
+        Some(Sign::NoSpace) => "Free space on its disk, outside its data directory",
         Some(Sign::OldVersion) => "Upgrade it to the version of Laconic that the others run",
         _ => "Remove the cause that this error names",
     }

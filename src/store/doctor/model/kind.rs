@@ -107,7 +107,7 @@ pub enum Kind {
     CorruptCluster,
     /// Files are damaged
     DamagedFiles,
-    /// A data folder is gone
+    /// A data directory is gone
     LostFolder,
     /// A move closed the store
     ClosedForMove,

@@ -1,4 +1,4 @@
-//! Finds the texts in files, folders and archives. No path in an archive is ever written to.
+//! Finds the texts in files, directories and archives. No path in an archive is ever written to.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use zip::ZipArchive;
 
 /// The layers of gzip, tar and zip around a text, besides the gzip of the file itself.
 const MAX_LAYERS: usize = 6;
-const MAX_FOLDER_DEPTH: usize = 32;
+const MAX_DIRECTORY_DEPTH: usize = 32;
 const MAX_FILES: u64 = 200_000;
 /// The bytes that all layers of all archives may yield.
 const MAX_UNPACKED_BYTES: u64 = 16 << 30;
@@ -26,8 +26,8 @@ const START_BYTES: u64 = 4_096;
 pub enum LogSource {
     /// A file or a pipe, as `open_text` has opened it.
     File(PathBuf, Stream),
-    /// A folder.
-    Folder(PathBuf),
+    /// A directory.
+    Directory(PathBuf),
 }
 
 /// One text that was found.
@@ -84,7 +84,7 @@ pub struct Search<'a> {
 impl Search<'_> {
     /// Calls `visit` for each text in `source`. Returns a line for each part that cannot be read.
     pub fn run(source: LogSource, visit: &mut dyn FnMut(Text) -> io::Result<()>) -> Vec<String> {
-        let (LogSource::File(path, _) | LogSource::Folder(path)) = &source;
+        let (LogSource::File(path, _) | LogSource::Directory(path)) = &source;
         let path = path.clone();
         let mut search = Search {
             visit,
@@ -97,7 +97,7 @@ impl Search<'_> {
 
         let result = match source {
             LogSource::File(_, mut content) => search.file(&path, &mut content),
-            LogSource::Folder(_) => search.folder(&path, 0),
+            LogSource::Directory(_) => search.directory(&path, 0),
         };
         search.note(&path, result);
         search.problems
@@ -116,16 +116,18 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn folder(&mut self, folder: &Path, depth: usize) -> io::Result<()> {
-        if depth > MAX_FOLDER_DEPTH {
-            return Err(io::Error::other(format!("it is over {MAX_FOLDER_DEPTH} folders deep")));
+    fn directory(&mut self, directory: &Path, depth: usize) -> io::Result<()> {
+        if depth > MAX_DIRECTORY_DEPTH {
+            return Err(io::Error::other(format!(
+                "it is over {MAX_DIRECTORY_DEPTH} directories deep"
+            )));
         }
-        let paths = fs::read_dir(folder)?.map(|entry| entry.map(|entry| entry.path()));
+        let paths = fs::read_dir(directory)?.map(|entry| entry.map(|entry| entry.path()));
         for path in paths.collect::<io::Result<BTreeSet<_>>>()? {
             self.check_limits()?;
             self.files += 1;
             let result = if path.is_dir() && !path.is_symlink() {
-                self.folder(&path, depth + 1)
+                self.directory(&path, depth + 1)
             } else if path.is_file() && self.seen.insert(path.canonicalize()?) {
                 open_text(&path).and_then(|mut content| self.file(&path, &mut content))
             } else {

@@ -11,12 +11,12 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::files::{LogSource, is_zip_of_logs, start_of};
 
-/// Where the database is, below a data folder or one of its parts.
+/// Where the database is, below a data directory or one of its parts.
 const DATABASES: [&str; 3] = ["member/snap/db", "snap/db", "db"];
 /// How zip, gzip, xz, zstd and bzip2 begin. One layer of gzip is gone by then.
 const PACKED: [&[u8]; 5] = [b"PK\x03\x04", b"\x1f\x8b", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"BZh"];
 
-/// A file or folder that was given to the doctor.
+/// A file or directory that was given to the doctor.
 pub enum Input {
     /// A database of etcd, which may be packed.
     Snapshot(PathBuf),
@@ -24,7 +24,7 @@ pub enum Input {
     Log(LogSource),
     /// The content of a file that may be saved evidence.
     Saved(Stream),
-    /// Any other folder, or a history of Laconic.
+    /// Any other directory, or a history of Laconic.
     Other,
 }
 

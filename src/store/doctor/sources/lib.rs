@@ -8,7 +8,7 @@
 //!
 //! Logs pass three stages:
 //!
-//! 1. `files` finds the texts in folders and archives.
+//! 1. `files` finds the texts in directories and archives.
 //! 2. `lines` takes off what other programs have put around each line, and decodes it.
 //! 3. `logs` finds what the lines mean, and which member has written them. `pages` does the same
 //!    for saved `metrics`.

@@ -124,10 +124,10 @@ impl Reader {
                 path,
                 "not a file of `laconic doctor --out`, a snapshot, or a log or metrics of etcd",
             ),
-            LogSource::Folder(path) => (
+            LogSource::Directory(path) => (
                 path,
-                "has no history, and no log of etcd: it is no data folder, or an earlier version \
-                 has written it",
+                "has no history, and no log of etcd: it is no data directory, or an earlier \
+                 version has written it",
             ),
         };
         let refusal = printable(&format!("{}: {cause}", path.display()));

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use laconic_client::Credentials;
 
-/// Each has a name, a folder, and the stems of the CA's file and of the client's two files.
+/// Each has a name, a directory, and the stems of the CA's file and of the client's two files.
 const PLACES: [(&str, &str, &str, &str); 4] = [
     ("kubeadm", "/etc/kubernetes/pki/etcd", "ca", "healthcheck-client"),
     ("minikube", "/var/lib/minikube/certs/etcd", "ca", "healthcheck-client"),
@@ -16,8 +16,8 @@ const PLACES: [(&str, &str, &str, &str); 4] = [
 pub struct Installation {
     /// The distribution.
     pub name: &'static str,
-    /// The folder of its certificates.
-    pub folder: &'static str,
+    /// The directory of its certificates.
+    pub directory: &'static str,
     /// Those certificates.
     pub credentials: Credentials,
 }
@@ -30,16 +30,17 @@ impl Installation {
 
     /// The first one whose certificates this user can see.
     pub fn find() -> Option<Installation> {
-        PLACES.into_iter().find_map(|(name, folder, authority, client)| {
+        PLACES.into_iter().find_map(|(name, directory, authority, client)| {
             let file = |stem: &str, ending: &str| {
-                Some(Path::new(folder).join(format!("{stem}.{ending}"))).filter(|it| it.is_file())
+                Some(Path::new(directory).join(format!("{stem}.{ending}")))
+                    .filter(|it| it.is_file())
             };
             let credentials = Credentials {
                 authorities: Some(file(authority, "crt")?),
                 identity: Some((file(client, "crt")?, file(client, "key")?)),
                 login: None,
             };
-            Some(Installation { name, folder, credentials })
+            Some(Installation { name, directory, credentials })
         })
     }
 }

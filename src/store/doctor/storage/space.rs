@@ -1,4 +1,5 @@
-//! Finds a quota or a disk that is full or soon will be, damaged data, and deleted data folders.
+//! Finds a quota or a disk that is full or soon will be, damaged data, and deleted data
+//! directories.
 
 use std::collections::BTreeSet;
 
@@ -107,7 +108,8 @@ fn no_space(context: &Context) -> Option<Suspect> {
         let words = disk_words(context, member, level);
         suspect.words = format!("The disk of {} is full, {alarm}: {words}", suspect.culprit);
         suspect.advice =
-            format!("Free space on that disk, outside the data folder. Then run {DISARM}.").into();
+            format!("Free space on that disk, outside the data directory. Then run {DISARM}.")
+                .into();
     } else if lasts && quota.limit > 0 && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.words = format!(
@@ -229,7 +231,7 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     if lacks_room {
         suspect.add("The member cannot catch up, because the leader's snapshot does not fit.");
     }
-    suspect.advice = "`du -x` shows what fills that disk. Delete no file of the data folder: \
+    suspect.advice = "`du -x` shows what fills that disk. Delete no file of the data directory: \
                       deleting keys and compacting makes that smaller."
         .into();
     Some(suspect)
@@ -343,17 +345,17 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     }
     suspects.extend(full);
     suspects.extend(corruption(context));
-    let harm = |member| lost_folder(context, member).or_else(|| damage(context, member));
+    let harm = |member| lost_directory(context, member).or_else(|| damage(context, member));
     suspects.extend(context.members().filter_map(harm));
 }
 
-/// The time within `period` in which the member with this `rank` had no folder.
-fn time_without_folder(context: &Context, rank: u8, period: Period) -> Option<Period> {
-    let slices = context.during(rank, period).iter().filter(|slice| slice.disk.lacks_folder > 0);
+/// The time within `period` in which the member with this `rank` had no directory.
+fn time_without_directory(context: &Context, rank: u8, period: Period) -> Option<Period> {
+    let slices = context.during(rank, period).iter().filter(|slice| slice.disk.lacks_directory > 0);
     slices.map(|slice| slice.period).reduce(Period::joined)
 }
 
-/// Whether the cluster could commit nothing while a member had no folder in `period`.
+/// Whether the cluster could commit nothing while a member had no directory in `period`.
 fn has_stopped_writes(context: &Context, period: Period) -> bool {
     // The doctor may have heard from only one member, but that member knows if there is no leader.
     let is_current = context.is_now() && period.overlaps(context.end());
@@ -362,14 +364,14 @@ fn has_stopped_writes(context: &Context, period: Period) -> bool {
     }
 
     let voters = context.peers().filter(|(_, peer)| !peer.is_learner);
-    let lost = voters.filter_map(|(rank, _)| time_without_folder(context, rank, period));
+    let lost = voters.filter_map(|(rank, _)| time_without_directory(context, rank, period));
     lost.count() > context.spare_voters()
 }
 
-/// The suspect for `member`, if it has lost its folder.
-pub fn lost_folder(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+/// The suspect for `member`, if it has lost its directory.
+pub fn lost_directory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let rank = member.state.rank;
-    let period = time_without_folder(context, rank, context.period)?;
+    let period = time_without_directory(context, rank, context.period)?;
 
     // Like a disk that never answers, the loss explains failed requests and a missing leader.
     let outage = vec![Occurrence::of_outage(period)];
@@ -378,11 +380,11 @@ pub fn lost_folder(context: &Context, member: &MemberHistory) -> Option<Suspect>
     suspect.resource = Resource::Disk(rank);
     suspect.severity = Some(Severity::Warning);
     suspect.words = format!(
-        "The data folder of {} was deleted or moved, so the member takes no writes, and loses its \
-         data when it stops.",
+        "The data directory of {} was deleted or moved, so the member takes no writes, and loses \
+         its data when it stops.",
         suspect.culprit
     );
-    suspect.advice = "If the folder was moved, move it back. Otherwise stop no member, and run \
+    suspect.advice = "If the directory was moved, move it back. Otherwise stop no member, and run \
                       `etcdctl snapshot save backup.db` now. Then replace that member, or restore \
                       all as in docs/guides/back-up-and-recover.md."
         .into();

@@ -6,12 +6,11 @@ use super::world::diagnose;
 use crate::Kind::*;
 use crate::*;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/incidents");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/incidents");
 
 /// Checks that the file with this `name` gets exactly these troubles, besides notes.
 fn replay(name: &str, kinds: &[Kind]) -> Diagnosis {
-    let evidence =
-        Evidence::decode(&*std::fs::read(format!("{FOLDER}/{name}.gz")).unwrap()).unwrap();
+    let evidence = Evidence::decode(&*std::fs::read(format!("{DIR}/{name}.gz")).unwrap()).unwrap();
     let diagnosis = diagnose(&evidence, evidence.asked.unwrap_or(Period::ALWAYS));
     let accused = diagnosis.troubles.iter().filter(|trouble| trouble.severity > Severity::Note);
     assert_eq!(Vec::from_iter(accused.map(|trouble| trouble.kind)), kinds, "{name}");

@@ -71,7 +71,7 @@ fn example(kind: Kind) -> Example {
         MemoryFull => of(memory_full, [84, 85], Warning),
         CorruptCluster => of(corrupt_cluster, [0, 1], Hurt),
         DamagedFiles => of(damaged_files, [0, 1], Warning),
-        LostFolder => of(lost_folder, [10, 11], Warning),
+        LostFolder => of(lost_directory, [10, 11], Warning),
         ClosedForMove => of(closed_for_move, [99, 100], Hurt),
         MemberRemoved => of(member_removed, [3, 2], Warning),
         DeadEndpoint => of(dead_endpoint, [0, 1], Warning),

@@ -8,7 +8,7 @@ use crate::model::kind::Kind;
 use crate::model::kind::Kind::*;
 use crate::model::thresholds::*;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference");
 const HEAD: &str = "| `name` | headline | reported at |\n| --- | --- | --- |\n";
 
 fn threshold(kind: Kind) -> String {
@@ -115,7 +115,7 @@ fn threshold(kind: Kind) -> String {
 
 /// Compares what follows `head` on the page `name` with `body`.
 fn check(name: &str, head: &str, body: &str) {
-    let path = format!("{FOLDER}/{name}");
+    let path = format!("{DIR}/{name}");
     let page = fs::read_to_string(&path).unwrap();
     let (before, _) = page.split_once(head).expect("the page ends with the table");
 

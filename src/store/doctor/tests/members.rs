@@ -310,8 +310,8 @@ pub fn damaged_files(world: &mut World, values: u64) {
     world.level(Stock::LostValues, |_| Level::new(values, 0));
 }
 
-pub fn lost_folder(world: &mut World, until: u64) {
-    world.each(FOLLOWER, 0..until, |_, slice| slice.disk.lacks_folder = 1);
+pub fn lost_directory(world: &mut World, until: u64) {
+    world.each(FOLLOWER, 0..until, |_, slice| slice.disk.lacks_directory = 1);
 }
 
 pub fn closed_for_move(world: &mut World, until: u64) {

@@ -52,20 +52,20 @@ fn a_member_that_is_too_old_needs_an_upgrade() {
 }
 
 #[test]
-fn lost_folders_hurt_once_too_few_are_left_for_a_commit() {
+fn lost_directories_hurt_once_too_few_are_left_for_a_commit() {
     for (lost, severity) in
         [(2..3, Severity::Warning), (1..3, Severity::Hurt), (ALL, Severity::Hurt)]
     {
         let mut world = World::new();
-        world.each(lost, LATE, |_, slice| slice.disk.lacks_folder = 1);
+        world.each(lost, LATE, |_, slice| slice.disk.lacks_directory = 1);
         assert_eq!(verdicts(&world.diagnose()), [(Kind::LostFolder, severity)]);
     }
 }
 
 #[test]
-fn a_lost_folder_explains_failed_requests_and_a_missing_leader() {
+fn a_lost_directory_explains_failed_requests_and_a_missing_leader() {
     let mut world = World::new();
-    world.each(LEADER, LATE, |_, slice| slice.disk.lacks_folder = 1);
+    world.each(LEADER, LATE, |_, slice| slice.disk.lacks_directory = 1);
     world.fail(LATE, CLIENT, ErrorKind::Unavailable, "its files are gone");
     assert_eq!(verdicts(&world.diagnose()), [(Kind::LostFolder, Severity::Hurt)]);
 
@@ -74,9 +74,9 @@ fn a_lost_folder_explains_failed_requests_and_a_missing_leader() {
 }
 
 #[test]
-fn the_lost_folder_of_the_last_member_comes_before_the_lost_majority() {
+fn the_lost_directory_of_the_last_member_comes_before_the_lost_majority() {
     let mut world = World::new();
-    world.each(LEADER, LATE, |_, slice| slice.disk.lacks_folder = 1);
+    world.each(LEADER, LATE, |_, slice| slice.disk.lacks_directory = 1);
     remove(&mut world, 2);
     remove(&mut world, 1);
     no_leader(&mut world, 1);

@@ -77,7 +77,7 @@ fn removal(context: &Context, at: Micros, rank: u8, name: &str) -> Suspect {
     } else {
         suspect.advice =
             "If that was a mistake, add it with etcdctl member add, and start it with an \
-                          empty folder. Otherwise take it out of the clients' endpoints."
+                          empty directory. Otherwise take it out of the clients' endpoints."
                 .into();
     }
     // A log may lack members, or end in the middle of a replacement.

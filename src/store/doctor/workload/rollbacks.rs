@@ -29,11 +29,12 @@ pub fn explain(context: &Context, suspect: &mut Suspect) {
         ));
         suspect.advice = Advice::from([
             "Keep the clients running: their caches may be the last copy of the data.",
-            "Look for the old data folder, as on a disk that is not mounted.",
-            "If that folder is lost, restore a backup, or save the data from a client.",
+            "Look for the old data directory, as on a disk that is not mounted.",
+            "If that directory is lost, restore a backup, or save the data from a client.",
         ]);
     } else {
-        suspect.add("That happens after a restore from a backup, or a start with an old folder.");
+        suspect
+            .add("That happens after a restore from a backup, or a start with an old directory.");
         suspect.advice = Advice::from([
             "Save the newer writes from that client, whose cache may be their last copy.",
             "Restart that client. A restore with `--bump-revision=1000000000 --mark-compacted` \

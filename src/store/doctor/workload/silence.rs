@@ -243,7 +243,7 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
             silences.push(other);
         }
     }
-    // The clients may have moved to a member whose folder was not read.
+    // The clients may have moved to a member whose directory was not read.
     if !context.evidence.is_live && context.members().count() < context.peers().count() {
         silences.clear();
     }

@@ -1,5 +1,5 @@
-//! All that one member has counted. Members send it as JSON, and folders store it, so a field must
-//! keep its name and its meaning.
+//! All that one member has counted. Members send it as JSON, and directories store it, so a field
+//! must keep its name and its meaning.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -19,7 +19,7 @@ fn state_file_finding(files: &ValueFiles) -> Option<String> {
     let name = STATE.name(index);
     let error = state_file::check(files, &name).err()?;
     // A save may just have replaced it.
-    let names = files.volume().files().and_then(|mut folder| folder.names()).ok()?;
+    let names = files.volume().files().and_then(|mut directory| directory.names()).ok()?;
     let is_replaced = names.iter().any(|other| STATE.number(other) > Some(index));
     (!is_replaced).then(|| format!("{}: {error}", files.volume().path_of(&name)))
 }

@@ -1,6 +1,7 @@
-//! Moves the files of a version up to 0.3 from its data folder into the subfolder (rule R88).
+//! Moves the files of a version up to 0.3 from its data directory into the subdirectory (rule R88).
 //!
-//! The file `identity` in the data folder decides what a start finds. It is replaced in one step:
+//! The file `identity` in the data directory decides what a start finds. It is replaced in one
+//! step:
 //!
 //! 1. While it is the member's identity, no file has left its place, and earlier versions can run.
 //! 2. Then it is a marker that lists the files to move. Earlier versions take it for a damaged
@@ -14,7 +15,7 @@ use std::io::{self, ErrorKind};
 use laconic_wal::claims::{self, Claims, start_of};
 use laconic_wal::names::{
     ASIDE, DAMAGED, DOUBT, FORKED, FRAGMENTS, HISTORY, HISTORY_MAGIC, IDENTITY, IDENTITY_COPY,
-    IDENTITY_MAGIC, OUTDATED, RESERVE, SEGMENT, STATE, SUBFOLDER, TOKENS, UNFINISHED,
+    IDENTITY_MAGIC, OUTDATED, RESERVE, SEGMENT, STATE, SUBDIRECTORY, TOKENS, UNFINISHED,
     UNFINISHED_MARKER, VALUES,
 };
 use laconic_wal::{Files, Volume, is_damage};
@@ -35,7 +36,7 @@ const RESERVE_BYTES: u64 = 12 << 20;
 /// A number in a file's name that is at least this large is a date, as in `log-20261229`.
 const MIN_DATE: u64 = 19_700_101;
 
-/// What a data folder has beside its subfolder.
+/// What a data directory has beside its subdirectory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layout {
     /// No file of a store, and no marker.
@@ -49,17 +50,17 @@ pub enum Layout {
 }
 
 impl Layout {
-    /// Looks at a data folder, and changes nothing.
+    /// Looks at a data directory, and changes nothing.
     ///
     /// # Errors
     /// If a file that the store may need cannot be opened, or any other I/O error.
-    pub fn of(folder: &dyn Volume) -> io::Result<Layout> {
-        let mut files = folder.files()?;
+    pub fn of(directory: &dyn Volume) -> io::Result<Layout> {
+        let mut files = directory.files()?;
         let names = files.names()?;
         let has_marker = names.iter().any(|name| name == IDENTITY)
-            && start_of(folder, IDENTITY, MARKER.len())? == MARKER.as_bytes();
+            && start_of(directory, IDENTITY, MARKER.len())? == MARKER.as_bytes();
         if !has_marker {
-            return Ok(find_files(folder, &names)?.map_or(Layout::Unmarked, Layout::Flat));
+            return Ok(find_files(directory, &names)?.map_or(Layout::Unmarked, Layout::Flat));
         }
         let marker = String::from_utf8_lossy(&files.read(IDENTITY)?).into_owned();
         let listed = |word| {
@@ -70,13 +71,13 @@ impl Layout {
         Ok(if list == Claims::default() { Layout::Marked } else { Layout::Moving(list) })
     }
 
-    /// Moves the files of this layout into the subfolder, and leaves the marker. Returns the files
-    /// that also stay in their old place, because they may be somebody else's.
+    /// Moves the files of this layout into the subdirectory, and leaves the marker. Returns the
+    /// files that also stay in their old place, because they may be somebody else's.
     ///
     /// # Errors
     /// Any I/O error. Nothing is lost then, and the next call goes on.
-    pub fn convert(self, folder: &dyn Volume) -> io::Result<Vec<String>> {
-        let files = &mut *folder.files()?;
+    pub fn convert(self, directory: &dyn Volume) -> io::Result<Vec<String>> {
+        let files = &mut *directory.files()?;
         let list = match self {
             Layout::Marked => {
                 // A power loss during the last renaming can leave the marker with both names.
@@ -104,7 +105,7 @@ impl Layout {
     }
 }
 
-/// Writes the marker into a folder without a store. Any other file of that name does as well.
+/// Writes the marker into a directory without a store. Any other file of that name does as well.
 fn mark(files: &mut dyn Files) -> io::Result<()> {
     match files.read(IDENTITY) {
         Err(error) if error.kind() == ErrorKind::NotFound => write_marker(files, IDENTITY, MARKER),
@@ -133,11 +134,11 @@ fn begin(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
     Ok(claims)
 }
 
-/// Gives a file its name in the subfolder too, and syncs that.
+/// Gives a file its name in the subdirectory too, and syncs that.
 fn link(files: &mut dyn Files, name: &str) -> io::Result<()> {
     // Where a file system has no links, an interruption may have left a part of a copy.
-    remove_if_present(files, &format!("{SUBFOLDER}/{name}"))?;
-    files.keep_in(SUBFOLDER, name)?;
+    remove_if_present(files, &format!("{SUBDIRECTORY}/{name}"))?;
+    files.keep_in(SUBDIRECTORY, name)?;
     files.sync_folder()
 }
 
@@ -148,7 +149,7 @@ fn remove_if_present(files: &mut dyn Files, name: &str) -> io::Result<()> {
     }
 }
 
-/// Writes a marker into a data folder. A crash leaves either the old file or the new one.
+/// Writes a marker into a data directory. A crash leaves either the old file or the new one.
 ///
 /// # Errors
 /// Any I/O error.
@@ -162,8 +163,8 @@ pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result
     files.sync_folder()
 }
 
-/// Whether an earlier version may have left a file or folder of this `name`, with keys or values in
-/// it. No content proves whose such a file is, so a conversion neither moves nor deletes it.
+/// Whether an earlier version may have left a file or directory of this `name`, with keys or values
+/// in it. No content proves whose such a file is, so a conversion neither moves nor deletes it.
 pub fn may_be_leftover(name: &str) -> bool {
     let has_values = |name: &str| {
         let number = SEGMENT.number(name).or(VALUES.number(name));
@@ -189,12 +190,12 @@ pub fn is_identity(start: &[u8]) -> bool {
 
 /// The files of an earlier version among `names`; `None` if nothing shows that it has run here.
 /// Files whose content proves nothing come before those that vouch for them.
-fn find_files(folder: &dyn Volume, names: &[String]) -> io::Result<Option<Claims>> {
+fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Claims>> {
     let has = |wanted: &&str| names.iter().any(|name| name == wanted);
-    let mut claims = claims::of_log(folder, names)?;
-    add_state(folder, names, &mut claims)?;
+    let mut claims = claims::of_log(directory, names)?;
+    add_state(directory, names, &mut claims)?;
     for name in [IDENTITY_COPY, IDENTITY].into_iter().filter(has) {
-        let is_certain = is_identity(&start_of(folder, name, IDENTITY_MAGIC.len())?);
+        let is_certain = is_identity(&start_of(directory, name, IDENTITY_MAGIC.len())?);
         let list = if is_certain { &mut claims.certain } else { &mut claims.possible };
         list.push(name.to_owned());
     }
@@ -203,19 +204,19 @@ fn find_files(folder: &dyn Volume, names: &[String]) -> io::Result<Option<Claims
     }
     // A member can do without these two, so a file that cannot be read stays.
     let begins_with = |name, start: &[u8]| {
-        has(&name) && start_of(folder, name, start.len()).is_ok_and(|found| found == start)
+        has(&name) && start_of(directory, name, start.len()).is_ok_and(|found| found == start)
     };
     if begins_with(HISTORY, HISTORY_MAGIC) {
         claims.certain.insert(0, HISTORY.to_owned());
     }
-    if begins_with(RESERVE, &[0; 4_096]) && folder.size(RESERVE)? == RESERVE_BYTES {
+    if begins_with(RESERVE, &[0; 4_096]) && directory.size(RESERVE)? == RESERVE_BYTES {
         claims.certain.insert(0, RESERVE.to_owned());
     }
     // A member never writes into these files, and it copes with any content.
     let small = [TOKENS, FRAGMENTS].into_iter().filter(has);
-    claims.possible.extend(small.filter(|name| folder.open(name).is_ok()).map(str::to_owned));
+    claims.possible.extend(small.filter(|name| directory.open(name).is_ok()).map(str::to_owned));
     for flag in [DOUBT, OUTDATED, FORKED].into_iter().filter(has) {
-        if folder.size(flag)? == 0 {
+        if directory.size(flag)? == 0 {
             claims.possible.push(flag.to_owned());
         }
     }
@@ -223,10 +224,10 @@ fn find_files(folder: &dyn Volume, names: &[String]) -> io::Result<Option<Claims
 }
 
 /// Adds the state files, and the files of values that the newest one needs.
-fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
+fn add_state(directory: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
     let mut newest = None;
     for index in STATE.numbers(names) {
-        let list = match state_file::evidence(folder, index)? {
+        let list = match state_file::evidence(directory, index)? {
             Evidence::Intact => &mut claims.certain,
             Evidence::Damaged => &mut claims.possible,
             // Only the newest state file counts, so a foreign file would hide the member's own.
@@ -237,7 +238,7 @@ fn add_state(folder: &dyn Volume, names: &[String], claims: &mut Claims) -> io::
     }
     let Some(newest) = newest else { return Ok(()) };
     let all_values = VALUES.numbers(names).into_iter().map(|number| VALUES.name(number));
-    match state_file::files_with_values(folder, &newest) {
+    match state_file::files_with_values(directory, &newest) {
         Ok(used) => {
             let is_used = |name: &String| FileId::of(name).is_some_and(|it| used.contains(&it));
             claims.certain.splice(..0, all_values.filter(is_used));

@@ -50,7 +50,7 @@ pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
     aside::trim(values.volume(), max_aside_bytes(values))
 }
 
-/// Keeps all files with data until the operator deletes them. Returns the path of their folder.
+/// Keeps all files with data until the operator deletes them. Returns the path of their directory.
 pub(crate) fn keep_all(files: &mut dyn Files) -> io::Result<String> {
     let has_data = |name: &str| FileId::of(name).is_some() || STATE.number(name).is_some();
     aside::keep_for_good(files, has_data)

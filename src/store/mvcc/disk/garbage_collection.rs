@@ -16,7 +16,7 @@ const COPIED_SEGMENTS: u64 = 32;
 pub enum Purpose {
     /// The log has grown, and probably still does.
     ShortenLog,
-    /// The folder is too large, or has damage.
+    /// The directory is too large, or has damage.
     CleanUp,
     /// An operator has asked for it. A file is sparse if a tenth of it is garbage.
     Defragment,

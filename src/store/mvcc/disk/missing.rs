@@ -25,7 +25,7 @@ use crate::values::{FileId, OpenFile, Storage, ValueFiles};
 pub enum LogState {
     /// A copy of that segment would miss the next write.
     Writing,
-    /// The log has failed, or its folder was away.
+    /// The log has failed, or its directory was away.
     Stopped,
 }
 
@@ -120,21 +120,21 @@ fn copy_back_if_possible(files: &ValueFiles, finding: &Finding, log: LogState) -
     if files.space().make_room(bytes)? < bytes {
         return Err(ErrorKind::StorageFull.into());
     }
-    let mut folder = files.volume().files()?;
-    if let Err(error) = file.copy_to(&mut *folder, COPIED_BACK, bytes as usize) {
+    let mut directory = files.volume().files()?;
+    if let Err(error) = file.copy_to(&mut *directory, COPIED_BACK, bytes as usize) {
         // The log may need the space.
-        let _ = folder.remove(COPIED_BACK);
+        let _ = directory.remove(COPIED_BACK);
         return Err(error);
     }
     let copy = OpenFile::open(files.volume(), COPIED_BACK)?;
-    folder.rename(COPIED_BACK, name)?;
+    directory.rename(COPIED_BACK, name)?;
     match FileId::of(name) {
         Some(id) => files.set_open(id, copy),
         None => files.current().set_open(name, copy),
     }
     // A file system with a journal reuses the original's space only after a sync.
     drop(file);
-    folder.sync_folder()?;
+    directory.sync_folder()?;
     files.space().restore_reserve();
     Ok(true)
 }
@@ -150,13 +150,13 @@ fn findings(files: &ValueFiles) -> Vec<Finding> {
     found
 }
 
-/// `None` if the log is not open yet, or the folder cannot be listed.
+/// `None` if the log is not open yet, or the directory cannot be listed.
 fn look(files: &ValueFiles) -> Option<Vec<Finding>> {
     let last_segment = files.current().last_segment()?;
     let saved_index = files.current().saved_index();
     let older = files.current().older();
     let open = files.list_open();
-    let mut names = files.volume().files().and_then(|mut folder| folder.names()).ok()?;
+    let mut names = files.volume().files().and_then(|mut directory| directory.names()).ok()?;
     names.sort_unstable();
 
     // Only an open file can still give its values. The scrub finds the others.

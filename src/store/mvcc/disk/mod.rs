@@ -11,7 +11,7 @@
 //!   files that it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
 //!   `missing` repairs files that are deleted or changed under a running member.
-//! - [`conversion`] moves the files of an earlier version into the member's subfolder.
+//! - [`conversion`] moves the files of an earlier version into the member's subdirectory.
 
 mod checking;
 pub mod conversion;

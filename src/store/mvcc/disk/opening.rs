@@ -123,17 +123,17 @@ impl Replay {
 
 /// Reads the newest state file. A member without one begins with the `initial` members and no keys.
 pub(super) fn read_state(
-    folder: &mut impl Files,
+    directory: &mut impl Files,
     values: &Arc<ValueFiles>,
     initial: &Members,
 ) -> Result<StateFile, StoreError> {
     // After a process crash, a state file's name may not be synced yet.
-    folder.sync_folder().map_err(|source| failed(folder, "", source))?;
-    let names = folder.names().map_err(|source| failed(folder, "", source))?;
+    directory.sync_folder().map_err(|source| failed(directory, "", source))?;
+    let names = directory.names().map_err(|source| failed(directory, "", source))?;
     let newest = STATE.numbers(&names).pop();
     if let Some(index @ 1..) = newest {
         let read = state_file::read(values, index);
-        return read.map_err(|source| failed(folder, &STATE.name(index), source));
+        return read.map_err(|source| failed(directory, &STATE.name(index), source));
     }
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
@@ -171,27 +171,27 @@ fn check_lengths(storage: &Storage, needed: &BTreeMap<FileId, u64>) {
 impl<F: Files> Disk<F> {
     /// Opens or creates the files of the member with rank `me` and first incarnation `since`.
     /// `initial` are the members that founded the cluster, and `id` is a random number. `values`
-    /// are in the same folder.
+    /// are in the same directory.
     ///
     /// # Errors
     /// If the files are damaged, belong to another member, or cannot be used.
     pub fn open(
-        mut folder: F,
+        mut directory: F,
         values: &Arc<ValueFiles>,
         me: Member,
         since: u32,
         initial: &Members,
         id: u64,
     ) -> Result<(Disk<F>, Recovered), StoreError> {
-        let repairs = repair_from_parity(&mut folder, &owner_of(me))?;
-        let (disk, mut recovered) = Disk::open_repaired(folder, values, me, since, initial, id)?;
+        let repairs = repair_from_parity(&mut directory, &owner_of(me))?;
+        let (disk, mut recovered) = Disk::open_repaired(directory, values, me, since, initial, id)?;
         recovered.add(repairs);
         Ok((disk, recovered))
     }
 
     /// The part of [`Disk::open`] that follows the repair of the log from its parity.
     pub(super) fn open_repaired(
-        mut folder: F,
+        mut directory: F,
         values: &Arc<ValueFiles>,
         me: Member,
         since: u32,
@@ -200,8 +200,8 @@ impl<F: Files> Disk<F> {
     ) -> Result<(Disk<F>, Recovered), StoreError> {
         // The first write may need a new segment.
         let made = values.space().make_room(values.segment_bytes() as u64);
-        made.map_err(|source| failed(&folder, "", source))?;
-        let found = read_state(&mut folder, values, initial)?;
+        made.map_err(|source| failed(&directory, "", source))?;
+        let found = read_state(&mut directory, values, initial)?;
         let mut repairs = Vec::from_iter(renew_parity(values, &found)?);
         let StateFile { snapshot, lengths, .. } = found;
         check_lengths(storage(&snapshot), &lengths);
@@ -223,8 +223,13 @@ impl<F: Files> Disk<F> {
         };
         let owner = owner_of(me);
         let joined_in = (since > 0).then_some(since);
-        let (mut log, opened) =
-            Store::open_keeping(folder, &owner, (id, joined_in), values.segment_bytes(), on_batch)?;
+        let (mut log, opened) = Store::open_keeping(
+            directory,
+            &owner,
+            (id, joined_in),
+            values.segment_bytes(),
+            on_batch,
+        )?;
         let state = replay.state;
 
         let mut stored = Stored { begun_with: initial.slots.len(), ..opened.stored };

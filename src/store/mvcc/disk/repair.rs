@@ -33,18 +33,18 @@ struct Base {
 
 impl<F: Files> Disk<F> {
     /// Opens the files of a member that has run before, and repairs them if they are damaged.
-    /// `folder` gives a handle to them.
+    /// `directory` gives a handle to them.
     ///
     /// # Errors
     /// If the member cannot start. Then nothing readable was changed or removed.
     pub fn open_repairing(
-        folder: impl Fn() -> Result<F, StoreError>,
+        directory: impl Fn() -> Result<F, StoreError>,
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
     ) -> Result<(Disk<F>, Recovered), Unusable> {
         let Restart { me, since, initial, .. } = restart;
         // The log exists, so it needs no new ID.
-        let open = || Disk::open_repaired(folder()?, values, me, since, initial, 0);
+        let open = || Disk::open_repaired(directory()?, values, me, since, initial, 0);
         let mut files = handle(values)?;
         if !restart.accepts_loss {
             check_flags(&mut files)?;
@@ -67,7 +67,7 @@ impl<F: Files> Disk<F> {
     /// # Errors
     /// See [`Disk::open_repairing`].
     pub fn open_with_term(
-        folder: impl Fn() -> Result<F, StoreError>,
+        directory: impl Fn() -> Result<F, StoreError>,
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
         cause: &Unusable,
@@ -75,7 +75,7 @@ impl<F: Files> Disk<F> {
         id: u64,
     ) -> Result<(Disk<F>, Recovered), Unusable> {
         all.store(values, restart, id)?;
-        let (disk, mut recovered) = Disk::open_repairing(folder, values, restart)?;
+        let (disk, mut recovered) = Disk::open_repairing(directory, values, restart)?;
         if matches!(cause, Unusable::Outdated) {
             // Its log is rebuilt like one that has lost its end, but the disk is not to blame.
             let line = format!("{}: outdated", values.volume().path_of(""));
@@ -125,7 +125,7 @@ fn repair<F>(
     Ok((disk, recovered))
 }
 
-/// Fails if an earlier start has learnt that this folder is outdated.
+/// Fails if an earlier start has learnt that this directory is outdated.
 fn check_flags(files: &mut Box<dyn Files>) -> Result<(), Unusable> {
     for (flag, unusable) in [(Flag::Forked, Unusable::Forked), (Flag::Outdated, Unusable::Outdated)]
     {

@@ -39,7 +39,7 @@ pub enum Unusable {
     TermLost(StoreError),
     /// Another member has known a later start. This one needs the [`TermBound`] too (rule R80).
     Outdated,
-    /// The folder is outdated, and may have another history than the cluster.
+    /// The directory is outdated, and may have another history than the cluster.
     Forked,
 }
 

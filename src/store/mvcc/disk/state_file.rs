@@ -108,21 +108,21 @@ impl Last {
 pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
     let name = STATE.name(snapshot.state.index);
     let unfinished = format!("{name}{UNFINISHED}");
-    let mut folder = values.volume().files()?;
-    let written = write_and_rename(&mut *folder, snapshot, &unfinished, &name);
+    let mut directory = values.volume().files()?;
+    let written = write_and_rename(&mut *directory, snapshot, &unfinished, &name);
     if written.is_err() {
         // The log may need the space.
-        let _ = folder.remove(&unfinished);
+        let _ = directory.remove(&unfinished);
     }
     written
 }
 
 /// Removes the state files before `index`. One that stays is removed after the next save.
 pub fn remove_before(values: &ValueFiles, index: Index) -> io::Result<()> {
-    let mut folder = values.volume().files()?;
-    for name in folder.names()? {
+    let mut directory = values.volume().files()?;
+    for name in directory.names()? {
         if STATE.number(&name).is_some_and(|other| other < index) {
-            let _ = folder.remove(&name);
+            let _ = directory.remove(&name);
         }
     }
     Ok(())
@@ -130,12 +130,12 @@ pub fn remove_before(values: &ValueFiles, index: Index) -> io::Result<()> {
 
 /// Gives the file its `name` only when it is complete, so that a start never finds a part of one.
 fn write_and_rename(
-    folder: &mut dyn Files,
+    directory: &mut dyn Files,
     snapshot: &Snapshot,
     unfinished: &str,
     name: &str,
 ) -> io::Result<usize> {
-    folder.create(unfinished, 0)?;
+    directory.create(unfinished, 0)?;
     let keys = &snapshot.state.keys;
     let versions = keys.base().chain(keys.uncompacted());
     let mut last = Last::default();
@@ -144,23 +144,23 @@ fn write_and_rename(
         Ok(())
     };
     let mut size = 0;
-    let mut trailer = Trailer::new(folder.page_bytes());
+    let mut trailer = Trailer::new(directory.page_bytes());
     let append = |piece: &[u8]| {
         trailer.add(piece);
         let at = size;
         size += piece.len();
-        folder.write(unfinished, at, piece)?;
+        directory.write(unfinished, at, piece)?;
         if at / SYNC_BYTES < size / SYNC_BYTES {
-            folder.sync(unfinished)?;
+            directory.sync(unfinished)?;
         }
         Ok(())
     };
     chunks::write(MAGIC, &snapshot.head(), versions, encode, append)?;
     let trailer = trailer.finish();
-    folder.write(unfinished, size, &trailer)?;
-    folder.sync(unfinished)?;
-    folder.rename(unfinished, name)?;
-    folder.sync_folder()?;
+    directory.write(unfinished, size, &trailer)?;
+    directory.sync(unfinished)?;
+    directory.rename(unfinished, name)?;
+    directory.sync_folder()?;
     Ok(size + trailer.len())
 }
 

@@ -43,7 +43,7 @@ pub struct WriteJob {
     pub has_caught_up: bool,
 }
 
-/// Estimates the number of files, without listing the folder for each write.
+/// Estimates the number of files, without listing the directory for each write.
 #[derive(Clone, Copy, Debug)]
 struct FileCount {
     /// How many files had values at the last snapshot.
@@ -78,10 +78,10 @@ pub struct Disk<F> {
     last_write: Unstored,
     /// The size of the largest recent write. Each later write lowers it a little.
     recent_bytes: usize,
-    /// The size of the segment that was made in advance. The folder's size includes it already.
+    /// The size of the segment that was made in advance. The directory's size includes it already.
     prepared_bytes: usize,
     installs: Installs,
-    /// Whether the folder has [`Flag::Doubt`].
+    /// Whether the directory has [`Flag::Doubt`].
     pub(super) is_in_doubt: bool,
 }
 
@@ -92,8 +92,8 @@ pub(crate) fn empty_write(stored: &Stored) -> Unstored {
     Unstored { term, voted_for, longest_promise, commit, after, entries: Arc::default() }
 }
 
-pub(crate) fn failed(folder: &impl Files, name: &str, source: io::Error) -> StoreError {
-    StoreError::System { file: folder.path(name), source }
+pub(crate) fn failed(directory: &impl Files, name: &str, source: io::Error) -> StoreError {
+    StoreError::System { file: directory.path(name), source }
 }
 
 /// Notes where a batch that begins at the byte `at` of `segment` has its commands.
@@ -414,10 +414,10 @@ impl<F: Files> Disk<F> {
     }
 
     fn remove(&mut self, is_obsolete: impl Fn(&str) -> bool) -> Result<(), StoreError> {
-        let folder = self.log.files();
-        let names = folder.names().map_err(|source| failed(folder, "", source))?;
+        let directory = self.log.files();
+        let names = directory.names().map_err(|source| failed(directory, "", source))?;
         for name in names.iter().filter(|name| is_obsolete(name)) {
-            folder.remove(name).map_err(|source| failed(folder, "", source))?;
+            directory.remove(name).map_err(|source| failed(directory, "", source))?;
         }
         Ok(())
     }
@@ -427,7 +427,7 @@ impl<F: Files> Disk<F> {
         self.log.segments()
     }
 
-    /// The folder.
+    /// The directory.
     pub const fn files(&mut self) -> &mut F {
         self.log.files()
     }

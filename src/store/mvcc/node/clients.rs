@@ -124,7 +124,7 @@ impl Node {
 
         if self.raft.has_diverged() {
             self.fail(id, Error::Corrupt);
-        } else if is_write && self.writer.has_lost_folder() {
+        } else if is_write && self.writer.has_lost_directory() {
             self.fail(id, Error::FilesGone);
         }
         id

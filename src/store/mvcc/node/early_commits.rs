@@ -23,7 +23,7 @@ impl Node {
     pub(super) fn allow_announcements(&mut self) {
         let is_allowed = self.settings.announces
             && self.raft.followers().all(|follower| self.is_distant(follower.member))
-            && !self.writer.has_lost_folder()
+            && !self.writer.has_lost_directory()
             && self.raft.may_announce();
         let sends_third_copy =
             is_allowed && self.can_afford_followers(self.leadership.announcements.sends_third_copy);
@@ -93,7 +93,7 @@ impl Node {
     /// Commits the announced entries that this follower has synced.
     pub(super) fn commit_early(&mut self) {
         let Some(index) = self.open_announcement() else { return };
-        if self.writer.has_lost_folder() {
+        if self.writer.has_lost_directory() {
             return;
         }
 

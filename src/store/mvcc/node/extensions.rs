@@ -23,7 +23,7 @@ impl Node {
                 }
             }
             Message::AppendReply(_) => {
-                let is_sound = self.raft.is_sound_voter() && !self.writer.has_lost_folder();
+                let is_sound = self.raft.is_sound_voter() && !self.writer.has_lost_directory();
                 extension.sync_us = is_sound.then(|| self.timers.sync().0);
             }
             _ => {}

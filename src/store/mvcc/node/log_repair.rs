@@ -13,8 +13,8 @@ use crate::frame::Body;
 use crate::repair::DamageEvent;
 
 impl Node {
-    /// What the folder must remember, if another member has found it outdated. The caller must then
-    /// raise that flag, and start anew (rule R80).
+    /// What the directory must remember, if another member has found it outdated. The caller must
+    /// then raise that flag, and start anew (rule R80).
     pub fn objection(&self) -> Option<Flag> {
         self.raft.outdated()?;
         Some(if self.raft.has_caught_up() { Flag::Forked } else { Flag::Outdated })

@@ -76,8 +76,8 @@ impl Node {
         let has_caught_up = self.raft.has_caught_up();
         let job = WriteJob { snapshot, unstored, incarnations, lost_through, has_caught_up };
 
-        // Without a folder the write never ends, as if the disk had stalled (rule R89).
-        if !self.writer.has_lost_folder() {
+        // Without a directory the write never ends, as if the disk had stalled (rule R89).
+        if !self.writer.has_lost_directory() {
             self.outbox.push(Action::Write(Box::new(job)));
         }
     }
@@ -118,13 +118,13 @@ impl Node {
         self.raft.is_stored()
     }
 
-    /// The member's folder was deleted or moved, so its next start will not have what it writes
+    /// The member's directory was deleted or moved, so its next start will not have what it writes
     /// (rule R89). It refuses its clients' writes from now on. No write of its log ends any more,
     /// as if its disk had stalled. So a leader hands over only if the others can commit without it.
-    /// If they have lost their folders too, it keeps its role, which a backup needs.
-    pub fn on_folder_lost(&mut self, now: Micros) {
+    /// If they have lost their directories too, it keeps its role, which a backup needs.
+    pub fn on_directory_lost(&mut self, now: Micros) {
         self.now = now;
-        self.writer.on_folder_lost();
+        self.writer.on_directory_lost();
 
         // No other member can commit the writes in progress, so they need not wait for a timeout.
         if self.raft.configuration().voters == MemberSet::only(self.origin.member) {
@@ -134,15 +134,15 @@ impl Node {
         }
     }
 
-    /// Whether [`Node::on_folder_lost`] was called.
-    pub const fn has_lost_folder(&self) -> bool {
-        self.writer.has_lost_folder()
+    /// Whether [`Node::on_directory_lost`] was called.
+    pub const fn has_lost_directory(&self) -> bool {
+        self.writer.has_lost_directory()
     }
 
     /// The last [`Action::Write`] is synced.
     pub fn on_written(&mut self, now: Micros, written: Written) {
         self.now = now;
-        if self.writer.has_lost_folder() {
+        if self.writer.has_lost_directory() {
             return;
         }
 
@@ -187,7 +187,7 @@ impl Node {
     }
 
     fn disk_fault(&self) -> Option<DiskFault> {
-        if self.writer.has_lost_folder() {
+        if self.writer.has_lost_directory() {
             return Some(DiskFault::FilesGone);
         }
         let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
@@ -217,7 +217,7 @@ impl Node {
         Indexes { applied: self.state.index, received: self.raft.commit(), committed }
     }
 
-    /// Whether a frozen disk or a lost folder keeps this member from serving, while the others
+    /// Whether a frozen disk or a lost directory keeps this member from serving, while the others
     /// commit without it (rule R72). The answer is as of the last turn.
     pub const fn is_left_behind(&self) -> bool {
         matches!(self.pace, Pace::LeftBehind { .. })

@@ -134,7 +134,7 @@ impl Node {
     }
 
     fn offers_to_lead(&self) -> bool {
-        let has_working_disk = !self.is_stalled(self.now) && !self.writer.has_lost_folder();
+        let has_working_disk = !self.is_stalled(self.now) && !self.writer.has_lost_directory();
         self.settings.places_leader && has_working_disk && self.placement.is_fit(self.now)
     }
 

@@ -50,11 +50,11 @@ impl Node {
 
     pub(super) fn take_snapshot_if_due(&mut self) {
         // A save would delete the old files, which may have the last copy of a lost entry. In a
-        // folder that is being deleted, it would leave new files behind.
-        if self.raft.loss().is_some() || self.writer.has_lost_folder() {
+        // directory that is being deleted, it would leave new files behind.
+        if self.raft.loss().is_some() || self.writer.has_lost_directory() {
             return;
         }
-        self.snapshotter.check_folder(&self.state);
+        self.snapshotter.check_directory(&self.state);
         // A running job may be giving values their places.
         if self.applier.is_busy() {
             return;

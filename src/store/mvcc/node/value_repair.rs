@@ -87,9 +87,10 @@ impl Node {
         has_work && !must_wait && self.can_save_alone()
     }
 
-    /// Whether this member has a state and a folder for a save, and needs no entries from others.
+    /// Whether this member has a state and a directory for a save, and needs no entries from
+    /// others.
     pub fn can_save_alone(&self) -> bool {
-        self.state.index > 0 && !self.writer.has_lost_folder() && self.raft.loss().is_none()
+        self.state.index > 0 && !self.writer.has_lost_directory() && self.raft.loss().is_none()
     }
 
     /// A stop waits for the repair. So a failed save is tried again at once, and a save goes ahead

@@ -38,12 +38,12 @@ impl Unfinished {
         self.written + self.buffer.len()
     }
 
-    fn write_buffer(&mut self, folder: &mut dyn Files) -> io::Result<()> {
+    fn write_buffer(&mut self, directory: &mut dyn Files) -> io::Result<()> {
         let name = self.id.name();
         if self.written == 0 {
-            folder.create(&name, 0)?;
+            directory.create(&name, 0)?;
         }
-        folder.write(&name, self.written, &self.buffer)?;
+        directory.write(&name, self.written, &self.buffer)?;
         self.written += self.buffer.len();
         self.buffer.clear();
         Ok(())
@@ -53,15 +53,15 @@ impl Unfinished {
 /// Copies values into new files. If it is dropped, it deletes the file that it has not finished.
 pub struct Copier {
     files: Arc<ValueFiles>,
-    folder: Box<dyn Files>,
+    directory: Box<dyn Files>,
     unfinished: Option<Unfinished>,
     finished: Vec<FileId>,
 }
 
 impl Copier {
     pub fn new(files: &Arc<ValueFiles>) -> io::Result<Copier> {
-        let folder = files.volume().files()?;
-        Ok(Copier { files: files.clone(), folder, unfinished: None, finished: Vec::new() })
+        let directory = files.volume().files()?;
+        Ok(Copier { files: files.clone(), directory, unfinished: None, finished: Vec::new() })
     }
 
     /// Adds the `value` that these `versions` share. They point to the copy when its file is
@@ -81,7 +81,7 @@ impl Copier {
         if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {
             self.finish_file()
         } else if file.buffer.len() >= WRITE_BYTES {
-            file.write_buffer(&mut *self.folder)
+            file.write_buffer(&mut *self.directory)
         } else {
             Ok(())
         }
@@ -91,9 +91,9 @@ impl Copier {
     /// can name a copy that a power loss would destroy (rule R60).
     pub fn finish_file(&mut self) -> io::Result<()> {
         let Some(file) = &mut self.unfinished else { return Ok(()) };
-        file.write_buffer(&mut *self.folder)?;
-        self.folder.sync(&file.id.name())?;
-        self.folder.sync_folder()?;
+        file.write_buffer(&mut *self.directory)?;
+        self.directory.sync(&file.id.name())?;
+        self.directory.sync_folder()?;
         // If somebody has deleted the new file, the versions must keep their places (rule R89).
         self.files.opened(file.id)?;
         for (version, place) in &file.moves {

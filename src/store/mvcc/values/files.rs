@@ -19,7 +19,7 @@ use crate::lock::locked;
 /// The files with a member's values.
 pub struct ValueFiles {
     volume: Arc<dyn Volume>,
-    /// The same folder, without the kernel's cache.
+    /// The same directory, without the kernel's cache.
     device: Box<dyn Volume>,
     segment_bytes: usize,
     /// The highest number of a file of copies. A number is not used twice in one run.
@@ -81,17 +81,17 @@ impl ValueFiles {
         }))
     }
 
-    /// The member's folder.
+    /// The member's directory.
     pub fn volume(&self) -> &dyn Volume {
         &*self.volume
     }
 
-    /// The member's folder, for reads that must show what its device has.
+    /// The member's directory, for reads that must show what its device has.
     pub(crate) fn device(&self) -> &dyn Volume {
         &*self.device
     }
 
-    /// The size of the folder, and the room on its disk.
+    /// The size of the directory, and the room on its disk.
     pub const fn space(&self) -> &Space {
         &self.space
     }
@@ -111,7 +111,7 @@ impl ValueFiles {
         self.segment_bytes
     }
 
-    /// All segments and files of copies in the folder.
+    /// All segments and files of copies in the directory.
     pub(crate) fn list(&self) -> io::Result<BTreeSet<FileId>> {
         list(self.volume())
     }

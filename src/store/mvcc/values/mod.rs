@@ -48,7 +48,7 @@
 //! - `positions` passes the places of new entries from the log's thread to the state.
 //! - `files` opens, reads and deletes the files, and `retention` decides when they may go.
 //! - `copier` writes the files of copies.
-//! - `space` measures the folder, and `reserve` holds space for a clean-up.
+//! - `space` measures the directory, and `reserve` holds space for a clean-up.
 //! - `current` names the files that the log's thread uses now.
 
 mod access;

@@ -29,15 +29,15 @@ impl OpenFile {
     }
 
     /// Copies its first `bytes` into the new file `name`, and syncs that file.
-    pub fn copy_to(&self, folder: &mut dyn Files, name: &str, bytes: usize) -> io::Result<()> {
-        folder.create(name, bytes)?;
+    pub fn copy_to(&self, directory: &mut dyn Files, name: &str, bytes: usize) -> io::Result<()> {
+        directory.create(name, bytes)?;
         let mut buffer = vec![0; PIECE_BYTES];
         for at in (0..bytes).step_by(PIECE_BYTES) {
             let piece = &mut buffer[..PIECE_BYTES.min(bytes - at)];
             self.reader.read_at(at as u64, piece)?;
-            folder.write(name, at, piece)?;
+            directory.write(name, at, piece)?;
         }
-        folder.sync(name)
+        directory.sync(name)
     }
 }
 

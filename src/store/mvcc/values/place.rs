@@ -33,7 +33,7 @@ impl FileId {
         kind.name(self.number())
     }
 
-    /// The file with this name; `None` for any other file in the folder.
+    /// The file with this name; `None` for any other file in the directory.
     pub fn of(name: &str) -> Option<FileId> {
         let number_in = |kind: Numbered| kind.number(name).filter(|it| *it <= FileId::MAX_NUMBER);
         number_in(SEGMENT).map(FileId::segment).or(number_in(VALUES).map(FileId::copies))

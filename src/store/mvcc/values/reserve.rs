@@ -36,13 +36,13 @@ pub fn make_room(volume: &dyn Volume, needed: u64) -> io::Result<u64> {
     if free >= needed || volume.size(RESERVE).is_err() {
         return Ok(free);
     }
-    let mut folder = volume.files()?;
-    match folder.remove(RESERVE) {
+    let mut directory = volume.files()?;
+    match directory.remove(RESERVE) {
         // Another thread has needed it too.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         removed => removed?,
     }
     // A file system with a journal reuses the space only once the removal is synced.
-    folder.sync_folder()?;
+    directory.sync_folder()?;
     free_bytes(volume)
 }

@@ -9,12 +9,12 @@ use laconic_wal::{Room, Volume};
 
 use super::reserve;
 
-/// The size of a member's folder, and the room on its disk. All threads of a member share it.
+/// The size of a member's directory, and the room on its disk. All threads of a member share it.
 pub struct Space {
     volume: Arc<dyn Volume>,
     segment_bytes: usize,
-    /// See [`Space::folder_bytes`].
-    folder_bytes: AtomicU64,
+    /// See [`Space::directory_bytes`].
+    directory_bytes: AtomicU64,
     /// See [`Space::borrowed_bytes`].
     borrowed_bytes: AtomicU64,
 }
@@ -25,31 +25,31 @@ impl Space {
         Space {
             volume,
             segment_bytes,
-            folder_bytes: AtomicU64::new(0),
+            directory_bytes: AtomicU64::new(0),
             borrowed_bytes: AtomicU64::new(0),
         }
     }
 
     /// The size of the files that the member needs, or more. It leaves out the unused ones that
     /// only wait for a view. This does not touch the disk.
-    pub fn folder_bytes(&self) -> u64 {
-        self.folder_bytes.load(Ordering::Relaxed)
+    pub fn directory_bytes(&self) -> u64 {
+        self.directory_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts a new file towards [`Space::folder_bytes`].
+    /// Counts a new file towards [`Space::directory_bytes`].
     pub(crate) fn count_added(&self, bytes: u64) {
-        self.folder_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.directory_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Measures [`Space::folder_bytes`] anew: the reserve, and the files that `list` names.
+    /// Measures [`Space::directory_bytes`] anew: the reserve, and the files that `list` names.
     pub(crate) fn measure(&self, list: impl FnOnce() -> io::Result<Vec<String>>) -> io::Result<()> {
         // This comes before the list. So a file that is added meanwhile may count twice, but is
         // never missed.
-        let counted = self.folder_bytes();
+        let counted = self.directory_bytes();
         let names = list()?;
         let names = names.iter().map(String::as_str).chain([RESERVE]);
         self.count_added(names.filter_map(|name| self.volume.size(name).ok()).sum());
-        self.folder_bytes.fetch_sub(counted, Ordering::Relaxed);
+        self.directory_bytes.fetch_sub(counted, Ordering::Relaxed);
         Ok(())
     }
 

@@ -1,12 +1,12 @@
 //! Hands out what a member has counted and remembers: to `laconic doctor`, `budget`, `top`, `trace`
-//! and `postmortem`, and to a folder.
+//! and `postmortem`, and to a directory.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
-use laconic_history::{Detail, MemberHistory, Packed, Quorum, folder, unix_now};
+use laconic_history::{Detail, MemberHistory, Packed, Quorum, directory, unix_now};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::MemberInfo;
 use laconic_raft::Micros;
@@ -134,7 +134,7 @@ pub fn quorum(api: &Api) -> Response<Body> {
         members: members.current().map(|(rank, member)| (rank.0, peer(member))).collect(),
         connected: view.connected.iter().map(|rank| rank.0).collect(),
         has_leader: view.leader.is_some(),
-        lacks_folder: DiskFigures::get().lacks_folder,
+        lacks_directory: DiskFigures::get().lacks_directory,
     };
     Response::new(Body::new(serde_json::to_string(&quorum).unwrap_or_default()))
 }
@@ -146,10 +146,10 @@ pub enum StorageCount {
     Skip,
 }
 
-/// Stores the observation in the folders of `--out` and `--black-box`.
+/// Stores the observation in the directories of `--out` and `--black-box`.
 pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
-    let folders = Vec::from_iter(api.flags.out.iter().chain(&api.flags.black_box).cloned());
-    if folders.is_empty() {
+    let directories = Vec::from_iter(api.flags.out.iter().chain(&api.flags.black_box).cloned());
+    if directories.is_empty() {
         return Ok(());
     }
     let mut observation = observe(api, Detail::Full).await?;
@@ -157,8 +157,8 @@ pub async fn save(api: &Api, storage: StorageCount) -> Result<(), Error> {
         observation = with_storage(api, observation).await?;
     }
     let write = move || {
-        for path in folders {
-            if let Err(error) = folder::save(&path, &observation) {
+        for path in directories {
+            if let Err(error) = directory::save(&path, &observation) {
                 tracing::warn!("{}: cannot store the budget: {error}", path.display());
             }
         }

@@ -154,7 +154,7 @@ impl Check {
 async fn why_not_serving(api: &Api) -> Option<&'static str> {
     if api.stopping.is_cancelled() {
         Some("STOPPING")
-    } else if DiskFigures::get().lacks_folder {
+    } else if DiskFigures::get().lacks_directory {
         Some("DATA FOLDER LOST")
     } else if api.node.with_node(|node, now| node.is_stalled(now)).await == Ok(true) {
         Some("DISK STALLED")

@@ -39,7 +39,7 @@ fn set_state(api: &Api) {
         (QUOTA, api.flags.quota()),
         (SIZE, state.size()),
         (SIZE_IN_USE, state.size()),
-        (FOLDER_BYTES, state.keys.files().map_or(0, |files| files.space().folder_bytes())),
+        (FOLDER_BYTES, state.keys.files().map_or(0, |files| files.space().directory_bytes())),
         (KEYS, state.keys.count() as u64),
         (REVISION, state.keys.revision() as u64),
         // A history that was never compacted has a negative number.

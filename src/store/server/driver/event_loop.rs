@@ -15,7 +15,7 @@ use laconic_mvcc::repair::DamageEvent;
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, OperationKind, Record};
 use laconic_util::supervision::REPAIR_TIMEOUT;
-use laconic_wal::{Flag, Folder};
+use laconic_wal::{Directory, Flag};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -23,7 +23,7 @@ use super::instruments::Instruments;
 use super::publisher::Publisher;
 use super::tracer::Tracer;
 use super::waiting::Waiting;
-use super::workers::{self, FolderState, Workers};
+use super::workers::{self, DirectoryState, Workers};
 use super::{budget, placement};
 use crate::flags::Flags;
 use crate::member::contact::Contact;
@@ -61,7 +61,7 @@ pub enum Exit {
     Stopped,
     /// The member is no longer part of the cluster.
     Removed,
-    /// The member must start again: its folder is outdated (rule R80), or was away and is back
+    /// The member must start again: its directory is outdated (rule R80), or was away and is back
     /// (rule R89).
     StartAgain,
 }
@@ -111,7 +111,7 @@ impl Driver {
     /// Opens the instruments, and starts the threads that work on `disk`.
     pub fn new(
         node: Node,
-        disk: Disk<Folder>,
+        disk: Disk<Directory>,
         channels: DriverChannels,
         dependencies: Dependencies,
     ) -> Result<Driver, Failure> {
@@ -126,7 +126,7 @@ impl Driver {
             node,
             clock,
             events: channels.events,
-            workers: Workers::start(disk, flags.subfolder(), &handle, &telemetry)?,
+            workers: Workers::start(disk, flags.subdirectory(), &handle, &telemetry)?,
             instruments,
             publisher: Publisher::new(
                 channels.views,
@@ -190,7 +190,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Makes the folder remember that another member knows a later state of it.
+    /// Makes the directory remember that another member knows a later state of it.
     async fn accept_objection(&self, flag: Flag) -> Result<Exit, Failure> {
         let values = self.handle.value_files().expect("a member's state has files");
         let raised = tasks::blocking(move || flag.raise(&mut values.volume().files()?)).await;
@@ -203,7 +203,7 @@ impl Driver {
     }
 
     fn failure(&self, cause: impl std::fmt::Display) -> Failure {
-        Failure::environment(self.flags.folder().display(), cause)
+        Failure::environment(self.flags.directory().display(), cause)
     }
 
     /// Whether this member was removed, and has had the time to answer its last requests.
@@ -317,16 +317,16 @@ impl Driver {
     /// Finishes a repair, syncs what this member has served but not synced yet (rule R47), and
     /// seals its log.
     async fn flush(&mut self) -> Result<(), Failure> {
-        let folder = timeout(FLUSH_TIMEOUT, self.workers.folder_state(&self.handle)).await;
-        let mut folder = folder.map_err(|_| self.failure(STALLED))?;
-        if self.needs_repair(folder) {
+        let directory = timeout(FLUSH_TIMEOUT, self.workers.directory_state(&self.handle)).await;
+        let mut directory = directory.map_err(|_| self.failure(STALLED))?;
+        if self.needs_repair(directory) {
             tracing::warn!("the stop waits for a repair; killing this member now can lose data");
             supervisor::ask_for_time_to_repair(&self.flags);
             let repaired = timeout(REPAIR_TIMEOUT, self.run_until_repaired()).await;
-            folder = repaired.map_err(|_| self.failure(UNREPAIRED))??;
+            directory = repaired.map_err(|_| self.failure(UNREPAIRED))??;
         }
 
-        if matches!(folder, FolderState::Lost | FolderState::ReturnedWithoutFiles) {
+        if matches!(directory, DirectoryState::Lost | DirectoryState::ReturnedWithoutFiles) {
             return Ok(());
         }
 
@@ -338,17 +338,17 @@ impl Driver {
     }
 
     /// Whether a stop must wait. If files are lacking, it also waits for room on a full disk.
-    fn needs_repair(&self, folder: FolderState) -> bool {
-        match folder {
-            FolderState::Whole => self.node.is_repairing(),
-            FolderState::LacksFiles => self.node.can_save_alone(),
-            FolderState::LacksIdentity | FolderState::ReturnedWithoutFiles => true,
-            FolderState::Lost => false,
+    fn needs_repair(&self, directory: DirectoryState) -> bool {
+        match directory {
+            DirectoryState::Whole => self.node.is_repairing(),
+            DirectoryState::LacksFiles => self.node.can_save_alone(),
+            DirectoryState::LacksIdentity | DirectoryState::ReturnedWithoutFiles => true,
+            DirectoryState::Lost => false,
         }
     }
 
-    /// Returns the last state of the folder, which may have been lost during the repair.
-    async fn run_until_repaired(&mut self) -> Result<FolderState, Failure> {
+    /// Returns the last state of the directory, which may have been lost during the repair.
+    async fn run_until_repaired(&mut self) -> Result<DirectoryState, Failure> {
         let mut arrived = Vec::new();
         loop {
             self.node.expedite_repair();
@@ -358,15 +358,15 @@ impl Driver {
                 self.handle_next(&mut arrived).await?;
             }
 
-            let folder = self.workers.folder_state(&self.handle).await;
-            let has_ended = match folder {
-                FolderState::ReturnedWithoutFiles => {
+            let directory = self.workers.directory_state(&self.handle).await;
+            let has_ended = match directory {
+                DirectoryState::ReturnedWithoutFiles => {
                     self.workers.copy_files_back(&self.handle).await
                 }
-                _ => !self.needs_repair(folder),
+                _ => !self.needs_repair(directory),
             };
             if has_ended {
-                return Ok(folder);
+                return Ok(directory);
             }
         }
     }
@@ -426,8 +426,8 @@ impl Driver {
                 reply.send(Ok(status));
             }
             DriverEvent::Recent(reply) => reply.send(Ok(self.recent.iter().copied().collect())),
-            DriverEvent::FolderReturned => {
-                tracing::warn!("the data folder is back, so this member starts again");
+            DriverEvent::DirectoryReturned => {
+                tracing::warn!("the data directory is back, so this member starts again");
                 self.exit.get_or_insert(Exit::StartAgain);
             }
             DriverEvent::Stop(Ok(())) => self.exit = Some(Exit::Stopped),

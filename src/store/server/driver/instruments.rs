@@ -100,12 +100,12 @@ fn log(record: &Record, node: &Node) {
 }
 
 /// Moves the file of the previous start to `previous/`, because it may show a crash.
-fn keep_previous(folder: &Path, source: Member, extension: &str) {
-    let previous = folder.join("previous");
+fn keep_previous(directory: &Path, source: Member, extension: &str) {
+    let previous = directory.join("previous");
     let name = &format!("{source}.{extension}");
     if fs::create_dir_all(&previous).is_ok() {
         // At the first start there is no such file.
-        let _ = fs::rename(folder.join(name), previous.join(name));
+        let _ = fs::rename(directory.join(name), previous.join(name));
     }
     private::restrict(&previous, extension);
 }

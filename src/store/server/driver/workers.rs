@@ -17,11 +17,11 @@ use laconic_mvcc::repair::RepairJob;
 use laconic_mvcc::values::{Removal, ValueFiles};
 use laconic_raft::{Index, Micros};
 use laconic_records::MonotonicClock;
-use laconic_wal::{Folder, StoreError, Written};
+use laconic_wal::{Directory, StoreError, Written};
 use tokio::sync::oneshot;
 
+use crate::member::directory::OwnDirectory;
 use crate::member::events::DriverEvent;
-use crate::member::folder::OwnFolder;
 use crate::member::handle::Handle;
 use crate::tasks::{self, locked};
 use crate::telemetry::metrics::{DiskFigures, SERIES};
@@ -43,15 +43,15 @@ const CHECKED_BYTES: usize = 256 << 10;
 /// deleting, compacting and cleaning up.
 const RESERVED_BYTES: u64 = 128 << 20;
 
-/// Whether a member's folder has all that its next start needs.
+/// Whether a member's directory has all that its next start needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum FolderState {
+pub enum DirectoryState {
     Whole,
     /// Both copies of the identity were deleted, and are not written again yet.
     LacksIdentity,
     /// A needed file was deleted, replaced or truncated, and its repair has not ended.
     LacksFiles,
-    /// A folder that was away lacks needed files. The log has stopped, so no save can help.
+    /// A directory that was away lacks needed files. The log has stopped, so no save can help.
     ReturnedWithoutFiles,
     Lost,
 }
@@ -72,7 +72,7 @@ pub struct Workers {
     save: Sender<Box<SaveJob>>,
     repair: Sender<Box<RepairJob>>,
     apply: Sender<Box<ApplyJob>>,
-    folder: Arc<OwnFolder>,
+    directory: Arc<OwnDirectory>,
 }
 
 fn spawn<J: Send + 'static>(
@@ -101,8 +101,8 @@ pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
 
 /// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
 /// if other files have filled its disk and the cluster can do without it.
-fn check_room(folder: &Folder, handle: &Handle) {
-    let Ok(room) = folder.room() else { return };
+fn check_room(directory: &Directory, handle: &Handle) {
+    let Ok(room) = directory.room() else { return };
     let view = handle.view();
 
     let least = RESERVED_BYTES.min(room.size / 8);
@@ -122,7 +122,7 @@ fn check_room(folder: &Folder, handle: &Handle) {
         tracing::error!(
             free_bytes = room.free,
             "{}: only {} bytes are free",
-            folder.name(),
+            directory.name(),
             room.free
         );
         let alarm = handle.no_space_alarm();
@@ -132,7 +132,7 @@ fn check_room(folder: &Folder, handle: &Handle) {
     }
 }
 
-fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError> {
+fn write(disk: &mut Disk<Directory>, job: &WriteJob) -> Result<Written, StoreError> {
     let began = Instant::now();
     let bytes = disk.write(job)?;
     disk.sync()?;
@@ -155,22 +155,23 @@ fn write(disk: &mut Disk<Folder>, job: &WriteJob) -> Result<Written, StoreError>
     Ok(Written { bytes, took: Micros(took.as_micros() as u64) })
 }
 
-/// Whether the member's folder is lost. The first thread to see that tells the driver (rule R89).
-fn is_lost(folder: &OwnFolder, handle: &Handle) -> bool {
-    folder.is_lost(|| {
-        handle.inbox.blocking_send(DriverEvent::call(Node::on_folder_lost));
-        DiskFigures::set_lacks_folder();
-        tracing::error!("{}", damage::NO_FOLDER);
+/// Whether the member's directory is lost. The first thread to see that tells the driver (rule
+/// R89).
+fn is_lost(directory: &OwnDirectory, handle: &Handle) -> bool {
+    directory.is_lost(|| {
+        handle.inbox.blocking_send(DriverEvent::call(Node::on_directory_lost));
+        DiskFigures::set_lacks_directory();
+        tracing::error!("{}", damage::NO_DIRECTORY);
     })
 }
 
-/// Does the log's jobs, until one fails or the folder is lost.
+/// Does the log's jobs, until one fails or the directory is lost.
 fn run_log_writer(
-    mut disk: Disk<Folder>,
+    mut disk: Disk<Directory>,
     jobs: Receiver<LogJob>,
     handle: &Handle,
     telemetry: &Telemetry,
-    folder: &OwnFolder,
+    directory: &OwnDirectory,
 ) -> Result<(), StoreError> {
     kernel::mark_log_thread();
     let mut unchecked = 0;
@@ -180,7 +181,7 @@ fn run_log_writer(
                 let syncs = &telemetry.meters.syncs;
                 let written = timed(telemetry.profiler.clock, syncs, || write(&mut disk, &job))?;
                 // A write to a deleted file succeeds, but must not be acknowledged.
-                if is_lost(folder, handle) {
+                if is_lost(directory, handle) {
                     break;
                 }
 
@@ -213,14 +214,14 @@ fn run_log_writer(
 }
 
 /// Stops the member, because the disk's content is unknown after a failed write.
-fn on_log_failed(error: StoreError, folder: &OwnFolder, handle: &Handle) {
-    // Without its folder the member goes on: its open files may be the last copy of the store.
-    if is_lost(folder, handle) {
+fn on_log_failed(error: StoreError, directory: &OwnDirectory, handle: &Handle) {
+    // Without its directory the member goes on: its open files may be the last copy of the store.
+    if is_lost(directory, handle) {
         return;
     }
 
     // A deleted segment may have caused the failure, and the exit would close it.
-    repair_files(folder, handle, LogState::Stopped);
+    repair_files(directory, handle, LogState::Stopped);
     handle.inbox.blocking_send(DriverEvent::Stop(Err(error.into())));
 }
 
@@ -266,68 +267,72 @@ fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<Removal> {
     }
 }
 
-/// Writes a deleted identity again. Returns whether the folder has its identity now.
-fn restore_identity(folder: &OwnFolder, handle: &Handle) -> bool {
-    match folder.restore_identity() {
+/// Writes a deleted identity again. Returns whether the directory has its identity now.
+fn restore_identity(directory: &OwnDirectory, handle: &Handle) -> bool {
+    match directory.restore_identity() {
         Ok(None) => {}
         Ok(Some(path)) => NeededFiles::report_restored(&handle.view().state.keys, &path),
         Err(error) => {
             tracing::warn!("cannot write the deleted identity again: {error}");
-            return folder.has_identity();
+            return directory.has_identity();
         }
     }
     true
 }
 
 /// Repairs the needed files that were deleted or changed. Returns false if a copy has failed.
-fn repair_files(folder: &OwnFolder, handle: &Handle, log: LogState) -> bool {
-    if !restore_identity(folder, handle) {
+fn repair_files(directory: &OwnDirectory, handle: &Handle, log: LogState) -> bool {
+    if !restore_identity(directory, handle) {
         return false;
     }
 
-    let repaired = folder.needed_files.repair(&handle.view().state.keys, log);
+    let repaired = directory.needed_files.repair(&handle.view().state.keys, log);
     if let Err(error) = &repaired {
         tracing::warn!("cannot copy a deleted file back: {error}");
     }
     repaired.is_ok()
 }
 
-fn folder_state(folder: &OwnFolder, handle: &Handle) -> FolderState {
-    let has_files = || folder.needed_files.are_whole(&handle.view().state.keys);
-    if is_lost(folder, handle) {
-        let needs_copies = folder.has_returned() && !(folder.has_identity() && has_files());
-        return if needs_copies { FolderState::ReturnedWithoutFiles } else { FolderState::Lost };
+fn directory_state(directory: &OwnDirectory, handle: &Handle) -> DirectoryState {
+    let has_files = || directory.needed_files.are_whole(&handle.view().state.keys);
+    if is_lost(directory, handle) {
+        let needs_copies = directory.has_returned() && !(directory.has_identity() && has_files());
+        return if needs_copies {
+            DirectoryState::ReturnedWithoutFiles
+        } else {
+            DirectoryState::Lost
+        };
     }
 
-    if !folder.has_identity() {
-        FolderState::LacksIdentity
+    if !directory.has_identity() {
+        DirectoryState::LacksIdentity
     } else if has_files() {
-        FolderState::Whole
+        DirectoryState::Whole
     } else {
-        FolderState::LacksFiles
+        DirectoryState::LacksFiles
     }
 }
 
-/// Looks for a folder that was lost or has returned, and for faulty files (rule R89).
-fn check_folder(folder: &OwnFolder, handle: &Handle) {
-    if !is_lost(folder, handle) {
-        repair_files(folder, handle, LogState::Writing);
-    } else if folder.has_returned() && repair_files(folder, handle, LogState::Stopped) {
-        handle.inbox.blocking_send(DriverEvent::FolderReturned);
+/// Looks for a directory that was lost or has returned, and for faulty files (rule R89).
+fn check_directory(directory: &OwnDirectory, handle: &Handle) {
+    if !is_lost(directory, handle) {
+        repair_files(directory, handle, LogState::Writing);
+    } else if directory.has_returned() && repair_files(directory, handle, LogState::Stopped) {
+        handle.inbox.blocking_send(DriverEvent::DirectoryReturned);
     }
 }
 
 /// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
-/// segment that shows that the folder was not emptied.
-fn keep_identity(folder: &OwnFolder, handle: &Handle) {
-    if is_lost(folder, handle) || !restore_identity(folder, handle) {
+/// segment that shows that the directory was not emptied.
+fn keep_identity(directory: &OwnDirectory, handle: &Handle) {
+    if is_lost(directory, handle) || !restore_identity(directory, handle) {
         return;
     }
 
     let view = handle.view();
     // Until it has caught up, its state may be older than its identity.
     if view.is_ready {
-        folder.remember_members(&view.state.members);
+        directory.remember_members(&view.state.members);
     }
 }
 
@@ -335,14 +340,14 @@ fn run_snapshot_writer(
     jobs: &Receiver<Box<SaveJob>>,
     log: &Sender<LogJob>,
     handle: &Handle,
-    folder: &OwnFolder,
+    directory: &OwnDirectory,
 ) {
     let values = handle.value_files().expect("a member's state has files");
     let mut check_at = Instant::now();
     loop {
         // A check can cause a save, so a check after each save could keep the disk busy for ever.
         if Instant::now() >= check_at {
-            check_folder(folder, handle);
+            check_directory(directory, handle);
             check_at = Instant::now() + REMOVAL_PAUSE;
         }
 
@@ -350,10 +355,10 @@ fn run_snapshot_writer(
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
 
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
-        keep_identity(folder, handle);
+        keep_identity(directory, handle);
         let job = match next {
-            // A save would leave new files in a folder that was emptied.
-            Ok(_) if is_lost(folder, handle) => {
+            // A save would leave new files in a directory that was emptied.
+            Ok(_) if is_lost(directory, handle) => {
                 report_save(handle, SaveResult::Failed, Removal::Done);
                 continue;
             }
@@ -409,26 +414,28 @@ fn queue<J>(thread: &Sender<J>, job: J) {
 impl Workers {
     /// Starts the threads. Each reports the end of a job to the driver.
     pub fn start(
-        disk: Disk<Folder>,
-        folder: PathBuf,
+        disk: Disk<Directory>,
+        directory: PathBuf,
         handle: &Arc<Handle>,
         telemetry: &Telemetry,
     ) -> Result<Workers, Failure> {
         let values = handle.value_files().expect("a member's state has files");
-        let opened = OwnFolder::at(folder.clone(), handle.identity.clone(), values);
-        let folder = Arc::new(opened.map_err(|it| Failure::environment(folder.display(), it))?);
+        let opened = OwnDirectory::at(directory.clone(), handle.identity.clone(), values);
+        let directory =
+            Arc::new(opened.map_err(|it| Failure::environment(directory.display(), it))?);
 
         let log = spawn("log", {
-            let (handle, telemetry, folder) = (handle.clone(), telemetry.clone(), folder.clone());
+            let (handle, telemetry, directory) =
+                (handle.clone(), telemetry.clone(), directory.clone());
             move |jobs| {
-                if let Err(error) = run_log_writer(disk, jobs, &handle, &telemetry, &folder) {
-                    on_log_failed(error, &folder, &handle);
+                if let Err(error) = run_log_writer(disk, jobs, &handle, &telemetry, &directory) {
+                    on_log_failed(error, &directory, &handle);
                 }
             }
         })?;
         let save = spawn("snapshot", {
-            let (handle, log, folder) = (handle.clone(), log.clone(), folder.clone());
-            move |jobs| run_snapshot_writer(&jobs, &log, &handle, &folder)
+            let (handle, log, directory) = (handle.clone(), log.clone(), directory.clone());
+            move |jobs| run_snapshot_writer(&jobs, &log, &handle, &directory)
         })?;
         let apply = spawn("apply", {
             let (handle, telemetry) = (handle.clone(), telemetry.clone());
@@ -439,20 +446,20 @@ impl Workers {
             move |jobs| run_repairer(jobs, &handle)
         })?;
 
-        Ok(Workers { log, save, repair, apply, folder })
+        Ok(Workers { log, save, repair, apply, directory })
     }
 
     /// What the next start would find.
-    pub async fn folder_state(&self, handle: &Arc<Handle>) -> FolderState {
-        let (folder, handle) = (self.folder.clone(), handle.clone());
-        let look = move || folder_state(&folder, &handle);
-        tasks::blocking(look).await.unwrap_or(FolderState::Whole)
+    pub async fn directory_state(&self, handle: &Arc<Handle>) -> DirectoryState {
+        let (directory, handle) = (self.directory.clone(), handle.clone());
+        let look = move || directory_state(&directory, &handle);
+        tasks::blocking(look).await.unwrap_or(DirectoryState::Whole)
     }
 
-    /// Copies the deleted files back into a folder that was away. Returns false if that fails.
+    /// Copies the deleted files back into a directory that was away. Returns false if that fails.
     pub async fn copy_files_back(&self, handle: &Arc<Handle>) -> bool {
-        let (folder, handle) = (self.folder.clone(), handle.clone());
-        let copy = move || repair_files(&folder, &handle, LogState::Stopped);
+        let (directory, handle) = (self.directory.clone(), handle.clone());
+        let copy = move || repair_files(&directory, &handle, LogState::Stopped);
         tasks::blocking(copy).await.unwrap_or(false)
     }
 

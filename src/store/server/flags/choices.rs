@@ -3,7 +3,7 @@
 
 use clap::ValueEnum;
 
-/// Whether a member with an empty folder founds a cluster or joins one.
+/// Whether a member with an empty directory founds a cluster or joins one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ClusterState {
     New,

@@ -51,7 +51,8 @@ pub fn variables_of(pid: u32, program: Program) -> Result<Environment, Failure> 
     merged_variables(&Vec::from_iter(arguments), &environment, &base, program)
 }
 
-/// The settings of a process with these `arguments` and this `environment`, in the folder `base`.
+/// The settings of a process with these `arguments` and this `environment`, in the directory
+/// `base`.
 pub fn merged_variables(
     arguments: &[String],
     environment: &Environment,
@@ -79,8 +80,8 @@ pub fn merged_variables(
         variables.insert(format!("ETCD_{}", name.to_uppercase().replace('-', "_")), value);
     }
     let name = variables.get("ETCD_NAME").map_or("default", String::as_str);
-    let folder = base.join(format!("{name}.etcd")).display().to_string();
-    variables.entry("ETCD_DATA_DIR".into()).or_insert(folder);
+    let directory = base.join(format!("{name}.etcd")).display().to_string();
+    variables.entry("ETCD_DATA_DIR".into()).or_insert(directory);
     Ok(variables)
 }
 

@@ -79,7 +79,7 @@ pub fn read(arguments: &[String], environment: &Environment) -> Result<Invocatio
     Ok(Invocation::Serve { flags: Box::new(flags), warnings })
 }
 
-/// The settings that count, of a process in the folder `base`.
+/// The settings that count, of a process in the directory `base`.
 pub(super) fn combined(
     mut given: Settings,
     environment: &Environment,

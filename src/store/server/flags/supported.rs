@@ -31,7 +31,7 @@ pub struct Flags {
     /// This member's name
     #[arg(long, default_value = "default")]
     pub name: String,
-    /// The data folder [default: NAME.etcd]
+    /// The data directory [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// Where to listen for clients
@@ -344,10 +344,10 @@ pub struct Flags {
     /// The most watchers
     #[arg(long, value_name = "N", default_value_t = 100_000, help_heading = "Laconic only")]
     pub max_watchers: u32,
-    /// Keep the last records in this folder, for `laconic postmortem`
+    /// Keep the last records in this directory, for `laconic postmortem`
     #[arg(long, value_name = "DIR", env = "LACONIC_BLACK_BOX", help_heading = "Laconic only")]
     pub black_box: Option<PathBuf>,
-    /// Keep all records in this folder, for `laconic trace`; it grows without limit
+    /// Keep all records in this directory, for `laconic trace`; it grows without limit
     #[arg(long, value_name = "DIR", env = "LACONIC_OUT", help_heading = "Laconic only")]
     pub out: Option<PathBuf>,
     /// For `laconic cluster`: print a line when ready, and stop when standard input closes
@@ -430,14 +430,14 @@ impl Flags {
         (!is_reached).then(|| sorted(given).join(","))
     }
 
-    /// The data folder.
-    pub fn folder(&self) -> PathBuf {
+    /// The data directory.
+    pub fn directory(&self) -> PathBuf {
         self.data_dir.clone().unwrap_or_else(|| format!("{}.etcd", self.name).into())
     }
 
-    /// The folder inside it that has the member's files.
-    pub fn subfolder(&self) -> PathBuf {
-        self.folder().join(laconic_wal::names::SUBFOLDER)
+    /// The directory inside it that has the member's files.
+    pub fn subdirectory(&self) -> PathBuf {
+        self.directory().join(laconic_wal::names::SUBDIRECTORY)
     }
 
     /// The quota in bytes. A negative flag disables it.

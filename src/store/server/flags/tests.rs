@@ -21,7 +21,7 @@ fn the_defaults_listen_on_loopback_only() {
     assert_eq!(sorted(&flags.listen_client_urls), ["http://localhost:2379"]);
     assert_eq!(sorted(&flags.listen_peer_urls), ["http://localhost:2380"]);
     assert!(flags.listen_metrics_urls.is_empty() && !flags.allow_plaintext);
-    assert_eq!(flags.folder().to_str(), Some("default.etcd"));
+    assert_eq!(flags.directory().to_str(), Some("default.etcd"));
     assert_eq!(flags.quota(), 2 << 30);
 }
 
@@ -120,7 +120,7 @@ peer-transport-security:
 colour: blue
 ";
     let (flags, warnings) = from_file(yaml).unwrap();
-    assert_eq!(flags.folder().to_str(), Some("m1.etcd"));
+    assert_eq!(flags.directory().to_str(), Some("m1.etcd"));
     assert_eq!(flags.cors, ["http://a", "http://b"]);
     assert_eq!(flags.watch_progress_notify_interval, Duration::from_secs(5));
     assert_eq!(flags.tls_min_version, TlsVersion::Tls13);

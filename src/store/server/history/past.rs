@@ -29,9 +29,9 @@ pub(super) struct Start {
 impl Past {
     /// Reads the file, records this start, and makes that the news for the other members.
     pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
-        let stored = file::read(&flags.subfolder()).unwrap_or_default();
+        let stored = file::read(&flags.subdirectory()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
-        // A folder can be restored into another cluster, whose ranks mean other members.
+        // A directory can be restored into another cluster, whose ranks mean other members.
         let last = stored.state.filter(|last| last.state.cluster == cluster);
         let is_own = last.is_some();
         let earlier_kills = last.as_ref().and_then(|last| last.machine_kills.clone());
@@ -41,7 +41,7 @@ impl Past {
         let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
         let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
 
-        // A move or a restore opens the folder before this start. That is no earlier run.
+        // A move or a restore opens the directory before this start. That is no earlier run.
         let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
         let incarnation = node.incarnation();
         let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);

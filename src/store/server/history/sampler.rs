@@ -98,7 +98,7 @@ struct Sampler {
 /// Starts the threads, and saves this start. They run until the member asks for its last save.
 pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result<()> {
     let meters = sources.telemetry.meters.clone();
-    let writer = HistoryWriter::start(sources.flags.subfolder(), meters, sources.tls.clone())?;
+    let writer = HistoryWriter::start(sources.flags.subdirectory(), meters, sources.tls.clone())?;
     count_disk_writes(&mut Default::default());
 
     let (saving, saved) = channel::<()>();
@@ -463,7 +463,7 @@ fn measure_disk(slice: &mut Slice) {
         read_us: reads.time_us,
         longest_read_us: reads.longest_us,
         lacks_room: figures.lacks_room_for_snapshot.into(),
-        lacks_folder: figures.lacks_folder.into(),
+        lacks_directory: figures.lacks_directory.into(),
     };
 
     if let Some(room) = figures.room {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use laconic_history::file;
 
-use crate::member::folder::lacks_identity;
+use crate::member::directory::lacks_identity;
 use crate::security::tls::Tls;
 use crate::telemetry::sensors::kernel::HISTORY_SYNCS;
 use crate::telemetry::sensors::meters::Meters;
@@ -38,16 +38,16 @@ pub struct HistoryWriter {
     is_busy: bool,
 }
 
-/// Replaces the file, unless the folder was emptied: a reset of the machine must leave nothing.
-fn replace(folder: &Path, records: &[u8]) -> io::Result<u64> {
-    if lacks_identity(folder) {
+/// Replaces the file, unless the directory was emptied: a reset of the machine must leave nothing.
+fn replace(directory: &Path, records: &[u8]) -> io::Result<u64> {
+    if lacks_identity(directory) {
         return Err(io::Error::other("the member's files are gone"));
     }
-    file::replace(folder, records)
+    file::replace(directory, records)
 }
 
 fn keep(
-    folder: &Path,
+    directory: &Path,
     meters: &Meters,
     tls: &[Arc<Tls>],
     jobs: &Receiver<Job>,
@@ -57,10 +57,10 @@ fn keep(
     loop {
         meters.set_certificates(tls.iter().flat_map(|tls| tls.current().lives).collect());
         let (written, records) = match jobs.recv_timeout(CERTIFICATE_PAUSE) {
-            Ok(Job::Append(records)) => (file::append(folder, &records), records),
+            Ok(Job::Append(records)) => (file::append(directory, &records), records),
             Ok(Job::Replace(records)) => {
                 HISTORY_SYNCS.fetch_add(1, Ordering::Relaxed);
-                (replace(folder, &records), records)
+                (replace(directory, &records), records)
             }
             Err(RecvTimeoutError::Timeout) => continue,
             Err(RecvTimeoutError::Disconnected) => return,
@@ -78,14 +78,14 @@ fn keep(
 impl HistoryWriter {
     /// Starts the thread. It also follows the certificates in `tls`.
     pub fn start(
-        folder: PathBuf,
+        directory: PathBuf,
         meters: Arc<Meters>,
         tls: Vec<Arc<Tls>>,
     ) -> io::Result<HistoryWriter> {
         let (jobs, queued) = channel();
         let (done, results) = channel();
         let thread = std::thread::Builder::new().name("history-file".into());
-        thread.spawn(move || keep(&folder, &meters, &tls, &queued, &done))?;
+        thread.spawn(move || keep(&directory, &meters, &tls, &queued, &done))?;
         Ok(HistoryWriter { jobs, results, is_busy: false })
     }
 

@@ -1,4 +1,4 @@
-//! Opens a member's data folder, and carries out `--restore` and `--force-new-cluster`.
+//! Opens a member's data directory, and carries out `--restore` and `--force-new-cluster`.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -12,9 +12,9 @@ use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::values::ValueFiles;
 use laconic_wal::names::{IDENTITY, SEGMENT};
-use laconic_wal::{Files, Folder};
+use laconic_wal::{Directory, Files};
 
-use super::data_folder::{self, DataFolder};
+use super::data_directory::{self, DataDirectory};
 use super::etcd_data::{self, keep_etcd_out};
 use super::founding::{founder, new_identity};
 use super::{marker, rebuild, restore};
@@ -29,37 +29,37 @@ const UNSEEN_TERMS: u64 = 1_000;
 /// A member's files, after its start has opened them.
 pub struct Opened {
     /// It keeps other processes out for as long as it exists.
-    pub lock: DataFolder,
+    pub lock: DataDirectory,
     pub identity: Identity,
-    pub disk: Disk<Folder>,
+    pub disk: Disk<Directory>,
     pub recovered: Recovered,
 }
 
-/// Opens the member's folder, and repairs it if it is damaged. At a first start it finds the
+/// Opens the member's directory, and repairs it if it is damaged. At a first start it finds the
 /// member's identity.
 pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
-    let path = flags.folder();
+    let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
-    let mut lock = DataFolder::take(&path)?;
-    if !data_folder::has_store(&path) {
+    let mut lock = DataDirectory::take(&path)?;
+    if !data_directory::has_store(&path) {
         etcd_data::check_first_start(flags)?;
         marker::check_first_start(flags)?;
     }
-    let mut folder = lock.open_subfolder()?;
+    let mut directory = lock.open_subdirectory()?;
     let mut repairs = Vec::new();
-    let known = Identity::read(&mut folder, &mut repairs)?;
-    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let known = Identity::read(&mut directory, &mut repairs)?;
+    let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let Some(mut identity) = known else {
         let backup = restore::first_state(flags, Some(&values))?;
         let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
-        return store_first(flags, lock, folder, &values, identity, backup);
+        return store_first(flags, lock, directory, &values, identity, backup);
     };
 
     check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
     keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
     let rebuild::Opened { mut disk, mut recovered, has_own_term } =
-        rebuild::open(flags, tls, &identity, &folder, &values).await?;
+        rebuild::open(flags, tls, &identity, &directory, &values).await?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
@@ -77,7 +77,7 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
     Ok(Opened { lock, identity, disk, recovered })
 }
 
-/// Refuses a copy of another member's folder. It would run under that member's ID, and make the
+/// Refuses a copy of another member's directory. It would run under that member's ID, and make the
 /// original look outdated.
 fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
     let urls = sorted(&flags.initial_advertise_peer_urls);
@@ -87,7 +87,7 @@ fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
         return Ok(());
     }
     let cause = format!("belongs to member {:x}, and not to {}", identity.member_id, flags.name);
-    Err(Failure::environment(flags.folder().display(), format!("{cause}: {REPLACE}")))
+    Err(Failure::environment(flags.directory().display(), format!("{cause}: {REPLACE}")))
 }
 
 /// A member that is told to restore serves nothing else (rule R77). But a unit or a pod may keep
@@ -95,10 +95,10 @@ fn check_owner(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
 fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failure> {
     let Some(file) = &flags.restore else { return Ok(()) };
     let refused = |cause: &dyn Display| {
-        let folder = flags.folder();
+        let directory = flags.directory();
         let advice = format!(
             "{} has data: move that aside to restore, or remove --restore to serve it",
-            folder.display()
+            directory.display()
         );
         Failure::Input(format!("{cause}; {advice}"))
     };
@@ -111,57 +111,58 @@ fn check_restored_before(flags: &Flags, identity: &Identity) -> Result<(), Failu
     Ok(())
 }
 
-/// Makes the folder of a founder from `--restore`, without starting it or asking the others.
+/// Makes the directory of a founder from `--restore`, without starting it or asking the others.
 /// Returns its state.
 pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
-    let path = flags.folder();
+    let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
-    let lock = DataFolder::take(&path)?;
+    let lock = DataDirectory::take(&path)?;
     if path.read_dir().map_err(failed)?.next().is_some() {
         return Err(Failure::input(path.display(), "is not empty"));
     }
-    let folder = lock.open_subfolder()?;
-    let values = ValueFiles::open(folder.beside()?, SEGMENT_BYTES).map_err(failed)?;
+    let directory = lock.open_subdirectory()?;
+    let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let backup = restore::first_state(flags, Some(&values))?;
     let identity = founder(flags, origin_of(backup.as_ref()))?;
-    Ok(store_first(flags, lock, folder, &values, identity, backup)?.recovered.state)
+    Ok(store_first(flags, lock, directory, &values, identity, backup)?.recovered.state)
 }
 
-/// The state of the stopped member with the data folder `path`, after all entries of its log. The
-/// folder stays as it is, so an earlier version can still start there.
+/// The state of the stopped member with the data directory `path`, after all entries of its log.
+/// The directory stays as it is, so an earlier version can still start there.
 ///
 /// # Errors
 /// If the member runs, or its files are damaged.
 pub fn stopped_state(path: &Path) -> Result<State, Failure> {
-    let files = data_folder::files_in(path);
-    let mut folder = Folder::take_shared(&files)?;
-    let identity = Identity::look_up(&mut folder)?;
-    let identity = identity.ok_or_else(|| Failure::input(path.display(), "is no data folder"))?;
-    let values = ValueFiles::open(folder, SEGMENT_BYTES);
+    let files = data_directory::files_in(path);
+    let mut directory = Directory::take_shared(&files)?;
+    let identity = Identity::look_up(&mut directory)?;
+    let identity =
+        identity.ok_or_else(|| Failure::input(path.display(), "is no data directory"))?;
+    let values = ValueFiles::open(directory, SEGMENT_BYTES);
     let values = values.map_err(|error| Failure::environment(files.display(), error))?;
     Ok(disk::read_whole_log(&values, identity.me(), &identity.initial)?)
 }
 
-/// Stores a new member's first state and its identity. A folder with a used log is refused, because
-/// nothing shows which cluster that belongs to.
+/// Stores a new member's first state and its identity. A directory with a used log is refused,
+/// because nothing shows which cluster that belongs to.
 fn store_first(
     flags: &Flags,
-    mut lock: DataFolder,
-    mut folder: Folder,
+    mut lock: DataDirectory,
+    mut directory: Directory,
     values: &Arc<ValueFiles>,
     identity: Identity,
     backup: Option<State>,
 ) -> Result<Opened, Failure> {
-    let path = flags.folder();
+    let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
-    let has_log = !SEGMENT.numbers(&folder.names().map_err(failed)?).is_empty();
+    let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
     keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::restored(state, &identity.initial))?;
     }
     let Identity { since, ref initial, .. } = identity;
     let (mut disk, recovered) =
-        Disk::open(folder, values, identity.me(), since, initial, random())?;
+        Disk::open(directory, values, identity.me(), since, initial, random())?;
     if !is_first_start(flags, &identity, &recovered) {
         let cause = format!("the file {IDENTITY} is missing: {REPLACE}");
         return Err(Failure::environment(disk.files().name(), cause));
@@ -170,8 +171,8 @@ fn store_first(
     Ok(Opened { lock, identity, disk, recovered })
 }
 
-/// Whether a folder without an identity can be new. An interrupted first start leaves nothing but
-/// the state that it starts from.
+/// Whether a directory without an identity can be new. An interrupted first start leaves nothing
+/// but the state that it starts from.
 fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> bool {
     let Recovered { stored, state, .. } = recovered;
     if flags.restore.is_none() {
@@ -189,7 +190,7 @@ fn origin_of(restored: Option<&State>) -> Origin {
 /// Makes this member the only one, with everything in its log (rule R57).
 async fn force_new_cluster(
     identity: &mut Identity,
-    disk: &mut Disk<Folder>,
+    disk: &mut Disk<Directory>,
     recovered: &mut Recovered,
     has_own_term: bool,
     tls: Option<&Tls>,
@@ -228,8 +229,8 @@ async fn force_new_cluster(
     identity.origin.forced = random().max(1);
     let written = identity.write(disk.files());
     written.map_err(|error| Failure::environment(disk.files().name(), error))?;
-    if let Some(folder) = recovery::start_from(alone, disk, recovered)? {
-        tracing::warn!("{folder} has the old files, until you delete it");
+    if let Some(directory) = recovery::start_from(alone, disk, recovered)? {
+        tracing::warn!("{directory} has the old files, until you delete it");
     }
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Keeps etcd and Laconic from serving an empty store in a folder that has the other's data (rule
-//! R77).
+//! Keeps etcd and Laconic from serving an empty store in a directory that has the other's data
+//! (rule R77).
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -7,7 +7,7 @@ use std::{fs, io};
 use laconic_common::Failure;
 use laconic_mvcc::disk::conversion::write_marker;
 use laconic_wal::names::ETCD_DATA;
-use laconic_wal::{Files, Folder};
+use laconic_wal::{Directory, Files};
 
 use crate::flags::{ClusterState, Flags};
 
@@ -18,35 +18,35 @@ const SEARCHED_LEVELS: u32 = 2;
 
 /// Fails if the first start of a member with these `flags` would hide etcd's data.
 pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
-    let path = flags.folder();
+    let path = flags.directory();
     let is_founder = matches!(flags.initial_cluster_state, ClusterState::New);
     let starts_empty = is_founder && flags.restore.is_none();
     if let Some(found) = find(&path, if starts_empty { SEARCHED_LEVELS } else { 0 }) {
         let cause = format!("has the data of etcd: {}", advice(&found));
         return Err(Failure::input(found.display(), cause));
     }
-    // An operator has blocked the folder for etcd, because the store has moved out of it.
+    // An operator has blocked the directory for etcd, because the store has moved out of it.
     let stopper = path.join(ETCD_DATA);
     if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_STOPPER.as_bytes()) {
-        let cause = "shows that the data is in another folder: name that in --data-dir";
+        let cause = "shows that the data is in another directory: name that in --data-dir";
         return Err(Failure::input(stopper.display(), cause));
     }
     Ok(())
 }
 
-/// How to keep the keys in etcd's `folder`. Its database can lack the latest writes if etcd has run
-/// there, so a member never takes it unasked.
-fn advice(folder: &Path) -> String {
+/// How to keep the keys in etcd's `directory`. Its database can lack the latest writes if etcd has
+/// run there, so a member never takes it unasked.
+fn advice(directory: &Path) -> String {
     format!(
         "if `etcdutl snapshot restore` has just made it, run `laconic-restore SNAPSHOT \
          MACHINE...` instead, or move {} away and add `--restore SNAPSHOT`. If etcd has served \
          it, start etcd, and run `laconic-move to-laconic`. For an empty store, use another \
          --data-dir",
-        folder.join(ETCD_DATA).display()
+        directory.join(ETCD_DATA).display()
     )
 }
 
-/// A data folder of etcd at `path`, or up to that many `levels` below it.
+/// A data directory of etcd at `path`, or up to that many `levels` below it.
 fn find(path: &Path, levels: u32) -> Option<PathBuf> {
     if path.join(ETCD_DATA).is_dir() {
         return Some(path.to_owned());
@@ -55,18 +55,18 @@ fn find(path: &Path, levels: u32) -> Option<PathBuf> {
     fs::read_dir(path).ok()?.flatten().find_map(|entry| find(&entry.path(), levels))
 }
 
-/// An upgrade of Kubernetes or a rollback may start etcd on this folder.
-pub fn keep_etcd_out(folder: &mut Folder, path: &Path) -> io::Result<()> {
+/// An upgrade of Kubernetes or a rollback may start etcd on this directory.
+pub fn keep_etcd_out(directory: &mut Directory, path: &Path) -> io::Result<()> {
     if path.join(ETCD_DATA).is_dir() {
-        let aside = folder.make_folder("etcd")?;
-        folder.rename(ETCD_DATA, &format!("{aside}/{ETCD_DATA}"))?;
-        let aside = folder.path(&aside);
+        let aside = directory.make_folder("etcd")?;
+        directory.rename(ETCD_DATA, &format!("{aside}/{ETCD_DATA}"))?;
+        let aside = directory.path(&aside);
         tracing::warn!(
-            "etcd has run on this folder. Its writes are not served; they are in {aside}"
+            "etcd has run on this directory. Its writes are not served; they are in {aside}"
         );
     }
     if !path.join(ETCD_DATA).exists() {
-        write_marker(folder, ETCD_DATA, ETCD_STOPPER)?;
+        write_marker(directory, ETCD_DATA, ETCD_STOPPER)?;
     }
     Ok(())
 }

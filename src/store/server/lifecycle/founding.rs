@@ -114,7 +114,7 @@ impl<'a> NewMember<'a> {
     }
 
     /// Founds the listed cluster. The other founders are asked first: they may know that this
-    /// member has run before and lost its folder, and it must not vote again then.
+    /// member has run before and lost its directory, and it must not vote again then.
     async fn found(&self) -> Result<Identity, Failure> {
         let mut refusal = None;
         for other in self.others() {
@@ -179,7 +179,7 @@ impl<'a> NewMember<'a> {
         // A member publishes its client URLs at its first start.
         if !member.client_urls.is_empty() {
             return Err(format!(
-                "member {:x} has already been bootstrapped, but its folder is empty: {REPLACE}",
+                "member {:x} has already been bootstrapped, but its directory is empty: {REPLACE}",
                 member.id
             ));
         }

@@ -1,4 +1,4 @@
-//! Keeps a machine that has held a store from founding another (rule R84). An empty data folder
+//! Keeps a machine that has held a store from founding another (rule R84). An empty data directory
 //! cannot show that its disk is missing, so the file of `--marker-file` is on another disk.
 
 use std::fs::{self, File};
@@ -24,7 +24,7 @@ fn content(flags: &Flags) -> String {
     )
 }
 
-/// Fails if a start on an empty folder would replace the store that this machine has held.
+/// Fails if a start on an empty directory would replace the store that this machine has held.
 pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     let Some(marker) = &flags.marker_file else { return Ok(()) };
     if matches!(flags.initial_cluster_state, ClusterState::Existing) {
@@ -46,7 +46,7 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
         marker.display()
     );
     // The disk may only be late, so the supervisor must try again.
-    Err(Failure::environment(flags.folder().display(), cause))
+    Err(Failure::environment(flags.directory().display(), cause))
 }
 
 /// Notes that this machine holds a store. A member that cannot do so still serves.
@@ -81,8 +81,8 @@ mod tests {
 
     #[test]
     fn r84_a_machine_founds_a_second_store_only_when_it_is_told_to() {
-        let folder = tempfile::tempdir().unwrap();
-        let marker = format!("--marker-file={}/marker", folder.path().display());
+        let directory = tempfile::tempdir().unwrap();
+        let marker = format!("--marker-file={}/marker", directory.path().display());
         let flags = |more: &str| Flags::parse_from(more.split_whitespace().chain([&*marker]));
         let may_start = |more| check_first_start(&flags(more)).is_ok();
         assert!(may_start(""));

@@ -1,4 +1,4 @@
-//! Finds what is wrong with a member's settings, without touching a port or its folder.
+//! Finds what is wrong with a member's settings, without touching a port or its directory.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use laconic_history::{time_of_day, unix_now};
 use laconic_raft::Micros;
 use rustix::fs::{Access, access};
 
-use super::{data_folder, etcd_data, founding, marker, restore};
+use super::{data_directory, etcd_data, founding, marker, restore};
 use crate::connections::listen;
 use crate::driver::compactor::Retention;
 use crate::flags::Flags;
@@ -45,18 +45,18 @@ pub fn of_files(flags: &Flags) -> Vec<Failure> {
         let place = if file.exists() { file.to_owned() } else { file.with_file_name(".") };
         found.extend(unwritable("--log-outputs", &place));
     }
-    let folder = flags.folder();
-    let nearest = folder.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
+    let directory = flags.directory();
+    let nearest = directory.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
     if !nearest.is_dir() {
-        found.push(Failure::input("--data-dir", format!("{} is no folder", nearest.display())));
+        found.push(Failure::input("--data-dir", format!("{} is no directory", nearest.display())));
         return found;
     }
-    // A supervisor may make the folder, so only one that exists must be writable.
-    if folder.exists() {
-        found.extend(unwritable("--data-dir", &folder));
+    // A supervisor may make the directory, so only one that exists must be writable.
+    if directory.exists() {
+        found.extend(unwritable("--data-dir", &directory));
     }
-    found.extend(data_folder::check_path(&folder).err());
-    if !data_folder::has_store(&folder) {
+    found.extend(data_directory::check_path(&directory).err());
+    if !data_directory::has_store(&directory) {
         found.extend(etcd_data::check_first_start(flags).err());
         found.extend(marker::check_first_start(flags).err());
         found.extend(founding::listed(flags).err());

@@ -12,7 +12,7 @@ use laconic_mvcc::disk::{
 use laconic_mvcc::state::Slot;
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Index;
-use laconic_wal::Folder;
+use laconic_wal::Directory;
 use metrics::counter;
 
 use super::terms;
@@ -27,15 +27,15 @@ const POLL: Duration = Duration::from_millis(200);
 /// A recovery that takes this long may need the operator.
 const WARN_AFTER: Duration = Duration::from_secs(15);
 
-const OUTDATED: &str = "another member knows a later state of this folder";
+const OUTDATED: &str = "another member knows a later state of this directory";
 /// Why `--force-new-cluster` is of no use.
 pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty";
 /// The advice that gives up no file.
-pub const RESTORE: &str = "keep this folder and --restore a backup into an empty one";
+pub const RESTORE: &str = "keep this directory and --restore a backup into an empty one";
 
 /// The files of a member that has run before.
 pub struct Opened {
-    pub disk: Disk<Folder>,
+    pub disk: Disk<Directory>,
     pub recovered: Recovered,
     /// False if it has lost its term, and has not asked the others. It cannot rejoin them then.
     pub has_own_term: bool,
@@ -46,7 +46,7 @@ pub async fn open(
     flags: &Flags,
     tls: Option<&Tls>,
     identity: &Identity,
-    folder: &Folder,
+    directory: &Directory,
     values: &Arc<ValueFiles>,
 ) -> Result<Opened, Failure> {
     let restart = Restart {
@@ -56,7 +56,7 @@ pub async fn open(
         is_last: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
         accepts_loss: flags.force_new_cluster,
     };
-    let handle = || folder.beside();
+    let handle = || directory.beside();
     let cause = match Disk::open_repairing(handle, values, restart) {
         Ok((disk, recovered)) => return Ok(Opened { disk, recovered, has_own_term: true }),
         Err(cause) => cause,
@@ -74,26 +74,26 @@ pub async fn open(
             Some(TermBound::ALONE)
         }
         Step::AskOthers => {
-            log_question(&cause, &folder.name());
+            log_question(&cause, &directory.name());
             terms::ask_all(flags, tls, identity, readable_end(values, restart)?.into()).await
         }
     };
-    let Some(all) = all else { return Err(explain(cause, &folder.name())) };
+    let Some(all) = all else { return Err(explain(cause, &directory.name())) };
     let opened = Disk::open_with_term(handle, values, restart, &cause, all, random());
-    let (disk, recovered) = opened.map_err(|cause| explain(cause, &folder.name()))?;
+    let (disk, recovered) = opened.map_err(|cause| explain(cause, &directory.name()))?;
     Ok(Opened { disk, recovered, has_own_term: step == Step::AskOthers })
 }
 
-/// Says why the member with this `folder` asks the others for their terms.
-fn log_question(cause: &Unusable, folder: &str) {
+/// Says why the member with this `directory` asks the others for their terms.
+fn log_question(cause: &Unusable, directory: &str) {
     if let Unusable::TermLost(cause) = cause {
         tracing::warn!(
             "{cause}, and so is this member's term: asking all other members for theirs"
         );
     } else {
         tracing::warn!(
-            "{folder}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all other \
-             members for their terms, to catch up without a vote"
+            "{directory}: {OUTDATED}. It is an old copy, or its disk is not mounted. Asking all \
+             other members for their terms, to catch up without a vote"
         );
     }
 }
@@ -126,8 +126,8 @@ pub async fn check_majority_is_down(
     Err(Failure::input("--force-new-cluster", cause))
 }
 
-/// Why the member with this `folder` does not start, and what would start it.
-fn explain(unusable: Unusable, folder: &str) -> Failure {
+/// Why the member with this `directory` does not start, and what would start it.
+fn explain(unusable: Unusable, directory: &str) -> Failure {
     let alone = "there is no other member with a copy";
     Failure::Environment(match unusable {
         Unusable::Failed(error) => return error.into(),
@@ -142,8 +142,8 @@ fn explain(unusable: Unusable, folder: &str) -> Failure {
             "{cause}, and so is this member's term, and {alone}: {RESTORE}, or start once with \
              --force-new-cluster, which gives up the end of the log and keeps the old files"
         ),
-        Unusable::Outdated => format!("{folder}: {OUTDATED}: {REPLACE}"),
-        Unusable::Forked => format!("{folder}: {FORKED}: {REPLACE}"),
+        Unusable::Outdated => format!("{directory}: {OUTDATED}: {REPLACE}"),
+        Unusable::Forked => format!("{directory}: {FORKED}: {REPLACE}"),
     })
 }
 

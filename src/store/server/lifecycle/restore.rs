@@ -41,8 +41,8 @@ pub fn first_state(
 ) -> Result<Option<State>, Failure> {
     check_flags(flags)?;
     let Some(path) = &flags.restore else { return Ok(None) };
-    let folder = flags.folder();
-    let file = unpacking::unpack(path, &folder)?;
+    let directory = flags.directory();
+    let file = unpacking::unpack(path, &directory)?;
     let reader = Reader { bump: flags.bump_revision, skips_hash: flags.skip_hash_check, values };
     let state = reader.read(file).map_err(|error| match error.kind() {
         // Only a write meets these, so they are not the snapshot's fault.
@@ -52,7 +52,7 @@ pub fn first_state(
         | ErrorKind::ReadOnlyFilesystem
         | ErrorKind::PermissionDenied => {
             let cause = format!("cannot take the values of {}: {error}", path.display());
-            Failure::environment(folder.display(), cause)
+            Failure::environment(directory.display(), cause)
         }
         _ => Failure::input(path.display(), error),
     })?;
@@ -62,7 +62,7 @@ pub fn first_state(
     Ok(Some(recovery::restored(state, &Members::default()).state))
 }
 
-/// Reads the file of `--restore`, without touching the member's folder. A pipe can be read only
+/// Reads the file of `--restore`, without touching the member's directory. A pipe can be read only
 /// once, so it is left alone.
 pub fn check_file(flags: &Flags) -> Result<(), Failure> {
     let Some(path) = &flags.restore else { return Ok(()) };

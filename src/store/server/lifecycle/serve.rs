@@ -9,7 +9,7 @@ use std::time::Duration;
 use laconic_common::Failure;
 use laconic_common::failure::CLOSED;
 use laconic_common::url::sorted;
-use laconic_history::{Event, folder};
+use laconic_history::{Event, directory};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::MemberInfo;
 use laconic_mvcc::command::Write;
@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use super::bootstrap::{self, Opened};
 use super::open_files::{self, OTHER_CONNECTIONS};
-use super::{data_folder, marker, preflight, rebuild, stop, token_file};
+use super::{data_directory, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
 use crate::api::dispatch::{ClientService, PortKind};
 use crate::api::evidence;
@@ -137,7 +137,7 @@ fn cannot_start_threads(error: io::Error) -> Failure {
     Failure::environment("cannot start threads", error)
 }
 
-/// All that a member needs from its flags, its ports and its folder.
+/// All that a member needs from its flags, its ports and its directory.
 struct Prepared {
     settings: Settings,
     retention: Option<Retention>,
@@ -182,7 +182,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let me = identity.me();
     log_start(&identity, &flags);
     warn_of_refusals(&recovered.state, &flags);
-    data_folder::warn_if_reserve_is_empty(&flags.subfolder());
+    data_directory::warn_if_reserve_is_empty(&flags.subdirectory());
     open_files::warn_if_quota_does_not_fit(&flags);
     let clock = MonotonicClock::start();
     let request_timeout = Duration::from_micros(settings.request_timeout.0);
@@ -209,7 +209,7 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     };
     let driver = Driver::new(node, disk, channels, dependencies)?;
     for path in flags.out.iter().chain(&flags.black_box) {
-        folder::restrict(path);
+        directory::restrict(path);
     }
 
     let max_connections = open_files::client_room(&flags);

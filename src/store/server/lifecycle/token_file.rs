@@ -8,7 +8,7 @@ use laconic_wal::names::{TOKENS, UNFINISHED};
 use tokio::sync::Mutex;
 
 use crate::api::context::Api;
-use crate::member::folder::lacks_identity;
+use crate::member::directory::lacks_identity;
 use crate::security::auth::now;
 use crate::tasks;
 
@@ -18,7 +18,8 @@ const SAVES_PER_TTL: u32 = 5;
 /// Reads the file, and keeps it up to date from then on.
 pub fn start(api: Arc<Api>) {
     let Some(simple) = api.tokens.simple() else { return };
-    simple.restore_uses(&fs::read(api.flags.subfolder().join(TOKENS)).unwrap_or_default(), now());
+    simple
+        .restore_uses(&fs::read(api.flags.subdirectory().join(TOKENS)).unwrap_or_default(), now());
     let pause = simple.ttl() / SAVES_PER_TTL;
     tasks::spawn(async move {
         loop {
@@ -35,13 +36,13 @@ pub async fn save(api: Arc<Api>) {
     let write = move || {
         let Some(simple) = api.tokens.simple() else { return };
         let uses = simple.encode_uses();
-        let folder = api.flags.subfolder();
+        let directory = api.flags.subdirectory();
         // A reset of the machine must leave nothing.
-        if uses == *saved || lacks_identity(&folder) {
+        if uses == *saved || lacks_identity(&directory) {
             return;
         }
-        let new = folder.join(format!("{TOKENS}{UNFINISHED}"));
-        match fs::write(&new, &uses).and_then(|()| fs::rename(&new, folder.join(TOKENS))) {
+        let new = directory.join(format!("{TOKENS}{UNFINISHED}"));
+        match fs::write(&new, &uses).and_then(|()| fs::rename(&new, directory.join(TOKENS))) {
             Ok(()) => *saved = uses,
             Err(error) => tracing::warn!("cannot save which tokens are in use: {error}"),
         }

@@ -122,8 +122,8 @@ pub enum DriverEvent {
     Ready,
     /// Another member reports that this one was removed.
     Removed,
-    /// The member's folder was moved away, and is back.
-    FolderReturned,
+    /// The member's directory was moved away, and is back.
+    DirectoryReturned,
     /// Refresh the gauges, and report.
     Observe(Reply<Status>),
     /// The reply is the node's state and costs. The history gets them too.

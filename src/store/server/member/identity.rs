@@ -10,7 +10,7 @@ use laconic_mvcc::state::{Members, Slot};
 use laconic_raft::Member;
 use laconic_wal::names::{IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, TERM, UNFINISHED};
 use laconic_wal::repair::bit_correction::{bit_flips, first_that_works};
-use laconic_wal::{Files, Folder, aside, is_damage};
+use laconic_wal::{Directory, Files, aside, is_damage};
 use prost::Message;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
@@ -39,12 +39,12 @@ impl Origin {
         if self.forced != other.forced {
             Some(
                 "--force-new-cluster has separated these members: to rejoin, use `etcdctl member \
-                 add` and an empty folder",
+                 add` and an empty directory",
             )
         } else if are_both_known && self.state != other.state {
             Some(
-                "the founders started from different states: start all of them with empty folders \
-                 and the same --restore file, or all without one",
+                "the founders started from different states: start all of them with empty \
+                 directories and the same --restore file, or all without one",
             )
         } else {
             None
@@ -80,26 +80,29 @@ impl Identity {
         Member(self.rank as u8)
     }
 
-    /// The identity that is stored in `folder`; `None` if there is none yet. It repairs either file
-    /// from the other, and adds that to `repairs`.
+    /// The identity that is stored in `directory`; `None` if there is none yet. It repairs either
+    /// file from the other, and adds that to `repairs`.
     pub fn read(
-        folder: &mut Folder,
+        directory: &mut Directory,
         repairs: &mut Vec<Repair>,
     ) -> Result<Option<Identity>, Failure> {
-        let path = folder.name();
+        let path = directory.name();
         let failed = |error| Failure::environment(&path, error);
         let found = [
-            IdentityFile::in_file(folder, IDENTITY)?,
-            IdentityFile::in_file(folder, IDENTITY_COPY)?,
+            IdentityFile::in_file(directory, IDENTITY)?,
+            IdentityFile::in_file(directory, IDENTITY_COPY)?,
         ];
         let Some(identity) = found.iter().find_map(IdentityFile::identity) else {
             if found.iter().all(|one| matches!(one, IdentityFile::Missing)) {
                 return Ok(None);
             }
-            return Err(Failure::environment(folder.path(IDENTITY), format!("damaged: {REPLACE}")));
+            return Err(Failure::environment(
+                directory.path(IDENTITY),
+                format!("damaged: {REPLACE}"),
+            ));
         };
         // Earlier versions wrote neither the copy nor the term file.
-        let has_had_copy = folder.names().map_err(failed)?.iter().any(|name| name == TERM);
+        let has_had_copy = directory.names().map_err(failed)?.iter().any(|name| name == TERM);
         for (name, found) in [IDENTITY, IDENTITY_COPY].into_iter().zip(found) {
             let problem = match found {
                 IdentityFile::Whole(stored) if stored == identity => continue,
@@ -109,26 +112,26 @@ impl Identity {
                 IdentityFile::Damaged(content) => {
                     // A readable file may be the only source, so it stays until it is replaced.
                     let kept = if content.is_empty() {
-                        aside::keep(folder, name)
+                        aside::keep(directory, name)
                     } else {
-                        aside::keep_copy(folder, name, &content)
+                        aside::keep_copy(directory, name, &content)
                     };
                     kept.map_err(failed)?;
                     Some("damaged")
                 }
             };
-            write_file(folder, name, &identity.to_file()).map_err(failed)?;
-            let line = problem.map(|problem| format!("{}: {problem}", folder.path(name)));
+            write_file(directory, name, &identity.to_file()).map_err(failed)?;
+            let line = problem.map(|problem| format!("{}: {problem}", directory.path(name)));
             repairs.extend(line.map(Repair::Identity));
         }
         Ok(Some(identity))
     }
 
-    /// The identity that either file in `folder` has. This repairs nothing.
-    pub fn look_up(folder: &mut Folder) -> Result<Option<Identity>, Failure> {
+    /// The identity that either file in `directory` has. This repairs nothing.
+    pub fn look_up(directory: &mut Directory) -> Result<Option<Identity>, Failure> {
         let found = [
-            IdentityFile::in_file(folder, IDENTITY)?,
-            IdentityFile::in_file(folder, IDENTITY_COPY)?,
+            IdentityFile::in_file(directory, IDENTITY)?,
+            IdentityFile::in_file(directory, IDENTITY_COPY)?,
         ];
         Ok(found.iter().find_map(IdentityFile::identity))
     }
@@ -141,9 +144,9 @@ impl Identity {
         self.known.slots.iter().map(contact).eq(members.slots.iter().map(contact))
     }
 
-    pub fn write(&self, folder: &mut dyn Files) -> io::Result<()> {
-        write_file(folder, IDENTITY, &self.to_file())?;
-        write_file(folder, IDENTITY_COPY, &self.to_file())
+    pub fn write(&self, directory: &mut dyn Files) -> io::Result<()> {
+        write_file(directory, IDENTITY, &self.to_file())?;
+        write_file(directory, IDENTITY_COPY, &self.to_file())
     }
 
     fn to_file(&self) -> Vec<u8> {
@@ -170,13 +173,13 @@ impl IdentityFile {
     /// A longer file is not searched for a flipped bit, which would take seconds.
     const MAX_TRIED_BYTES: usize = 8 << 10;
 
-    fn in_file(folder: &mut Folder, name: &str) -> Result<IdentityFile, Failure> {
-        match folder.read(name) {
+    fn in_file(directory: &mut Directory, name: &str) -> Result<IdentityFile, Failure> {
+        match directory.read(name) {
             Ok(content) => Ok(Identity::from_file(&content)
                 .map_or(IdentityFile::Damaged(content), IdentityFile::Whole)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(IdentityFile::Missing),
             Err(error) if is_damage(&error) => Ok(IdentityFile::Damaged(Vec::new())),
-            Err(error) => Err(Failure::environment(folder.path(name), error)),
+            Err(error) => Err(Failure::environment(directory.path(name), error)),
         }
     }
 
@@ -197,13 +200,13 @@ impl IdentityFile {
 }
 
 /// Writes a small file. A crash leaves either the old one or the new one.
-fn write_file(folder: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
+fn write_file(directory: &mut dyn Files, name: &str, content: &[u8]) -> io::Result<()> {
     let unfinished = &format!("{name}{UNFINISHED}");
-    folder.create(unfinished, 0)?;
-    folder.write(unfinished, 0, content)?;
-    folder.sync(unfinished)?;
-    folder.rename(unfinished, name)?;
-    folder.sync_folder()
+    directory.create(unfinished, 0)?;
+    directory.write(unfinished, 0, content)?;
+    directory.sync(unfinished)?;
+    directory.rename(unfinished, name)?;
+    directory.sync_folder()
 }
 
 /// A random number for IDs and seeds.

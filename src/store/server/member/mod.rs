@@ -2,12 +2,12 @@
 //!
 //! A `handle` shows them the latest `view`, and puts their `events` into the driver's `inbox`. The
 //! driver wakes its `subscribers`. `values` reads from the disk, and waits for repairs. `identity`
-//! says which member this is. `contact` decides whether it can serve, and `folder` whether it
+//! says which member this is. `contact` decides whether it can serve, and `directory` whether it
 //! still has its files. A client's request brings its ticket from a `gate`.
 
 pub mod contact;
+pub mod directory;
 pub mod events;
-pub mod folder;
 pub mod gate;
 pub mod handle;
 pub mod identity;

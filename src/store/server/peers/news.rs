@@ -31,7 +31,7 @@ pub fn exit_reason(flags: &Flags, failure: &Failure) -> String {
     let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_LETTERS));
     // The error is the same as for a full disk. Some file systems count no inodes.
     let lacks_inodes = Sign::of(&words) == Some(Sign::NoSpace)
-        && statvfs(flags.folder()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
+        && statvfs(flags.directory()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
     if lacks_inodes { format!("{words}; its file system has no free inode") } else { words }
 }
 

@@ -103,10 +103,10 @@ pub fn advice(parties: &[Party], has_leader: bool) -> String {
         let Party { name, id, .. } = waiting.last().expect("several members wait");
         return format!(
             "{cause}. Run `etcdctl member remove {id:x}`, and add {name} again with an empty \
-             folder. The leader has all writes"
+             directory. The leader has all writes"
         );
     }
-    // Among equal logs, an intact folder is the better one.
+    // Among equal logs, an intact directory is the better one.
     let best = parties.iter().max_by_key(|party| (party.end, !party.is_waiting));
     let Party { name, end, .. } = best.expect("several members wait");
     format!(

@@ -11,10 +11,10 @@ use super::metrics::{DiskFigures, SERIES};
 pub const NO_ROOM_FOR_SNAPSHOT: &str = "the disk has no room for the snapshot that this member \
 needs: free as much as the store's size on it, or replace the member";
 
-/// What a member says whose data folder is gone. Its open files still work, until it stops.
-pub const NO_FOLDER: &str = "the data folder was deleted or moved, so this member takes no more \
-writes, and loses its data when it stops. If the folder was moved, move it back. Otherwise run \
-`etcdctl snapshot save` now, at another member if there is one";
+/// What a member says whose data directory is gone. Its open files still work, until it stops.
+pub const NO_DIRECTORY: &str = "the data directory was deleted or moved, so this member takes no \
+more writes, and loses its data when it stops. If the directory was moved, move it back. Otherwise \
+run `etcdctl snapshot save` now, at another member if there is one";
 
 /// A key is cut after this many bytes in a message.
 const SHOWN_KEY_BYTES: usize = 256;
@@ -51,16 +51,16 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
             show(&key)
         ),
         DamageEvent::Refused { rank } => format!(
-            "member {} has an old or empty folder, and may lack committed writes that this member \
-             keeps: check its mount. If half of the members have lost their folders, stop them and \
-             start this one with --force-new-cluster",
+            "member {} has an old or empty directory, and may lack committed writes that this \
+             member keeps: check its mount. If half of the members have lost their directories, \
+             stop them and start this one with --force-new-cluster",
             name(rank)
         ),
         DamageEvent::Diverged { commit } => format!(
             "the leader lacks writes that this member has committed up to index {commit}. It keeps \
-             them, and raises the alarm CORRUPT. Copy its folder. To go on with its writes, stop \
-             the others and start it with --force-new-cluster. To go on with theirs, replace it \
-             and run `etcdctl alarm disarm`"
+             them, and raises the alarm CORRUPT. Copy its directory. To go on with its writes, \
+             stop the others and start it with --force-new-cluster. To go on with theirs, replace \
+             it and run `etcdctl alarm disarm`"
         ),
         DamageEvent::TookState { from } => {
             SERIES.repaired_states.increment(1);

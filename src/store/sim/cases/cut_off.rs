@@ -128,9 +128,9 @@ fn r72_a_follower_with_a_frozen_disk_serves_while_it_gets_the_entries() {
 }
 
 #[test]
-fn r72_a_member_without_its_folder_is_left_behind_once_the_others_commit() {
+fn r72_a_member_without_its_directory_is_left_behind_once_the_others_commit() {
     let (mut cluster, [leader, victim, _]) = started();
-    cluster.input(victim, Node::on_folder_lost);
+    cluster.input(victim, Node::on_directory_lost);
     cluster.run_for(seconds(10));
     assert!(!cluster.is_left_behind(victim));
 

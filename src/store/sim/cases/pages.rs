@@ -1,4 +1,4 @@
-//! Bad pages of 4 KiB, torn writes and old folders.
+//! Bad pages of 4 KiB, torn writes and old directories.
 
 use laconic_campaign::BadPage;
 use laconic_mvcc::disk::{LogState, NeededFiles};
@@ -174,7 +174,7 @@ fn r79_a_member_in_doubt_goes_on_without_one_that_is_gone() {
 }
 
 #[test]
-fn r80_no_number_of_restarts_makes_an_old_folder_new() {
+fn r80_no_number_of_restarts_makes_an_old_directory_new() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
     let Cast { victim, keepers, behind } = cluster.cast();
     let copy = cluster.copy_of_disk(victim);
@@ -255,9 +255,9 @@ fn r81_a_clean_stop_stores_what_is_committed() {
     assert_eq!(cluster.open(host).unwrap().1.stored.commit, cluster.judge.commit());
 }
 
-/// The leader's entries reach an old folder just before its objection does.
+/// The leader's entries reach an old directory just before its objection does.
 #[test]
-fn r80_an_outdated_folder_applies_no_entry() {
+fn r80_an_outdated_directory_applies_no_entry() {
     for seed in [13_095, 29_793] {
         assert_eq!(Case::draw(seed).run_accidents(), Ok(()), "seed {seed}");
     }

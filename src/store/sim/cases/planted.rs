@@ -36,8 +36,9 @@ fn find(bug: &str, is_harm: bool) -> Option<(u64, String)> {
 #[test]
 #[ignore = "only in the copy that has the bugs; minutes"]
 fn every_planted_bug_is_found() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/planted/store");
-    let mut files = Vec::from_iter(fs::read_dir(folder).unwrap().map(|file| file.unwrap().path()));
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/planted/store");
+    let mut files =
+        Vec::from_iter(fs::read_dir(directory).unwrap().map(|file| file.unwrap().path()));
     files.sort();
 
     let mut missed = Vec::new();

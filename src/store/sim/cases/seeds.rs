@@ -75,8 +75,8 @@ fn a_learner_hears_of_a_commit_after_its_own_sync() {
     assert_eq!(Case::draw(93_224).run().err(), None);
 }
 
-/// The other follower has never heard the start in an old folder. A new member gets the rank of a
-/// lone founder. Damage takes the write with an announcement (all rule R80).
+/// The other follower has never heard the start in an old directory. A new member gets the rank of
+/// a lone founder. Damage takes the write with an announcement (all rule R80).
 #[test]
 fn seeds_that_have_found_a_fault_in_an_announcement_pass() {
     assert_eq!(Case::draw(9).run_accidents(), Ok(()));

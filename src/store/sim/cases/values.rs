@@ -69,10 +69,10 @@ fn r60_a_file_stays_until_no_older_view_can_read_it() {
     cluster.input(only, |node, _| node.defragment());
     cluster.run_for(seconds(2));
     assert_eq!(all_of(&view), before);
-    let held = cluster.folder_bytes(only);
+    let held = cluster.directory_bytes(only);
     drop(view);
     cluster.run_for(seconds(1));
-    assert!(cluster.folder_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
+    assert!(cluster.directory_bytes(only) < held / 3, "{:?}", cluster.hosts[only].files.list(""));
 }
 
 fn check_crashes_in_a_clean_up(step: usize) {
@@ -80,7 +80,7 @@ fn check_crashes_in_a_clean_up(step: usize) {
     for changes in (0..80).step_by(step) {
         let mut cluster = with_garbage(changes);
         let before = all_of(&cluster.node(0).state().keys);
-        let bytes = cluster.folder_bytes(0);
+        let bytes = cluster.directory_bytes(0);
         cluster.hosts[0].files.fail_after(changes / 2);
         cluster.input(0, |node, _| node.defragment());
         cluster.run_for(seconds(1));
@@ -88,7 +88,7 @@ fn check_crashes_in_a_clean_up(step: usize) {
         cluster.crash(0, changes % 2 == 0, MOMENT);
         cluster.run_for(seconds(3));
         assert_eq!(all_of(&cluster.node(0).state().keys), before);
-        cleaned += usize::from(cluster.folder_bytes(0) < bytes * 3 / 4);
+        cleaned += usize::from(cluster.directory_bytes(0) < bytes * 3 / 4);
     }
     assert!((10 / step..75 / step).contains(&cleaned), "{cleaned} clean-ups ended");
 }
@@ -171,7 +171,7 @@ fn r65_garbage_from_before_a_restart_is_freed() {
     cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
     cluster.crash(only, false, MOMENT);
     cluster.run_for(seconds(5));
-    cluster.check_folder(only, 200, 0);
+    cluster.check_directory(only, 200, 0);
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn r65_an_idle_member_frees_the_states_that_it_has_declined() {
         cluster.run_for(seconds(3));
     }
     assert_eq!(cluster.counted("snapshots sent"), 3);
-    cluster.check_folder(follower, 200, 0);
+    cluster.check_directory(follower, 200, 0);
 }
 
 #[test]
@@ -199,21 +199,21 @@ fn r65_a_clean_up_without_room_pauses_and_says_so() {
     let mut files = cluster.hosts[only].files.clone();
     files.remove("reserve").unwrap();
     cluster.call(only, Call::Write(Write::Compact(cluster.revision_at(only)))).unwrap();
-    files.set_capacity(cluster.folder_bytes(only));
+    files.set_capacity(cluster.directory_bytes(only));
     cluster.run_for(seconds(60));
     assert!(cluster.counted("saves begun") < 8);
     assert_eq!(cluster.defragment(only), Err(Error::NoRoomToCleanUp));
 
     files.set_capacity(u64::MAX);
     cluster.run_for(seconds(300));
-    cluster.check_folder(only, 200, 0);
+    cluster.check_directory(only, 200, 0);
 }
 
 #[test]
 fn r66_a_put_that_keeps_its_value_copies_nothing() {
     let (mut cluster, [only]) = started_with(0, |_| {});
     cluster.fill(only, 1..=100);
-    let before = cluster.folder_bytes(only);
+    let before = cluster.directory_bytes(only);
     let put = |key| PutRequest { key: vec![key].into(), ignore_value: true, ..Default::default() };
     cluster.must_put(only, (1..=100).map(put));
     assert!(cluster.node(only).state().keys.value_memory_bytes() < 20 * VALUE_BYTES);
@@ -221,5 +221,5 @@ fn r66_a_put_that_keeps_its_value_copies_nothing() {
     cluster.crash(only, true, MOMENT);
     cluster.run_for(seconds(5));
     assert_eq!(all_of(&cluster.node(only).state().keys), all);
-    assert!(cluster.folder_bytes(only) < before + 20 * VALUE_BYTES as u64);
+    assert!(cluster.directory_bytes(only) < before + 20 * VALUE_BYTES as u64);
 }

@@ -21,9 +21,9 @@ fn unpacked(packed: &[u8]) -> Vec<u8> {
 
 /// What an import says, and its report.
 fn imported(captures: &[&[u8]]) -> (String, Value) {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("run");
-    let paths = (0..captures.len()).map(|place| folder.path().join(format!("etcd.pcap{place}")));
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("run");
+    let paths = (0..captures.len()).map(|place| directory.path().join(format!("etcd.pcap{place}")));
     let paths: Vec<_> = paths.collect();
     paths.iter().zip(captures).for_each(|(path, bytes)| std::fs::write(path, bytes).unwrap());
     let others: Vec<&str> = paths[1..].iter().map(|path| path.to_str().unwrap()).collect();
@@ -64,8 +64,8 @@ fn a_leader_that_was_killed_fell_silent_and_nobody_led_until_the_next() {
     assert_eq!(events(&report), silent.map(|(kind, at)| (kind.to_owned(), at)));
     assert_eq!(report["run"]["leaderless_us"].as_u64().unwrap() / 10_000, 120);
 
-    let folder = tempfile::tempdir().unwrap();
-    let (path, out) = (folder.path().join("etcd.pcap"), folder.path().join("run"));
+    let directory = tempfile::tempdir().unwrap();
+    let (path, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
     std::fs::write(&path, &capture).unwrap();
     assert!(import(&path, &out, &[]).status.success());
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_laconic"));

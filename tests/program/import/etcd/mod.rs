@@ -24,8 +24,8 @@ fn import(capture: &Path, out: &Path, more: &[&str]) -> Output {
 /// The counts of `tests/etcd/totals.py`, an independent decoder, for the same capture.
 #[test]
 fn a_capture_of_three_members_becomes_a_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("three.pcap"), folder.path().join("run"));
+    let directory = tempfile::tempdir().unwrap();
+    let (capture, out) = (directory.path().join("three.pcap"), directory.path().join("run"));
     std::fs::write(&capture, kept()).unwrap();
     let names = "a=127.0.0.1:23101,b=a6328f4c8ea6650f,c=127.0.0.1:23103";
     let done = import(&capture, &out, &["--members", names]);
@@ -77,8 +77,8 @@ fn a_capture_of_three_members_becomes_a_run() {
 /// Our own core, set to do what etcd does, needs as many messages for the same requests.
 #[test]
 fn a_model_of_the_cluster_sends_what_etcd_sent() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("etcd.pcap"), folder.path().join("run"));
+    let directory = tempfile::tempdir().unwrap();
+    let (capture, out) = (directory.path().join("etcd.pcap"), directory.path().join("run"));
     std::fs::write(&capture, kept()).unwrap();
     assert!(import(&capture, &out, &[]).status.success());
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
@@ -143,8 +143,8 @@ fn a_cluster_is_watched_while_packets_come() {
 /// A real capture begins in the middle of every stream.
 #[test]
 fn a_capture_can_begin_at_any_time() {
-    let folder = tempfile::tempdir().unwrap();
-    let (capture, out) = (folder.path().join("late.pcap"), folder.path().join("run"));
+    let directory = tempfile::tempdir().unwrap();
+    let (capture, out) = (directory.path().join("late.pcap"), directory.path().join("run"));
     let (all, _) = read(&kept()).unwrap();
     let packets = packets();
     let late = &packets[packets.len() / 2..];
@@ -166,8 +166,8 @@ fn a_capture_can_begin_at_any_time() {
 /// One line that says what is wrong, and exit status 2.
 #[test]
 fn invalid_captures_are_refused() {
-    let folder = tempfile::tempdir().unwrap();
-    let (file, out) = (folder.path().join("file"), folder.path().join("run"));
+    let directory = tempfile::tempdir().unwrap();
+    let (file, out) = (directory.path().join("file"), directory.path().join("run"));
     let whole = kept();
     let packets = packets();
     let mut lying = whole.clone();

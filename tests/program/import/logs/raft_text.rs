@@ -20,8 +20,8 @@ fn logs() -> [String; 3] {
 }
 
 fn import(logs: &[Vec<u8>], run: &Path, more: &[&str]) -> Output {
-    let folder = tempfile::tempdir().unwrap();
-    let paths = (0..logs.len()).map(|place| folder.path().join(format!("n{place}.log")));
+    let directory = tempfile::tempdir().unwrap();
+    let paths = (0..logs.len()).map(|place| directory.path().join(format!("n{place}.log")));
     let paths: Vec<_> = paths.collect();
     paths.iter().zip(logs).for_each(|(path, bytes)| std::fs::write(path, bytes).unwrap());
     let mut command = Command::new(env!("CARGO_BIN_EXE_laconic"));
@@ -139,8 +139,8 @@ const FORMS: [Form; 18] = [
 #[test]
 #[ignore = "slow"]
 fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let plain = logs();
     let bytes = |logs: &[String]| -> Vec<Vec<u8>> {
         logs.iter().map(|log| log.clone().into_bytes()).collect()
@@ -179,8 +179,8 @@ fn slow_the_same_messages_are_the_same_run_in_every_kind_of_log() {
 #[test]
 #[ignore = "slow"]
 fn slow_a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let epoch = |line: &str| format!("{} {}", micros(parts(line).0), parts(line).1);
     let long_ids = |line: &str| {
         let (time, text) = parts(line);
@@ -201,8 +201,8 @@ fn slow_a_log_that_is_cut_anywhere_in_its_first_line_gives_the_same_run() {
 
 #[test]
 fn a_log_without_dates_takes_them_from_the_others() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let mut bytes = logs().map(String::into_bytes);
     assert!(import(&bytes, &run, &[]).status.success());
     let expected = told(&run);
@@ -214,8 +214,8 @@ fn a_log_without_dates_takes_them_from_the_others() {
 /// CockroachDB logs all ranges of a node into one file.
 #[test]
 fn of_several_groups_one_is_chosen() {
-    let folder = tempfile::tempdir().unwrap();
-    let run = folder.path().join("run");
+    let directory = tempfile::tempdir().unwrap();
+    let run = directory.path().join("run");
     let of_range = |range: u8, log: &String| {
         let tag = format!("[n1,s1,r{range}/1:/Table/{range}] 138709  ");
         log.lines().map(|line| line.replace("DEBUG ", &tag) + "\n").collect::<String>()

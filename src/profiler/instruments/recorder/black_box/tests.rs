@@ -160,7 +160,7 @@ fn a_box_is_allocated_in_full_or_not_at_all() {
     assert!(matches!(error, BlackBoxError::Io { .. }) && !error.to_string().contains('\n'));
     assert!(!bench.path().exists());
     fs::remove_dir(bench.0.path().join("boxes")).unwrap();
-    fs::write(bench.0.path().join("boxes"), "no folder").unwrap();
+    fs::write(bench.0.path().join("boxes"), "no directory").unwrap();
     let error = BlackBox::create(&bench.path(), HEADER).unwrap_err().to_string();
     assert!(error.contains("boxes: "), "{error}");
 }

@@ -222,10 +222,10 @@ impl Cluster {
         }
         let best = sources.into_iter().min_by_key(|(is_worse, ..)| *is_worse);
         let (_, status, mut client) = best.expect("a cluster has an endpoint that answered");
-        let folder = std::env::temp_dir();
-        check_room(&folder, status?.db_size.unsigned_abs())?;
-        let failed = |error| Failure::environment(folder.display(), error);
-        let mut file = tempfile::tempfile_in(&folder).map_err(failed)?;
+        let directory = std::env::temp_dir();
+        check_room(&directory, status?.db_size.unsigned_abs())?;
+        let failed = |error| Failure::environment(directory.display(), error);
+        let mut file = tempfile::tempfile_in(&directory).map_err(failed)?;
         let take = |part: SnapshotResponse| file.write_all(&part.blob);
         client.stream("Maintenance/Snapshot", FIND_TIMEOUT, take)?.map_err(failed)?;
         Snapshot::read(&client.url().to_string(), file)

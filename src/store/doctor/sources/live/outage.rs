@@ -37,7 +37,7 @@ fn quorum_of(page: &Metrics, registry: &mut Registry) -> Option<Quorum> {
         members: members.into_iter().map(|id| (registry.rank_of(id), peer(id))).collect(),
         connected: connected.map(|id| registry.rank_of(id)).collect(),
         has_leader: page.count("etcd_server_has_leader")? > 0,
-        lacks_folder: false,
+        lacks_directory: false,
     })
 }
 

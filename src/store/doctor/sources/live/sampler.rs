@@ -322,7 +322,7 @@ impl State {
     }
 
     /// The given or advertised URLs at which another cluster answers. A member that was started
-    /// alone on an empty folder keeps its own ID, and changes only that of its cluster.
+    /// alone on an empty directory keeps its own ID, and changes only that of its cluster.
     fn foreign_urls(&self) -> Vec<String> {
         let is_foreign = |member: &&Sampled| {
             member

@@ -27,7 +27,7 @@ pub enum Entry {
         setup: Box<Setup>,
     },
     Setting(Box<Setup>),
-    /// The last start was the first with this data folder.
+    /// The last start was the first with this data directory.
     Founded,
     Ready,
     /// A check of its health has passed, so it has a leader.
@@ -171,7 +171,7 @@ fn setup(Line { fields, .. }: &Line) -> Box<Setup> {
     Box::new(Setup {
         id: None,
         name: shown(&fields.whole("name").unwrap_or_default()),
-        folder: shown(fields.whole("data-dir").unwrap_or_default().trim_end_matches('/')),
+        directory: shown(fields.whole("data-dir").unwrap_or_default().trim_end_matches('/')),
         peer_url: fields.first_of("initial-advertise-peer-urls").and_then(shown),
     })
 }

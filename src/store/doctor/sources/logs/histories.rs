@@ -28,7 +28,7 @@ struct Log {
 /// Takes the values that `other` has.
 fn update(setup: &mut Setup, other: &Setup) {
     setup.name = other.name.clone().or(setup.name.take());
-    setup.folder = other.folder.clone().or(setup.folder.take());
+    setup.directory = other.directory.clone().or(setup.directory.take());
     setup.peer_url = other.peer_url.clone().or(setup.peer_url.take());
 }
 

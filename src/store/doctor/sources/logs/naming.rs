@@ -28,8 +28,8 @@ impl Origin {
     /// Its parts, the most telling first. The rotated files of one member have the same parts.
     fn parts(&self) -> Vec<&str> {
         let labels = self.labels.iter().flat_map(|label| label.split('/'));
-        let folders = self.path.iter().rev().skip(1).filter_map(|folder| folder.to_str());
-        labels.chain(stem(&self.path)).chain(folders).collect()
+        let directories = self.path.iter().rev().skip(1).filter_map(|directory| directory.to_str());
+        labels.chain(stem(&self.path)).chain(directories).collect()
     }
 
     /// Whether it is a container, a unit or a log with etcd's name.

@@ -33,7 +33,7 @@ pub struct Plans {
     waits: Vec<Period>,
     /// The times before its own orderly ends, in which the other members may have stopped already.
     shutdowns: Vec<Period>,
-    /// The starts of this member with an empty folder.
+    /// The starts of this member with an empty directory.
     first_starts: BTreeSet<Micros>,
     /// When each peer closed its connections.
     departures: BTreeSet<(u64, Micros)>,

@@ -44,23 +44,23 @@ pub struct Snapshot {
     /// What is wrong with the file.
     damage: Option<String>,
     name: String,
-    /// Whether it is in a data folder with a WAL.
+    /// Whether it is in a data directory with a WAL.
     has_wal: bool,
 }
 
-/// The bytes that a copy in `folder` must leave free, and those that are free now.
-fn room(folder: &Path) -> Result<(u64, u64), Failure> {
-    let disk =
-        rustix::fs::statvfs(folder).map_err(|it| Failure::environment(folder.display(), it))?;
+/// The bytes that a copy in `directory` must leave free, and those that are free now.
+fn room(directory: &Path) -> Result<(u64, u64), Failure> {
+    let disk = rustix::fs::statvfs(directory)
+        .map_err(|it| Failure::environment(directory.display(), it))?;
     Ok((RESERVE_BYTES.min(disk.f_blocks * disk.f_frsize / 10), disk.f_bavail * disk.f_frsize))
 }
 
-/// Fails unless `folder` has room for a file of this many `bytes`.
-pub fn check_room(folder: &Path, bytes: u64) -> Result<(), Failure> {
-    let (reserve, free) = room(folder)?;
+/// Fails unless `directory` has room for a file of this many `bytes`.
+pub fn check_room(directory: &Path, bytes: u64) -> Result<(), Failure> {
+    let (reserve, free) = room(directory)?;
     if free < bytes.saturating_add(reserve) {
         let cause = format!("{} are free, too little for {}; see TMPDIR", size(free), size(bytes));
-        return Err(Failure::environment(folder.display(), cause));
+        return Err(Failure::environment(directory.display(), cause));
     }
     Ok(())
 }
@@ -90,7 +90,7 @@ impl Snapshot {
     /// If none of it can be read, or there is too little room to unpack it.
     pub fn open(path: &Path) -> Result<Snapshot, Failure> {
         let scratch = std::env::temp_dir();
-        // A file that is not packed needs no room, and no such folder.
+        // A file that is not packed needs no room, and no such directory.
         let reserve = room(&scratch).map_or(0, |(reserve, _)| reserve);
         let file = unpack_leaving(path, &scratch, reserve)?;
 

@@ -14,7 +14,7 @@ use rand_pcg::Pcg64;
 use super::logs::accused;
 use crate::{LogSource, add_logs};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../../tests/incidents/etcd-logs");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../../tests/incidents/etcd-logs");
 const RUNS: [&str; 6] = [
     "etcd-3.4-grown",
     "etcd-3.4-replaced",
@@ -25,13 +25,13 @@ const RUNS: [&str; 6] = [
 ];
 /// Each step that can lose data has one of these.
 const RISKY_WORDS: [&str; 4] =
-    ["--force-new-cluster", "snapshot restore", "member remove", "empty data folder"];
+    ["--force-new-cluster", "snapshot restore", "member remove", "empty data directory"];
 
 /// The name of a file, and its text.
 type Log = (String, String);
 
 fn logs_of(run: &str) -> Vec<Log> {
-    let file = File::open(format!("{FOLDER}/{run}.tar.gz")).unwrap();
+    let file = File::open(format!("{DIR}/{run}.tar.gz")).unwrap();
     let mut logs = Vec::new();
     for entry in tar::Archive::new(GzDecoder::new(file)).entries().unwrap() {
         let (mut entry, mut text) = (entry.unwrap(), String::new());

@@ -121,30 +121,30 @@ fn gzip(content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn folders_and_archives_are_searched_and_other_programs_are_left_out() {
+fn directories_and_archives_are_searched_and_other_programs_are_left_out() {
     let files = [
         ("pods/cp1/logs/current.log", ready(9).into_bytes()),
         ("pods/cp2/logs/current.log", ready(9).into_bytes()),
         ("pods/cp2/logs/previous.log.gz", gzip(slow_sync(0).as_bytes())),
         ("pods/shop/logs/current.log", b"panic: no space left on device".to_vec()),
     ];
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut tar = tar::Builder::new(Vec::new());
     let mut zip = zip::ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in files {
-        let path = folder.path().join(name);
+        let path = directory.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, &content).unwrap();
         tar.append_path_with_name(path, name).unwrap();
         zip.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
         zip.write_all(&content).unwrap();
     }
-    std::os::unix::fs::symlink(folder.path(), folder.path().join("loop")).unwrap();
+    std::os::unix::fs::symlink(directory.path(), directory.path().join("loop")).unwrap();
 
-    let mut of_folder = Evidence::default();
-    add_logs(&mut of_folder, vec![LogSource::Folder(folder.path().into())]).unwrap();
+    let mut of_directory = Evidence::default();
+    add_logs(&mut of_directory, vec![LogSource::Directory(directory.path().into())]).unwrap();
     let of_tar = read(gzip(&tar.into_inner().unwrap())).unwrap();
-    for evidence in [of_folder, of_tar, read(zip.finish().unwrap().into_inner()).unwrap()] {
+    for evidence in [of_directory, of_tar, read(zip.finish().unwrap().into_inner()).unwrap()] {
         assert_eq!((evidence.members.len(), evidence.problems.len()), (2, 0));
         assert_eq!(accused(&Diagnosis::of(&evidence, Period::ALWAYS)), ["slow_disk cp2"]);
     }

@@ -60,8 +60,8 @@ pub struct LogWriter {
     installed: Option<Snapshot>,
     /// Whether the member is about to stop, so that no sync may wait.
     is_flushing: bool,
-    /// Whether the member's folder is gone, so that no write can last.
-    has_lost_folder: bool,
+    /// Whether the member's directory is gone, so that no write can last.
+    has_lost_directory: bool,
 }
 
 impl LogWriter {
@@ -74,7 +74,7 @@ impl LogWriter {
             delayed_until: None,
             installed: None,
             is_flushing: false,
-            has_lost_folder: false,
+            has_lost_directory: false,
         }
     }
 
@@ -90,12 +90,12 @@ impl LogWriter {
         self.is_flushing = true;
     }
 
-    pub const fn has_lost_folder(&self) -> bool {
-        self.has_lost_folder
+    pub const fn has_lost_directory(&self) -> bool {
+        self.has_lost_directory
     }
 
-    pub const fn on_folder_lost(&mut self) {
-        self.has_lost_folder = true;
+    pub const fn on_directory_lost(&mut self) {
+        self.has_lost_directory = true;
     }
 
     /// Whether all that `message` reveals about `raft` is synced.

@@ -45,7 +45,7 @@ pub enum Pace {
     /// Its disk has stalled, and it has waited `since` then for the committed entry after
     /// `applied`.
     Waiting { since: Micros, applied: Index },
-    /// Its folder was lost, but the entries up to `excused` may have been committed before that.
+    /// Its directory was lost, but the entries up to `excused` may have been committed before that.
     WithoutFiles { since: Micros, excused: Index },
     /// It cannot serve until it has applied the entry `needed`.
     LeftBehind { needed: Index },
@@ -69,7 +69,7 @@ impl Pace {
         stall_time: Micros,
     ) -> Pace {
         let DiskFault::Stalled { after, began_at } = fault else {
-            return self.without_folder(now, at, stall_time);
+            return self.without_directory(now, at, stall_time);
         };
         let lacks_commits = at.committed > at.applied;
         let do_others_commit = at.committed > after;
@@ -104,9 +104,9 @@ impl Pace {
         }
     }
 
-    /// A member without its folder refuses all writes (rule R89). So its clients are better off
+    /// A member without its directory refuses all writes (rule R89). So its clients are better off
     /// elsewhere as soon as the others commit, even while this member still applies the entries.
-    fn without_folder(self, now: Micros, at: Indexes, stall_time: Micros) -> Pace {
+    fn without_directory(self, now: Micros, at: Indexes, stall_time: Micros) -> Pace {
         let committed = at.committed;
         match self {
             Pace::Unhindered | Pace::Waiting { .. } => {

@@ -18,7 +18,7 @@ use crate::values::{Generation, Removal};
 const CHEAP_BYTES: u64 = 1 << 20;
 /// What a lease takes in a state file.
 const LEASE_BYTES: u64 = 20;
-/// What a folder may have beyond a multiple of the store's size, in the smallest segments. The
+/// What a directory may have beyond a multiple of the store's size, in the smallest segments. The
 /// reserve and the log's last segment take up to 28 of them (rule R65).
 const SLACK_SEGMENTS: u64 = 32;
 /// The time between two clean-ups that the member decides on itself. It doubles after each that
@@ -83,11 +83,11 @@ fn is_swept(keys: &Keys, revision: Revision) -> bool {
     keys.history_from() >= revision && !keys.needs_sweep()
 }
 
-/// Whether the folder and `kept_bytes` exceed the slack plus this `percent` of the store's size.
+/// Whether the directory and `kept_bytes` exceed the slack plus this `percent` of the store's size.
 fn exceeds(state: &State, percent: u64, kept_bytes: u64) -> bool {
     let Some(files) = state.keys.files() else { return false };
     let limit = state.size() * percent / 100 + SLACK_SEGMENTS * files.segment_bytes() as u64;
-    files.space().folder_bytes() + kept_bytes > limit
+    files.space().directory_bytes() + kept_bytes > limit
 }
 
 impl Snapshotter {
@@ -146,16 +146,16 @@ impl Snapshotter {
         }
     }
 
-    /// Asks for a clean-up if the folder has outgrown `state`. The size is measured, so it does not
-    /// matter how the garbage came about.
-    pub fn check_folder(&mut self, state: &State) {
+    /// Asks for a clean-up if the directory has outgrown `state`. The size is measured, so it does
+    /// not matter how the garbage came about.
+    pub fn check_directory(&mut self, state: &State) {
         if self.cleaned != Some(mark_of(state)) && exceeds(state, 200, 0) {
             self.request_clean_up(&state.keys);
         }
     }
 
-    /// The folder has new files that the state may never use. So another clean-up can free space,
-    /// even if the state stays the same.
+    /// The directory has new files that the state may never use. So another clean-up can free
+    /// space, even if the state stays the same.
     pub const fn on_files_added(&mut self) {
         self.cleaned = None;
     }
@@ -185,7 +185,8 @@ impl Snapshotter {
         if is_paused { self.paused_until } else { Micros::NEVER }
     }
 
-    /// Why a snapshot of `state` is due, if one is. An idle member with a tidy folder takes none.
+    /// Why a snapshot of `state` is due, if one is. An idle member with a tidy directory takes
+    /// none.
     pub fn due_for(&self, now: Micros, state: &State, settings: &Settings) -> Option<Purpose> {
         // A state file is named by its index, and 0 stands for none.
         if !matches!(self.stage, SaveState::None) || state.index == 0 {

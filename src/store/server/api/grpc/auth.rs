@@ -80,7 +80,7 @@ pub async fn authenticate(
     let check = api.passwords.check(&user, &request.password, &origin);
     account::hashing_password(check).await?;
     let is_survivor = api.node.view().standing == Standing::LastSurvivor;
-    let can_write = !is_survivor && !DiskFigures::get().lacks_folder;
+    let can_write = !is_survivor && !DiskFigures::get().lacks_directory;
     if api.tokens.lacks_key(&auth) && can_write {
         if api.tokens.lacks_key(&api.node.view().state.auth) {
             api.node.write(AuthChange::TokenKey(new_key()?).into()).await?;

@@ -17,7 +17,7 @@ const SERVICE_UNKNOWN: u32 = 3;
 fn verdict(api: &Api) -> u32 {
     let view = api.node.view();
     let is_in_contact = view.is_ready && view.standing == Standing::InContact;
-    if is_in_contact && !DiskFigures::get().lacks_folder { SERVING } else { NOT_SERVING }
+    if is_in_contact && !DiskFigures::get().lacks_directory { SERVING } else { NOT_SERVING }
 }
 
 pub async fn check(api: Arc<Api>, service: String) -> Result<u32, Error> {

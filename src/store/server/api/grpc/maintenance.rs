@@ -23,7 +23,7 @@ pub async fn alarm(api: Arc<Api>, request: AlarmRequest) -> Result<AlarmResponse
     let alarms = if request.action == alarm_action::GET {
         // `etcdctl endpoint health` only reads a key and the alarms. If it passed here, an operator
         // might stop a member that the majority needs (rule R89).
-        if DiskFigures::get().lacks_folder {
+        if DiskFigures::get().lacks_directory {
             return Err(Error::FilesGone);
         }
         // Health checks list the alarms all the time, so this must not cost a log entry.
@@ -66,8 +66,8 @@ pub async fn status(api: Arc<Api>, (): ()) -> Result<StatusResponse, Error> {
     if DiskFigures::get().lacks_room_for_snapshot {
         errors.push(damage::NO_ROOM_FOR_SNAPSHOT.to_owned());
     }
-    if DiskFigures::get().lacks_folder {
-        errors.push(damage::NO_FOLDER.to_owned());
+    if DiskFigures::get().lacks_directory {
+        errors.push(damage::NO_DIRECTORY.to_owned());
     }
     errors.extend(lost_keys(&api, &view.state));
     Ok(StatusResponse {

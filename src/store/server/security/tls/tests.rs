@@ -294,12 +294,12 @@ async fn renewed_files_apply_and_broken_ones_do_not() {
 
 #[test]
 fn an_unusable_file_gets_advice() {
-    let folder = Files::new();
+    let directory = Files::new();
     let own = Holder::authority();
     let other = Holder::authority();
     let old = Holder::new(&["old"], Purpose::Unstated, &new_key(&P256), Some(&own));
-    let encrypted = folder.write_pem("encrypted", "ENCRYPTED PRIVATE KEY", b"x");
-    let garbage = folder.write_pem("garbage", "PRIVATE KEY", b"x");
+    let encrypted = directory.write_pem("encrypted", "ENCRYPTED PRIVATE KEY", b"x");
+    let garbage = directory.write_pem("garbage", "PRIVATE KEY", b"x");
     for (certificate, key, words) in [
         (&own.key_file, &own.key_file, "has no certificate"),
         (&own.certificate_file, &own.certificate_file, "has no private key"),

@@ -16,8 +16,8 @@ pub struct DiskFigures {
     pub damaged_files: u64,
     /// Whether the last snapshot from another member did not fit on the disk.
     pub lacks_room_for_snapshot: bool,
-    /// Whether the data folder has been deleted or moved.
-    pub lacks_folder: bool,
+    /// Whether the data directory has been deleted or moved.
+    pub lacks_directory: bool,
 }
 
 static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
@@ -25,7 +25,7 @@ static FIGURES: Mutex<DiskFigures> = Mutex::new(DiskFigures {
     lost_values: 0,
     damaged_files: 0,
     lacks_room_for_snapshot: false,
-    lacks_folder: false,
+    lacks_directory: false,
 });
 
 impl DiskFigures {
@@ -44,8 +44,8 @@ impl DiskFigures {
         std::mem::replace(&mut locked(&FIGURES).lacks_room_for_snapshot, lacks_room) != lacks_room
     }
 
-    pub fn set_lacks_folder() {
-        locked(&FIGURES).lacks_folder = true;
+    pub fn set_lacks_directory() {
+        locked(&FIGURES).lacks_directory = true;
     }
 
     pub fn count_damaged_file() {

@@ -18,7 +18,7 @@ const TICK_US: u64 = 10_000;
 
 /// The syncs of the file `history`.
 pub static HISTORY_SYNCS: AtomicU64 = AtomicU64::new(0);
-/// The folder in `/proc` of the thread that writes the log.
+/// The directory in `/proc` of the thread that writes the log.
 static LOG_THREAD: OnceLock<PathBuf> = OnceLock::new();
 
 fn read(path: impl AsRef<Path>) -> String {
@@ -49,8 +49,8 @@ pub fn count_disk_writes(spent: &mut Spent) {
 
 /// The calling thread writes the log.
 pub fn mark_log_thread() {
-    if let Ok(folder) = fs::canonicalize("/proc/thread-self") {
-        LOG_THREAD.get_or_init(|| folder);
+    if let Ok(directory) = fs::canonicalize("/proc/thread-self") {
+        LOG_THREAD.get_or_init(|| directory);
     }
 }
 
@@ -64,8 +64,8 @@ pub fn disk_meter() -> DiskMeter {
     DiskMeter { syncs: spent.syncs, log_bytes, other_bytes }
 }
 
-/// The folders of the cgroup that has `controller` for this process, and of its parents. `list` is
-/// the text of `/proc/self/cgroup`.
+/// The directories of the cgroup that has `controller` for this process, and of its parents. `list`
+/// is the text of `/proc/self/cgroup`.
 fn cgroups(list: &str, controller: &str) -> Vec<PathBuf> {
     let entries = list.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
     let entries = Vec::from_iter(entries);
@@ -75,8 +75,8 @@ fn cgroups(list: &str, controller: &str) -> Vec<PathBuf> {
         return Vec::new();
     };
     let root = Path::new(CGROUPS).join(mount);
-    let folder = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
-    Path::new(path).ancestors().map(folder).collect()
+    let directory = |path: &Path| root.join(path.strip_prefix("/").unwrap_or(path));
+    Path::new(path).ancestors().map(directory).collect()
 }
 
 /// The counters that only grow.
@@ -96,10 +96,10 @@ impl Counters {
         let used = clock_gettime(ClockId::ProcessCPUTime);
         let threads = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
         let waits = threads.map(|it| (it.path(), word(&read(it.path().join("schedstat")), 1)));
-        let throttled = cgroups(cgroup_list, "cpu").into_iter().filter_map(|folder| {
-            let text = read(folder.join("cpu.stat"));
+        let throttled = cgroups(cgroup_list, "cpu").into_iter().filter_map(|directory| {
+            let text = read(directory.join("cpu.stat"));
             let of_version_1 = || Some(field(&text, "throttled_time")? / 1_000);
-            Some((folder, field(&text, "throttled_usec").or_else(of_version_1)?))
+            Some((directory, field(&text, "throttled_usec").or_else(of_version_1)?))
         });
         let machine = read("/proc/stat");
         let cpus = machine.lines().filter(|line| line.starts_with("cpu")).count().max(2) - 1;
@@ -152,9 +152,9 @@ impl Kernel {
     }
 }
 
-/// The limit of the cgroup in `folder`, if that is below the machine's memory.
-fn limit_of(folder: &Path, machine: u64) -> Option<u64> {
-    let files = ["memory.max", "memory.limit_in_bytes"].map(|name| read(folder.join(name)));
+/// The limit of the cgroup in `directory`, if that is below the machine's memory.
+fn limit_of(directory: &Path, machine: u64) -> Option<u64> {
+    let files = ["memory.max", "memory.limit_in_bytes"].map(|name| read(directory.join(name)));
     files.iter().find_map(|text| text.trim().parse().ok()).filter(|limit| *limit < machine)
 }
 
@@ -165,18 +165,18 @@ fn machine_memory() -> u64 {
 /// The lowest limit of this process's cgroups, or else the machine's memory.
 fn memory_limit(cgroup_list: &str) -> u64 {
     let machine = machine_memory();
-    let folders = cgroups(cgroup_list, "memory");
-    folders.iter().filter_map(|folder| limit_of(folder, machine)).min().unwrap_or(machine)
+    let directories = cgroups(cgroup_list, "memory");
+    directories.iter().filter_map(|directory| limit_of(directory, machine)).min().unwrap_or(machine)
 }
 
 /// The kills in the nearest cgroup of this process that has a limit and any. The larger cgroups
 /// count other programs.
 fn cgroup_kills(cgroup_list: &str) -> Option<MemoryKills> {
     let machine = machine_memory();
-    cgroups(cgroup_list, "memory").iter().take(2).find_map(|folder| {
-        let files = ["memory.events", "memory.oom_control"].map(|name| read(folder.join(name)));
+    cgroups(cgroup_list, "memory").iter().take(2).find_map(|directory| {
+        let files = ["memory.events", "memory.oom_control"].map(|name| read(directory.join(name)));
         let count = files.iter().find_map(|text| field(text, "oom_kill")).filter(|it| *it > 0)?;
-        Some(MemoryKills { count, limit: limit_of(folder, machine)?, is_of_machine: false })
+        Some(MemoryKills { count, limit: limit_of(directory, machine)?, is_of_machine: false })
     })
 }
 

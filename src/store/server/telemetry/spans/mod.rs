@@ -65,9 +65,9 @@ pub fn layers(flags: &Flags) -> Result<(Vec<SpanLayer>, Outputs), Failure> {
     let ours = || Targets::new().with_target(TARGET, Level::INFO);
     let mut layers = vec![timing::Timer.with_filter(ours()).boxed()];
     let mut outputs = Outputs::default();
-    if let Some(folder) = &flags.chrome_trace {
-        let opened = chrome::open(folder, &flags.name, flags.chrome_trace_bytes, ours());
-        let place = format!("--chrome-trace {}", folder.display());
+    if let Some(directory) = &flags.chrome_trace {
+        let opened = chrome::open(directory, &flags.name, flags.chrome_trace_bytes, ours());
+        let place = format!("--chrome-trace {}", directory.display());
         let (layer, flusher) = opened.map_err(|error| Failure::input(place, error))?;
         layers.push(layer.boxed());
         outputs.chrome = Some(flusher);

@@ -152,17 +152,17 @@ pub struct Flusher {
     _running: Sender<()>,
 }
 
-/// The layer that writes the spans in `targets` of the member with this `name` into `folder`.
+/// The layer that writes the spans in `targets` of the member with this `name` into `directory`.
 pub fn open(
-    folder: &Path,
+    directory: &Path,
     name: &str,
     max_bytes: u64,
     targets: Targets,
 ) -> io::Result<(impl Layer<Registry> + use<>, Flusher)> {
-    fs::create_dir_all(folder)?;
+    fs::create_dir_all(directory)?;
     // This fails if the member may not write there.
-    tempfile::tempfile_in(folder)?;
-    let path = folder.join(format!("{}.json", name.replace('/', "_")));
+    tempfile::tempfile_in(directory)?;
+    let path = directory.join(format!("{}.json", name.replace('/', "_")));
     let head = Arc::new(OnceLock::new());
     let files = Files { path, head: head.clone(), max_bytes_each: max_bytes / 2, present: None };
 

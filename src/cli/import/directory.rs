@@ -1,4 +1,4 @@
-//! The folder of a run whose replicas are not ours: the same files as any run's.
+//! The directory of a run whose replicas are not ours: the same files as any run's.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -13,16 +13,16 @@ use laconic_model::tuning_file;
 use laconic_raft::{Member, Micros, Tuning};
 use laconic_records::archive::{FileHeader, RecordFile};
 use laconic_records::{Record, SIMULATOR, Sink};
-use laconic_sim::folder::clear;
+use laconic_sim::directory::clear;
 use serde_json::{Value, json};
 
 use super::live::Live;
 use crate::cli::failure::Failure;
 use crate::cli::output::write;
 
-/// A run's folder that lines are written into.
+/// A run's directory that lines are written into.
 pub(in crate::cli) struct RunWriter {
-    folder: PathBuf,
+    directory: PathBuf,
     /// Buffers lines until the leader is known. `None` if the lines include state changes.
     silences: Option<Silences>,
     importer: Importer,
@@ -51,16 +51,16 @@ impl Sink for Records {
 }
 
 impl RunWriter {
-    /// Creates or truncates the files of a run in `folder`. `states` is true if the lines include
-    /// every state change.
+    /// Creates or truncates the files of a run in `directory`. `states` is true if the lines
+    /// include every state change.
     pub fn create(
-        folder: &Path,
+        directory: &Path,
         replicas: usize,
         timing: Timing,
         states: bool,
     ) -> Result<RunWriter, Failure> {
-        let writer = RunWriter::beside_history(folder, replicas, timing, states)?;
-        let path = folder.join("history.jsonl");
+        let writer = RunWriter::beside_history(directory, replicas, timing, states)?;
+        let path = directory.join("history.jsonl");
         let history = File::create(&path).map_err(|error| Failure::io(&path, error))?;
         let silences = (!states).then(Silences::default);
         Ok(RunWriter { history: Some(BufWriter::new(history)), silences, ..writer })
@@ -68,12 +68,12 @@ impl RunWriter {
 
     /// Like `create`, but keeps the existing client history.
     pub fn beside_history(
-        folder: &Path,
+        directory: &Path,
         replicas: usize,
         timing: Timing,
         states: bool,
     ) -> Result<RunWriter, Failure> {
-        let records = folder.join("records");
+        let records = directory.join("records");
         std::fs::create_dir_all(&records).map_err(|error| Failure::io(&records, error))?;
         let file = |source: Member, path: PathBuf| {
             RecordFile::create(&path, FileHeader { source, clock_start_us: 0 })
@@ -83,9 +83,9 @@ impl RunWriter {
             file(member, records.join(format!("{member}.bin")))
         };
         let replica_files: Result<Vec<_>, _> = (0..replicas as u8).map(of_replica).collect();
-        let simulator = file(SIMULATOR, folder.join("simulator.bin"));
+        let simulator = file(SIMULATOR, directory.join("simulator.bin"));
         Ok(RunWriter {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             silences: None,
             importer: Importer::new(replicas, timing, states),
             records: Records {
@@ -136,7 +136,7 @@ impl RunWriter {
         let request = self.importer.take_in_explained(line, cause, &mut self.records);
         if let (Some(request), Some(history)) = (request, &mut self.history) {
             let written = writeln!(history, "{}", request.json_line());
-            written.map_err(|error| Failure::io(&self.folder.join("history.jsonl"), error))?;
+            written.map_err(|error| Failure::io(&self.directory.join("history.jsonl"), error))?;
             if let Some(live) = &mut self.records.live {
                 live.ask(request);
             }
@@ -152,14 +152,14 @@ impl RunWriter {
         let files = self.records.replicas.iter_mut().chain([&mut self.records.simulator]);
         files.into_iter().try_for_each(RecordFile::flush).map_err(Failure::environment)?;
         let history = self.history.as_mut().map_or(Ok(()), BufWriter::flush);
-        history.map_err(|error| Failure::io(&self.folder.join("history.jsonl"), error))?;
+        history.map_err(|error| Failure::io(&self.directory.join("history.jsonl"), error))?;
         Ok((learnt, self.records.live))
     }
 }
 
 /// Removes the partial output of a failed import.
 pub(super) fn give_up(out: &Path) {
-    // The import error is reported elsewhere. A folder with other files stays.
+    // The import error is reported elsewhere. A directory with other files stays.
     let _ = clear(out);
     let _ = std::fs::remove_dir(out);
 }

@@ -1,4 +1,4 @@
-//! Observations in a folder: one file for each start of each member.
+//! Observations in a directory: one file for each start of each member.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -16,16 +16,16 @@ const EVIDENCE: &str = "evidence.gz";
 /// How many starts of a member are kept.
 const KEPT: u32 = 100;
 
-/// Stores `observation` in `folder`, and replaces the earlier one of its incarnation.
+/// Stores `observation` in `directory`, and replaces the earlier one of its incarnation.
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn save(folder: &Path, observation: &Observation) -> io::Result<()> {
-    let folder = folder.join(INNER);
+pub fn save(directory: &Path, observation: &Observation) -> io::Result<()> {
+    let directory = directory.join(INNER);
     let Observation { rank, incarnation, .. } = observation;
-    let path = |incarnation| folder.join(format!("{rank}-{incarnation}.json"));
-    fs::create_dir_all(&folder)?;
-    let new = folder.join(format!("{rank}.new"));
+    let path = |incarnation| directory.join(format!("{rank}-{incarnation}.json"));
+    fs::create_dir_all(&directory)?;
+    let new = directory.join(format!("{rank}.new"));
     write_private(&new, &serde_json::to_vec(observation)?)?;
     if let Some(old) = incarnation.checked_sub(KEPT) {
         // That start may have stored nothing.
@@ -34,17 +34,17 @@ pub fn save(folder: &Path, observation: &Observation) -> io::Result<()> {
     fs::rename(new, path(*incarnation))
 }
 
-/// Stores the `evidence` for the observations in `folder`.
+/// Stores the `evidence` for the observations in `directory`.
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn save_evidence(folder: &Path, evidence: &Evidence) -> io::Result<()> {
-    write_private(&folder.join(INNER).join(EVIDENCE), &evidence.encode())
+pub fn save_evidence(directory: &Path, evidence: &Evidence) -> io::Result<()> {
+    write_private(&directory.join(INNER).join(EVIDENCE), &evidence.encode())
 }
 
-/// Where the evidence is in a folder that [`find`] returned, if it has any.
-pub fn find_evidence(folder: &Path) -> Option<PathBuf> {
-    Some(folder.join(EVIDENCE)).filter(|path| path.exists())
+/// Where the evidence is in a directory that [`find`] returned, if it has any.
+pub fn find_evidence(directory: &Path) -> Option<PathBuf> {
+    Some(directory.join(EVIDENCE)).filter(|path| path.exists())
 }
 
 /// Writes a file that only its owner may read, because it names keys and clients.
@@ -55,21 +55,23 @@ pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?.write_all(bytes)
 }
 
-/// Makes the observations in `folder` private, also if someone has opened them to others.
-pub fn restrict(folder: &Path) {
-    private::restrict(&folder.join(INNER), "json");
+/// Makes the observations in `directory` private, also if someone has opened them to others.
+pub fn restrict(directory: &Path) {
+    private::restrict(&directory.join(INNER), "json");
 }
 
-/// Where the observations are, if `folder` is that of `laconic cluster`, or has them itself.
-pub fn find(folder: &Path) -> Option<PathBuf> {
-    [folder.join(INNER), folder.join("boxes").join(INNER)].into_iter().find(|path| path.is_dir())
+/// Where the observations are, if `directory` is that of `laconic cluster`, or has them itself.
+pub fn find(directory: &Path) -> Option<PathBuf> {
+    [directory.join(INNER), directory.join("boxes").join(INNER)]
+        .into_iter()
+        .find(|path| path.is_dir())
 }
 
-/// The observations in a folder that [`find`] returned, and a line for each that cannot be read.
-pub fn load(folder: &Path) -> (Vec<Observation>, Vec<String>) {
-    let entries = match fs::read_dir(folder) {
+/// The observations in a directory that [`find`] returned, and a line for each that cannot be read.
+pub fn load(directory: &Path) -> (Vec<Observation>, Vec<String>) {
+    let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
-        Err(error) => return (Vec::new(), vec![format!("{}: {error}", folder.display())]),
+        Err(error) => return (Vec::new(), vec![format!("{}: {error}", directory.display())]),
     };
     let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "json"));

@@ -1,5 +1,5 @@
-//! A member's data folder. The member owns the subfolder `laconic`, and changes nothing beside it
-//! but two markers that keep other programs from starting there (rule R88).
+//! A member's data directory. The member owns the subdirectory `laconic`, and changes nothing
+//! beside it but two markers that keep other programs from starting there (rule R88).
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -9,20 +9,20 @@ use std::path::{Path, PathBuf};
 use laconic_common::Failure;
 use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_leftover};
 use laconic_wal::names::{
-    ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBFOLDER, UNFINISHED_MARKER,
+    ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBDIRECTORY, UNFINISHED_MARKER,
 };
-use laconic_wal::{Folder, Volume};
+use laconic_wal::{Directory, Volume};
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 
-/// The room for the subfolder and the markers, with the names of some thousands of files.
+/// The room for the subdirectory and the markers, with the names of some thousands of files.
 const CONVERSION_BYTES: usize = 256 << 10;
 
-/// A data folder, which this process has locked.
-pub struct DataFolder {
+/// A data directory, which this process has locked.
+pub struct DataDirectory {
     path: PathBuf,
-    /// The folder itself, in which the operator may have files too.
-    pub outer: Folder,
+    /// The directory itself, in which the operator may have files too.
+    pub outer: Directory,
 }
 
 /// The first bytes of the file at `path`; none if that is no plain file, or cannot be read.
@@ -40,54 +40,59 @@ fn has_marker(path: &Path) -> bool {
     start_of(&path.join(IDENTITY)) == MARKER.as_bytes()
 }
 
-/// Whether `folder` itself has a member's identity, as a subfolder does, or a data folder of a
-/// version up to 0.3.
-fn has_identity(folder: &Path) -> bool {
-    [IDENTITY, IDENTITY_COPY].iter().any(|name| is_identity(&start_of(&folder.join(name))))
+/// Whether `directory` itself has a member's identity, as a subdirectory does, or a data directory
+/// of a version up to 0.3.
+fn has_identity(directory: &Path) -> bool {
+    [IDENTITY, IDENTITY_COPY].iter().any(|name| is_identity(&start_of(&directory.join(name))))
 }
 
-/// Whether a member of any version has started in the data folder `path`.
+/// Whether a member of any version has started in the data directory `path`.
 pub fn has_store(path: &Path) -> bool {
     has_identity(&files_in(path))
 }
 
-/// The folder that has the member's files: the subfolder, unless a version up to 0.3 has them.
+/// The directory that has the member's files: the subdirectory, unless a version up to 0.3 has
+/// them.
 pub fn files_in(path: &Path) -> PathBuf {
-    let subfolder = path.join(SUBFOLDER);
-    if subfolder.is_dir() && !has_identity(path) { subfolder } else { path.to_owned() }
+    let subdirectory = path.join(SUBDIRECTORY);
+    if subdirectory.is_dir() && !has_identity(path) { subdirectory } else { path.to_owned() }
 }
 
-/// Fails if `path` is the subfolder of a data folder. Its files would be moved a level deeper.
+/// Fails if `path` is the subdirectory of a data directory. Its files would be moved a level
+/// deeper.
 pub fn check_path(path: &Path) -> Result<(), Failure> {
     let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    match real.parent().filter(|above| real.ends_with(SUBFOLDER) && has_marker(above)) {
+    match real.parent().filter(|above| real.ends_with(SUBDIRECTORY) && has_marker(above)) {
         Some(above) => {
-            let cause = format!("is part of the data folder {}: name that folder", above.display());
+            let cause =
+                format!("is part of the data directory {}: name that directory", above.display());
             Err(Failure::input(format!("--data-dir {}", path.display()), cause))
         }
         None => Ok(()),
     }
 }
 
-impl DataFolder {
-    /// Locks the data folder `path`, and creates it if needed.
-    pub fn take(path: &Path) -> Result<DataFolder, Failure> {
+impl DataDirectory {
+    /// Locks the data directory `path`, and creates it if needed.
+    pub fn take(path: &Path) -> Result<DataDirectory, Failure> {
         check_path(path)?;
-        let folder = DataFolder { outer: Folder::take_shared(path)?, path: path.to_owned() };
+        let directory =
+            DataDirectory { outer: Directory::take_shared(path)?, path: path.to_owned() };
         check_writable(path)?;
-        Ok(folder)
+        Ok(directory)
     }
 
     fn failed(&self, error: io::Error) -> Failure {
         Failure::environment(self.path.display(), error)
     }
 
-    /// Opens the member's subfolder. It first moves the files of an earlier version in.
-    pub fn open_subfolder(&self) -> Result<Folder, Failure> {
-        let subfolder = self.path.join(SUBFOLDER);
-        if subfolder.exists() && !subfolder.is_dir() {
-            let cause = "is a file, but the member needs this name for its folder: rename the file";
-            return Err(Failure::environment(subfolder.display(), cause));
+    /// Opens the member's subdirectory. It first moves the files of an earlier version in.
+    pub fn open_subdirectory(&self) -> Result<Directory, Failure> {
+        let subdirectory = self.path.join(SUBDIRECTORY);
+        if subdirectory.exists() && !subdirectory.is_dir() {
+            let cause =
+                "is a file, but the member needs this name for its directory: rename the file";
+            return Err(Failure::environment(subdirectory.display(), cause));
         }
         let layout = Layout::of(&self.outer).map_err(|error| self.failed(error))?;
         let doubtful = match layout {
@@ -106,16 +111,16 @@ impl DataFolder {
         }
         self.report_leftovers(&doubtful);
 
-        let own = Folder::take(&subfolder)?;
-        check_writable(&subfolder)?;
+        let own = Directory::take(&subdirectory)?;
+        check_writable(&subdirectory)?;
         Ok(own)
     }
 
-    /// Moves the files of an earlier version into the subfolder. Returns the files that also stay
-    /// in their old place.
+    /// Moves the files of an earlier version into the subdirectory. Returns the files that also
+    /// stay in their old place.
     fn upgrade(&self, layout: Layout) -> Result<Vec<String>, Failure> {
         if let Layout::Flat(claims) = &layout {
-            self.check_subfolder_is_free()?;
+            self.check_subdirectory_is_free()?;
             let frees_reserve = claims.certain.iter().any(|name| name == RESERVE);
             if !frees_reserve {
                 self.check_room().map_err(|error| self.upgrade_failed(&error))?;
@@ -127,7 +132,7 @@ impl DataFolder {
         let doubtful = converted.map_err(|error| self.upgrade_failed(&error))?;
         tracing::info!(
             "moved the member's files into {}; versions up to 0.3 cannot start here any more",
-            self.path.join(SUBFOLDER).display()
+            self.path.join(SUBDIRECTORY).display()
         );
         Ok(doubtful)
     }
@@ -150,11 +155,12 @@ impl DataFolder {
         let outcome = if has_marker(&self.path) {
             "The conversion has begun, and only this version or a later one can finish it"
         } else {
-            "Nothing was converted, so the earlier version can still use this folder"
+            "Nothing was converted, so the earlier version can still use this directory"
         };
         let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
         let advice = if is_full { ". Free 2 MiB on its disk, and start again" } else { "" };
-        let cause = format!("cannot move the files into a subfolder: {error}. {outcome}{advice}");
+        let cause =
+            format!("cannot move the files into a subdirectory: {error}. {outcome}{advice}");
         Failure::environment(self.path.display(), cause)
     }
 
@@ -179,32 +185,32 @@ impl DataFolder {
 
     /// An operator may try the new version as root, and the service's user must start it next.
     fn give_to_owner(&self) {
-        let Ok(folder) = self.path.metadata() else { return };
-        for name in [SUBFOLDER, IDENTITY] {
+        let Ok(directory) = self.path.metadata() else { return };
+        for name in [SUBDIRECTORY, IDENTITY] {
             // Only root can do this, and only root needs to.
-            let _ = chown(self.path.join(name), Some(folder.uid()), Some(folder.gid()));
+            let _ = chown(self.path.join(name), Some(directory.uid()), Some(directory.gid()));
         }
     }
 
     /// Two stores must not be mixed. While an earlier version can still start, an interrupted move
     /// has put only the identity and its copy there.
-    fn check_subfolder_is_free(&self) -> Result<(), Failure> {
-        let subfolder = self.path.join(SUBFOLDER);
-        let device = |path: &Path| path.metadata().ok().map(|folder| folder.dev());
-        if subfolder.exists() && device(&subfolder) != device(&self.path) {
+    fn check_subdirectory_is_free(&self) -> Result<(), Failure> {
+        let subdirectory = self.path.join(SUBDIRECTORY);
+        let device = |path: &Path| path.metadata().ok().map(|directory| directory.dev());
+        if subdirectory.exists() && device(&subdirectory) != device(&self.path) {
             let cause = "is on another disk, so the files of a version up to 0.3 cannot move into \
-                         it: unmount that disk, or move the whole data folder there";
-            return Err(Failure::environment(subfolder.display(), cause));
+                         it: unmount that disk, or move the whole data directory there";
+            return Err(Failure::environment(subdirectory.display(), cause));
         }
-        let mut entries = fs::read_dir(&subfolder).into_iter().flatten().flatten();
+        let mut entries = fs::read_dir(&subdirectory).into_iter().flatten().flatten();
         let allowed = [IDENTITY, IDENTITY_COPY, "lost+found"];
         if entries.all(|entry| allowed.iter().any(|name| entry.file_name() == *name)) {
             return Ok(());
         }
         let cause = format!(
-            "has the files of a version up to 0.3, which must move into {}, but that folder is not \
-             empty. Move away either that folder, or those files",
-            subfolder.display()
+            "has the files of a version up to 0.3, which must move into {}, but that directory is \
+             not empty. Move away either that directory, or those files",
+            subdirectory.display()
         );
         Err(Failure::environment(self.path.display(), cause))
     }
@@ -221,8 +227,8 @@ fn check_writable(path: &Path) -> Result<(), Failure> {
 }
 
 /// ZFS reports success when a file asks for space in advance, but gives it none.
-pub fn warn_if_reserve_is_empty(subfolder: &Path) {
-    let reserve = subfolder.join(RESERVE);
+pub fn warn_if_reserve_is_empty(subdirectory: &Path) {
+    let reserve = subdirectory.join(RESERVE);
     if reserve.metadata().is_ok_and(|file| file.blocks() * 512 < file.len() / 2) {
         tracing::warn!(
             "{} holds no space on this file system. If the disk fills up, the member cannot clean \
@@ -232,9 +238,9 @@ pub fn warn_if_reserve_is_empty(subfolder: &Path) {
     }
 }
 
-/// Moves a stopped member's files from the data folder `from` into the folder `to` on the same
-/// disk, and leaves all other files. The layout stays as it is, so that an earlier version can use
-/// the files again. After an interruption, call this once more.
+/// Moves a stopped member's files from the data directory `from` into the directory `to` on the
+/// same disk, and leaves all other files. The layout stays as it is, so that an earlier version can
+/// use the files again. After an interruption, call this once more.
 ///
 /// # Errors
 /// If `from` is missing, if a member runs there, if a file would replace another, or any I/O
@@ -243,20 +249,20 @@ pub fn carry(from: &Path, to: &Path) -> Result<(), Failure> {
     if !from.exists() {
         return Err(Failure::input(from.display(), "does not exist, so nothing was moved"));
     }
-    let folder = DataFolder::take(from)?;
-    let _target = Folder::take_shared(to)?;
-    let failed = |error| folder.failed(error);
+    let directory = DataDirectory::take(from)?;
+    let _target = Directory::take_shared(to)?;
+    let failed = |error| directory.failed(error);
     let mut moved = Vec::new();
     let mut linked = Vec::new();
-    match Layout::of(&folder.outer).map_err(failed)? {
+    match Layout::of(&directory.outer).map_err(failed)? {
         Layout::Flat(claims) => (moved, linked) = (claims.certain, claims.possible),
         interrupted @ Layout::Moving(_) => {
-            interrupted.convert(&folder.outer).map_err(failed)?;
+            interrupted.convert(&directory.outer).map_err(failed)?;
         }
         Layout::Unmarked | Layout::Marked => {}
     }
-    if from.join(SUBFOLDER).is_dir() {
-        moved.push(SUBFOLDER.to_owned());
+    if from.join(SUBDIRECTORY).is_dir() {
+        moved.push(SUBDIRECTORY.to_owned());
     }
     if from.join(ETCD_DATA).is_file() {
         moved.push(ETCD_DATA.to_owned());
@@ -271,7 +277,7 @@ pub fn carry(from: &Path, to: &Path) -> Result<(), Failure> {
         _ => false,
     };
     if let Some(name) = moved.iter().find(|name| to.join(name).exists() && !is_marker(name)) {
-        let cause = "exists already, so nothing was moved: name a folder without a store";
+        let cause = "exists already, so nothing was moved: name a directory without a store";
         return Err(Failure::input(to.join(name).display(), cause));
     }
     for name in linked {

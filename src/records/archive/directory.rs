@@ -1,5 +1,5 @@
-//! Decides which files in a folder belong to the run. `run.json` gives the number of replicas and
-//! the engine. Other files are ignored, and missing files are reported.
+//! Decides which files in a directory belong to the run. `run.json` gives the number of replicas
+//! and the engine. Other files are ignored, and missing files are reported.
 
 use std::path::{Path, PathBuf};
 
@@ -40,16 +40,16 @@ struct RunEngine {
 }
 
 impl RunFiles {
-    /// The files of the run in `folder`, which is the run's folder or the part of it with records,
-    /// boxes or spans. `None`: there is no `run.json`, as where another simulator launched the
-    /// replicas.
+    /// The files of the run in `directory`, which is the run's directory or the part of it with
+    /// records, boxes or spans. `None`: there is no `run.json`, as where another simulator launched
+    /// the replicas.
     ///
     /// # Errors
     /// If `run.json` exists and cannot be read; one line.
-    pub fn of(folder: &Path) -> Result<Option<RunFiles>, String> {
-        let is_part = ["records", "boxes", "spans"].iter().any(|part| folder.ends_with(part));
-        let beside = folder.parent().filter(|_| is_part);
-        let places = [Some(folder), beside].into_iter().flatten();
+    pub fn of(directory: &Path) -> Result<Option<RunFiles>, String> {
+        let is_part = ["records", "boxes", "spans"].iter().any(|part| directory.ends_with(part));
+        let beside = directory.parent().filter(|_| is_part);
+        let places = [Some(directory), beside].into_iter().flatten();
         let Some(path) = places.map(|place| place.join("run.json")).find(|path| path.is_file())
         else {
             return Ok(None);

@@ -1,4 +1,4 @@
-"""A member owns one subfolder, and acknowledges only what that can keep (rules R88 and R89)."""
+"""A member owns one subdirectory, and acknowledges only what that can keep (rules R88 and R89)."""
 
 import json
 import mmap
@@ -33,7 +33,7 @@ from rpc import PATIENCE, fails, put
 from snapshots import restored, save
 from users import CHEAP, add_user
 
-NO_FOLDER = "UNAVAILABLE", "has lost its data folder"
+NO_DIRECTORY = "UNAVAILABLE", "has lost its data folder"
 
 
 def fill(member: Member, count: int = 50, size: int = 100) -> None:
@@ -46,9 +46,9 @@ def count(member: Member) -> int:
     return len(member.client.call("Range", key=b"k", range_end=b"l").kvs)
 
 
-def empty(folder: Path) -> None:
+def empty(directory: Path) -> None:
     """Does what `kubeadm reset` does."""
-    for path in folder.iterdir():
+    for path in directory.iterdir():
         shutil.rmtree(path) if path.is_dir() else path.unlink()
 
 
@@ -57,7 +57,7 @@ def test_r88_the_operators_files_change_nothing_and_stay_as_they_are(lab: Lab, s
     members = lab.cluster("--snapshot-count=10", size=size)
     fill(members[0])
     stop(*members, how=signal.SIGTERM)
-    checks = [add_foreign_files(member.folder) for member in members]
+    checks = [add_foreign_files(member.directory) for member in members]
     for member in members:
         member.start()
     for member, assert_unchanged in zip(members, checks, strict=True):
@@ -69,46 +69,50 @@ def test_r88_the_operators_files_change_nothing_and_stay_as_they_are(lab: Lab, s
 
 def test_r88_a_new_member_takes_no_file_for_its_own(lab: Lab) -> None:
     member = Member(lab)
-    member.folder.mkdir()
-    assert_unchanged = add_foreign_files(member.folder)
-    before = set(os.listdir(member.folder))
+    member.directory.mkdir()
+    assert_unchanged = add_foreign_files(member.directory)
+    before = set(os.listdir(member.directory))
     found([member])
     assert_unchanged()
-    assert set(os.listdir(member.folder)) - before == {"identity", "laconic", "member"}
+    assert set(os.listdir(member.directory)) - before == {"identity", "laconic", "member"}
 
 
-def test_r88_the_subfolder_is_no_data_folder_and_needs_its_name(lab: Lab) -> None:
+def test_r88_the_subdirectory_is_no_data_directory_and_needs_its_name(lab: Lab) -> None:
     stop(member := lab.single(), how=signal.SIGTERM)
-    assert "name that folder" in run(*member.command, f"--data-dir={member.files}", status=2)
-    for folder in member.folder, member.files, lab.folder:
-        assert "verdict" in json.loads(run(LACONIC, "doctor", folder, "--json", status=None))
+    assert "name that directory" in run(*member.command, f"--data-dir={member.files}", status=2)
+    for directory in member.directory, member.files, lab.directory:
+        assert "verdict" in json.loads(run(LACONIC, "doctor", directory, "--json", status=None))
     new = Member(lab)
-    new.folder.mkdir()
+    new.directory.mkdir()
     new.files.write_text("the program")
     assert "rename the file" in run(*new.command, status=4)
-    assert os.listdir(new.folder) == ["laconic"]
+    assert os.listdir(new.directory) == ["laconic"]
 
 
-def test_r89_a_lone_member_without_its_folder_refuses_writes_and_gives_a_backup(lab: Lab) -> None:
+def test_r89_a_lone_member_without_its_directory_refuses_writes_and_gives_a_backup(
+    lab: Lab,
+) -> None:
     fill(member := lab.single(), 30, 200_000)
     member.client.call("Defragment")
     # After a start, no client has read the older files.
     member.restart()
-    empty(member.folder)
+    empty(member.directory)
     # Even the first write is refused, although it may come before the member knows.
-    with fails(*NO_FOLDER):
+    with fails(*NO_DIRECTORY):
         member.client.put(b"late")
-    with fails(*NO_FOLDER):
+    with fails(*NO_DIRECTORY):
         member.client.put(b"later")
     assert "DATA FOLDER LOST" in page(member.metrics, "/readyz")[1]
     assert page(member.metrics, "/livez")[0] == 200
     health = TOOLS / "etcd-3.7/etcdctl", f"--endpoints={member.url}", "endpoint", "health"
     assert "unhealthy" in run(*health, status=1)
     assert count(restored(lab, "laconic", save(member))) == 30
-    assert "30 keys" in run(LACONIC, "backup", lab.folder / "backups", f"--endpoints={member.url}")
+    assert "30 keys" in run(
+        LACONIC, "backup", lab.directory / "backups", f"--endpoints={member.url}"
+    )
     member.process.signal(signal.SIGTERM)
     assert member.process.wait() == 0
-    assert os.listdir(member.folder) == []
+    assert os.listdir(member.directory) == []
 
 
 def test_r89_a_low_soft_limit_on_open_files_does_not_cost_the_last_backup(lab: Lab) -> None:
@@ -117,7 +121,7 @@ def test_r89_a_low_soft_limit_on_open_files_does_not_cost_the_last_backup(lab: L
     member.command[:0] = "sh", "-c", 'ulimit -Sn 47; exec "$@"', "sh"
     member.restart()
 
-    empty(member.folder)
+    empty(member.directory)
 
     assert count(restored(lab, "laconic", save(member))) == 100
 
@@ -133,10 +137,10 @@ def test_r89_a_member_names_the_limit_on_open_files_that_its_quota_needs(
     assert ("LimitNOFILE to at least 3440" in member.process.log()) == is_too_low
 
 
-def test_r88_a_member_creates_no_file_in_its_emptied_subfolder(lab: Lab) -> None:
+def test_r88_a_member_creates_no_file_in_its_emptied_subdirectory(lab: Lab) -> None:
     fill(member := lab.single())
     empty(member.files)
-    member.process.wait_for("the data folder was deleted")
+    member.process.wait_for("the data directory was deleted")
     # A stop saves the history.
     member.process.signal(signal.SIGTERM)
     assert member.process.wait() == 0
@@ -148,7 +152,7 @@ def test_r89_a_member_outlives_a_job_that_deletes_old_files(lab: Lab, how: signa
     fill(member := lab.single(), 10, 200_000)
     member.client.call("Defragment")
     recent = max(member.files.glob("log-*"))
-    for file in list(member.folder.rglob("*")):
+    for file in list(member.directory.rglob("*")):
         if file.is_file() and file != recent:
             file.unlink()
     member.client.put(b"k-late")
@@ -185,7 +189,7 @@ def test_r89_a_slow_reset_that_ends_with_the_identity_is_not_undone(lab: Lab) ->
     member.client.call("Defragment")
     for file in identities:
         file.unlink()
-    with fails(*NO_FOLDER):
+    with fails(*NO_DIRECTORY):
         member.client.put(b"late")
 
 
@@ -200,11 +204,11 @@ def test_r89_an_idle_member_of_which_only_the_history_is_left_keeps_its_keys(lab
     assert count(member) == 50
 
 
-def test_r89_a_member_without_its_folder_counts_for_no_quorum(lab: Lab) -> None:
+def test_r89_a_member_without_its_directory_counts_for_no_quorum(lab: Lab) -> None:
     victim, *others = lab.cluster()
     fill(victim)
-    empty(victim.folder)
-    victim.process.wait_for("the data folder was deleted")
+    empty(victim.directory)
+    victim.process.wait_for("the data directory was deleted")
     others[0].client.put(b"k-with-two")
     leader, follower = leader_first(others)
     stop(follower)
@@ -212,41 +216,43 @@ def test_r89_a_member_without_its_folder_counts_for_no_quorum(lab: Lab) -> None:
         leader.client.put(b"alone")
     follower.start()
     assert count(follower) == 51
-    assert os.listdir(victim.folder) == []
+    assert os.listdir(victim.directory) == []
 
 
 @pytest.mark.parametrize("size", [1, 3])
-def test_r89_root_gets_a_backup_after_all_folders_are_deleted(lab: Lab, size: int) -> None:
+def test_r89_root_gets_a_backup_after_all_directories_are_deleted(lab: Lab, size: int) -> None:
     members = lab.cluster(CHEAP, size=size)
     fill(members[0])
     add_user(members[0].client, "root")
     # Nobody has logged in, so the cluster has no key for tokens yet.
     members[0].client.call("AuthEnable")
     for member in members:
-        empty(member.folder)
+        empty(member.directory)
     for member in members:
-        member.process.wait_for("the data folder was deleted")
+        member.process.wait_for("the data directory was deleted")
     for member in members:
-        backup = LACONIC, "backup", lab.folder / member.name.upper(), "--user=root:ROOT"
+        backup = LACONIC, "backup", lab.directory / member.name.upper(), "--user=root:ROOT"
         assert "50 keys" in run(*backup, f"--endpoints={member.url}")
 
 
 def test_a_carry_replaces_no_store(lab: Lab) -> None:
     stop(one := lab.single(), other := lab.single())
-    before = sorted(lab.folder.rglob("*"))
-    assert "nothing was moved" in run(LACONIC, "move", "carry", one.folder, other.folder, status=2)
-    missing = lab.folder / "missing"
-    assert "does not exist" in run(LACONIC, "move", "carry", missing, other.folder, status=2)
-    assert sorted(lab.folder.rglob("*")) == before
+    before = sorted(lab.directory.rglob("*"))
+    assert "nothing was moved" in run(
+        LACONIC, "move", "carry", one.directory, other.directory, status=2
+    )
+    missing = lab.directory / "missing"
+    assert "does not exist" in run(LACONIC, "move", "carry", missing, other.directory, status=2)
+    assert sorted(lab.directory.rglob("*")) == before
 
 
-def test_r89_a_member_serves_again_when_its_folder_is_moved_back(lab: Lab) -> None:
+def test_r89_a_member_serves_again_when_its_directory_is_moved_back(lab: Lab) -> None:
     fill(member := lab.single())
-    away = member.folder.rename(lab.folder / "away")
-    member.process.wait_for("the data folder was deleted or moved")
-    with fails(*NO_FOLDER):
+    away = member.directory.rename(lab.directory / "away")
+    member.process.wait_for("the data directory was deleted or moved")
+    with fails(*NO_DIRECTORY):
         member.client.put(b"refused")
-    away.rename(member.folder)
+    away.rename(member.directory)
     until(lambda: member.client.put(b"k-back"))
     member.restart()
     assert count(member) == 51
@@ -266,7 +272,7 @@ def test_r89_a_clean_stop_writes_a_deleted_log_again(lab: Lab) -> None:
 @pytest.mark.extended
 def test_r89_a_stop_and_its_supervisors_wait_for_a_slow_repair(lab: Lab) -> None:
     systemd = lab.cleanup.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
-    systemd.bind(path := str(lab.folder / "notify"))
+    systemd.bind(path := str(lab.directory / "notify"))
     systemd.settimeout(PATIENCE)
     port = next(PORTS)
     command = LACONIC, "cluster", "data", "--port", port
@@ -274,13 +280,13 @@ def test_r89_a_stop_and_its_supervisors_wait_for_a_slow_repair(lab: Lab) -> None
     cluster.wait_for("is ready")
     lab.connect(f"127.0.0.1:{port}").put(b"key", b"value")
     for name in "m1", "m2", "m3":
-        pid = (lab.folder / f"data/{name}.pid").read_text().strip()
+        pid = (lab.directory / f"data/{name}.pid").read_text().strip()
         threads = Path(f"/proc/{pid}/task").iterdir()
         saver = next(it.name for it in threads if (it / "comm").read_text() == "snapshot\n")
         # The first sync of the repair takes longer than any other wait of a stop.
         delay = "inject=fdatasync:delay_enter=20s:when=1"
         lab.spawn(name, "strace", "-e", delay, "-p", saver).wait_for("attached")
-    for file in lab.folder.glob("data/m?/laconic/log-*"):
+    for file in lab.directory.glob("data/m?/laconic/log-*"):
         file.unlink()
     cluster.signal(signal.SIGINT)
     assert cluster.wait() == 0
@@ -332,7 +338,7 @@ def test_r89_a_replaced_or_truncated_file_is_written_again(
     member.client.call("Defragment")
     for file in list(member.files.glob(pattern)):
         if change == "replaced":
-            os.rename(shutil.copy(file, lab.folder), file)
+            os.rename(shutil.copy(file, lab.directory), file)
         else:
             os.truncate(file, 0)
     member.process.wait_for(change)
@@ -345,11 +351,11 @@ def test_r89_a_replaced_or_truncated_file_is_written_again(
 def test_r89_a_stop_waits_for_the_room_that_its_repair_needs(lab: Lab) -> None:
     member = Member(lab)
     # A disk of this size has no reserve.
-    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    run("mount", "-m", "-t", "tmpfs", "-o", "size=20M", "disk", member.directory)
+    lab.cleanup.callback(run, "umount", "--lazy", member.directory)
     found([member])
     fill(member, 10, 200_000)
-    filler = member.folder / "filler"
+    filler = member.directory / "filler"
     run("dd", "if=/dev/zero", f"of={filler}", "bs=4K", "count=6000", status=1)
     for file in member.files.glob("log-*"):
         file.unlink()
@@ -399,11 +405,13 @@ def test_r89_a_stop_waits_for_no_absent_member(lab: Lab, has_lost_log: bool) -> 
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
-def test_r89_a_folder_that_returns_gets_its_deleted_files_back(lab: Lab, is_stopped: bool) -> None:
+def test_r89_a_directory_that_returns_gets_its_deleted_files_back(
+    lab: Lab, is_stopped: bool
+) -> None:
     fill(member := lab.single(), 20, 200_000)
     member.client.call("Defragment")
-    away = member.files.rename(lab.folder / "away")
-    member.process.wait_for("the data folder was deleted or moved")
+    away = member.files.rename(lab.directory / "away")
+    member.process.wait_for("the data directory was deleted or moved")
     for file in away.glob("*-0*"):
         file.unlink()
     if is_stopped:
@@ -430,10 +438,10 @@ def test_r89_writes_during_the_repair_of_a_deleted_log_are_kept(lab: Lab) -> Non
 
 
 def test_r61_the_scrub_reads_the_device_and_not_the_cache(lab: Lab) -> None:
-    member, image = Member(lab), lab.folder / "image"
+    member, image = Member(lab), lab.directory / "image"
     run("mkfs.ext4", "-q", image, "200M")
-    run("mount", "-m", "-o", "loop", image, member.folder)
-    lab.cleanup.callback(run, "umount", "--lazy", member.folder)
+    run("mount", "-m", "-o", "loop", image, member.directory)
+    lab.cleanup.callback(run, "umount", "--lazy", member.directory)
     found([member], "--scrub-period=2s")
     values = {b"k%04d" % it: b"value%04d:" % it + os.urandom(1_000) for it in range(2_000)}
     pairs = list(values.items())
@@ -443,7 +451,7 @@ def test_r61_the_scrub_reads_the_device_and_not_the_cache(lab: Lab) -> None:
     # A clean-up writes the values through the cache, which keeps them in large folios.
     member.client.call("Compact", revision=member.client.put(b"junk"), physical=True)
     member.client.call("Defragment")
-    run("sync", "-f", member.folder)
+    run("sync", "-f", member.directory)
     with image.open("r+b") as file, mmap.mmap(file.fileno(), 0) as device:
         while (at := device.find(b"value0525:")) >= 0:
             device[at] = 0

@@ -1,9 +1,9 @@
-//! Notices that a running member's folder was deleted or moved, and keeps the member's identity in
-//! that folder (rule R89).
+//! Notices that a running member's directory was deleted or moved, and keeps the member's identity
+//! in that directory (rule R89).
 //!
 //! A job that deletes old files takes the identity, but leaves the files that the member keeps
-//! writing. The member repairs such a folder. A reset of the machine takes all files, and the
-//! member must then leave the folder empty.
+//! writing. The member repairs such a directory. A reset of the machine takes all files, and the
+//! member must then leave the directory empty.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -27,25 +27,26 @@ const DELETION_PAUSE: Duration = Duration::from_secs(1);
 /// Both copies of the identity fit into this space.
 const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
 
-/// How a folder was lost.
+/// How a directory was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Loss {
-    /// Its path leads to another folder, or to none.
+    /// Its path leads to another directory, or to none.
     Elsewhere,
     /// It is in its place, but has neither its identity nor its recent files.
     Emptied,
 }
 
-/// The subfolder with a member's files. The member keeps it open, so no other folder gets its
+/// The subdirectory with a member's files. The member keeps it open, so no other directory gets its
 /// inode.
-pub struct OwnFolder {
+pub struct OwnDirectory {
     path: PathBuf,
     /// Its device and its inode.
     inode: (u64, u64),
     values: Arc<ValueFiles>,
     /// The identity that was stored last. A thread holds this lock until its change is synced.
     identity: Mutex<Identity>,
-    /// The log's last segment and the history. While one of them is left, the folder is not empty.
+    /// The log's last segment and the history. While one of them is left, the directory is not
+    /// empty.
     recent_files: Mutex<[RecentFile; 2]>,
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
     loss: OnceLock<Loss>,
@@ -56,20 +57,24 @@ fn inode_at(path: &Path) -> io::Result<(u64, u64)> {
     path.metadata().map(|found| (found.dev(), found.ino()))
 }
 
-fn is_missing(folder: &Path, name: &str) -> bool {
-    matches!(folder.join(name).try_exists(), Ok(false))
+fn is_missing(directory: &Path, name: &str) -> bool {
+    matches!(directory.join(name).try_exists(), Ok(false))
 }
 
-/// Whether the subfolder at `path` has lost both copies of its identity. Somebody may be emptying
-/// that folder, so it must get no new file.
+/// Whether the subdirectory at `path` has lost both copies of its identity. Somebody may be
+/// emptying that directory, so it must get no new file.
 pub fn lacks_identity(path: &Path) -> bool {
     is_missing(path, IDENTITY) && is_missing(path, IDENTITY_COPY)
 }
 
-impl OwnFolder {
-    /// The folder at `path`, which has this `identity` and these `values`.
-    pub fn at(path: PathBuf, identity: Identity, values: Arc<ValueFiles>) -> io::Result<OwnFolder> {
-        Ok(OwnFolder {
+impl OwnDirectory {
+    /// The directory at `path`, which has this `identity` and these `values`.
+    pub fn at(
+        path: PathBuf,
+        identity: Identity,
+        values: Arc<ValueFiles>,
+    ) -> io::Result<OwnDirectory> {
+        Ok(OwnDirectory {
             inode: inode_at(&path)?,
             path,
             identity: Mutex::new(identity),
@@ -90,9 +95,9 @@ impl OwnFolder {
             && !locked(&self.recent_files).iter().any(RecentFile::has_survived)
     }
 
-    /// What is wrong with the folder now. A disk that fails to answer does not count.
+    /// What is wrong with the directory now. A disk that fails to answer does not count.
     fn current_loss(&self) -> Option<Loss> {
-        // A folder that disappears between the two checks must fail the second check.
+        // A directory that disappears between the two checks must fail the second check.
         let is_emptied = self.is_emptied();
         let is_elsewhere = match inode_at(&self.path) {
             Ok(inode) => inode != self.inode,
@@ -101,7 +106,7 @@ impl OwnFolder {
         if is_elsewhere { Some(Loss::Elsewhere) } else { is_emptied.then_some(Loss::Emptied) }
     }
 
-    /// Whether the folder is lost, or has been since the start. If this call is the first to see
+    /// Whether the directory is lost, or has been since the start. If this call is the first to see
     /// that, it runs `report`.
     pub fn is_lost(&self, report: impl FnOnce()) -> bool {
         if let Some(loss) = self.current_loss()
@@ -112,7 +117,7 @@ impl OwnFolder {
         self.loss.get().is_some()
     }
 
-    /// Whether the folder was only moved, and is back in its place.
+    /// Whether the directory was only moved, and is back in its place.
     pub fn has_returned(&self) -> bool {
         self.loss.get() == Some(&Loss::Elsewhere) && self.current_loss().is_none()
     }
@@ -125,7 +130,7 @@ impl OwnFolder {
     /// Writes the identity again if a copy of it was deleted. Returns the path of that copy.
     ///
     /// # Errors
-    /// Any I/O error, or if the whole folder turns out to be lost.
+    /// Any I/O error, or if the whole directory turns out to be lost.
     pub fn restore_identity(&self) -> io::Result<Option<PathBuf>> {
         // These come first, because a file that is made after the deletion proves nothing.
         let recent_names = [SEGMENT.name(self.values.last_segment()), HISTORY.to_owned()];

@@ -1,9 +1,9 @@
-//! A run's folder (design §5): `run.json`, `history.jsonl`, `records/ID.bin`, `simulator.bin` and,
-//! for a real run, black boxes, spans and last metrics. The first two files contain no wall-clock
-//! time and no path.
+//! A run's directory (design §5): `run.json`, `history.jsonl`, `records/ID.bin`, `simulator.bin`
+//! and, for a real run, black boxes, spans and last metrics. The first two files contain no
+//! wall-clock time and no path.
 //!
-//! A folder holds one run. Before another run is written there, [`files_of_a_run`] tells whether
-//! the folder has one already, and [`clear`] removes the files of a run and nothing else.
+//! A directory holds one run. Before another run is written there, [`files_of_a_run`] tells whether
+//! the directory has one already, and [`clear`] removes the files of a run and nothing else.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,23 +20,24 @@ use super::history::{Action, ClientOperation};
 use super::outcome::{RunOutcome, SCHEMA, Setup};
 use super::scenario::Scenario;
 
-/// A file of the folder could not be written.
+/// A file of the directory could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("{path}: {source}")]
-pub struct FolderError {
+pub struct DirectoryError {
     /// The path.
     pub path: PathBuf,
     /// The system's error.
     pub source: io::Error,
 }
 
-/// A folder for a run that is not kept. It is removed when this value is dropped, and is not
+/// A directory for a run that is not kept. It is removed when this value is dropped, and is not
 /// created here.
 #[derive(Debug)]
 pub struct Scratch(PathBuf);
 
 impl Scratch {
-    /// A folder that no other run uses. If a killed process left one of this name, it is removed.
+    /// A directory that no other run uses. If a killed process left one of this name, it is
+    /// removed.
     pub fn unused() -> Scratch {
         static RUNS: AtomicU64 = AtomicU64::new(0);
         let run = RUNS.fetch_add(1, Ordering::Relaxed);
@@ -55,35 +56,35 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // If something stays behind, it is in the system's folder for temporary files.
+        // If something stays behind, it is in the system's directory for temporary files.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
-/// Where in a run's folder the files of its replicas are, and their endings. An empty name is the
-/// folder itself.
+/// Where in a run's directory the files of its replicas are, and their endings. An empty name is
+/// the directory itself.
 const REPLICA_FILES: [(&str, &str); 5] =
     [("records", "bin"), ("boxes", "box"), ("spans", "json"), ("", "prom"), ("", "address")];
 /// The file with a foreign program's output.
 pub const PRINTED: &str = "output.txt";
-/// The files that a run's folder has once.
+/// The files that a run's directory has once.
 const RUN_FILES: [&str; 5] =
     ["run.json", "history.jsonl", "simulator.bin", datagram::FILE, PRINTED];
 
-/// The files that a run has left below `out`; empty if there is no such folder.
+/// The files that a run has left below `out`; empty if there is no such directory.
 ///
 /// # Errors
-/// If the folder exists and cannot be read.
-pub fn files_of_a_run(out: &Path) -> Result<Vec<PathBuf>, FolderError> {
+/// If the directory exists and cannot be read.
+pub fn files_of_a_run(out: &Path) -> Result<Vec<PathBuf>, DirectoryError> {
     let mut files: Vec<PathBuf> = RUN_FILES.iter().map(|name| out.join(name)).collect();
     files.retain(|path| path.is_file());
     for (part, ending) in REPLICA_FILES {
-        let folder = out.join(part);
-        if !folder.is_dir() {
+        let directory = out.join(part);
+        if !directory.is_dir() {
             continue;
         }
-        let failed = |source| FolderError { path: folder.clone(), source };
-        for entry in std::fs::read_dir(&folder).map_err(failed)? {
+        let failed = |source| DirectoryError { path: directory.clone(), source };
+        for entry in std::fs::read_dir(&directory).map_err(failed)? {
             let path = entry.map_err(failed)?.path();
             let id = path.file_stem().and_then(|stem| stem.to_str());
             let is_id = id.is_some_and(|id| id.parse::<Address>().is_ok());
@@ -99,12 +100,12 @@ pub fn files_of_a_run(out: &Path) -> Result<Vec<PathBuf>, FolderError> {
 ///
 /// # Errors
 /// If a file cannot be removed.
-pub fn clear(out: &Path) -> Result<(), FolderError> {
+pub fn clear(out: &Path) -> Result<(), DirectoryError> {
     for path in files_of_a_run(out)? {
-        std::fs::remove_file(&path).map_err(|source| FolderError { path, source })?;
+        std::fs::remove_file(&path).map_err(|source| DirectoryError { path, source })?;
     }
     for (part, _) in REPLICA_FILES.iter().filter(|(part, _)| !part.is_empty()) {
-        // A folder that holds something else, or does not exist, stays as it is.
+        // A directory that holds something else, or does not exist, stays as it is.
         let _ = std::fs::remove_dir(out.join(part));
     }
     Ok(())
@@ -152,34 +153,36 @@ fn with_outcome(scenario: &Scenario, tuned: Tuned<'_>, outcome: &impl Serialize)
     })
 }
 
-/// Makes `out` the folder of a run that is about to begin. Removes what an earlier run left there,
-/// and writes `run` as `run.json`, so that the other files can be read even if the run is killed.
+/// Makes `out` the directory of a run that is about to begin. Removes what an earlier run left
+/// there, and writes `run` as `run.json`, so that the other files can be read even if the run is
+/// killed.
 ///
 /// # Errors
-/// If the folder or a file cannot be written.
-pub fn begin(out: &Path, run: &Value) -> Result<(), FolderError> {
+/// If the directory or a file cannot be written.
+pub fn begin(out: &Path, run: &Value) -> Result<(), DirectoryError> {
     clear(out)?;
-    std::fs::create_dir_all(out).map_err(|source| FolderError { path: out.to_owned(), source })?;
+    std::fs::create_dir_all(out)
+        .map_err(|source| DirectoryError { path: out.to_owned(), source })?;
     put(out, "run.json", &format!("{run:#}\n"))
 }
 
-/// Writes what is known at a run's end into its folder. The records have been written during the
+/// Writes what is known at a run's end into its directory. The records have been written during the
 /// run.
 ///
 /// # Errors
 /// If a file cannot be written.
-pub fn finish(out: &Path, run: &Value, requests: &[ClientRequest]) -> Result<(), FolderError> {
+pub fn finish(out: &Path, run: &Value, requests: &[ClientRequest]) -> Result<(), DirectoryError> {
     put(out, "run.json", &format!("{run:#}\n"))?;
     let lines = requests.iter().map(|request| request.json_line() + "\n");
     put(out, "history.jsonl", &lines.collect::<String>())
 }
 
-fn put(out: &Path, name: &str, text: &str) -> Result<(), FolderError> {
+fn put(out: &Path, name: &str, text: &str) -> Result<(), DirectoryError> {
     let path = out.join(name);
-    std::fs::write(&path, text).map_err(|source| FolderError { path, source })
+    std::fs::write(&path, text).map_err(|source| DirectoryError { path, source })
 }
 
-/// The requests of a run in the form that its folder has.
+/// The requests of a run in the form that its directory has.
 pub fn client_requests(history: &[ClientOperation]) -> Vec<ClientRequest> {
     history.iter().map(client_request).collect()
 }
@@ -232,7 +235,7 @@ mod tests {
         assert!(ours.iter().all(|name| !path(name).exists()));
         assert!(others.iter().all(|name| path(name).exists()));
         assert!(!path("boxes").exists() && path("records").exists());
-        assert!(files_of_a_run(&path("no-such-folder")).unwrap().is_empty());
-        clear(&path("no-such-folder")).unwrap();
+        assert!(files_of_a_run(&path("no-such-directory")).unwrap().is_empty());
+        clear(&path("no-such-directory")).unwrap();
     }
 }
