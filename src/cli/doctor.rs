@@ -82,7 +82,7 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     use laconic_doctor::{Diagnosis, Expected, Status, prometheus};
     use laconic_history::directory;
     use laconic_history::unix_now;
-    use laconic_store_budget::{Question, Report, doctor, doctor_json};
+    use laconic_store_budget::{Report, doctor, doctor_json};
 
     use super::live::{EtcdSampling, Source};
     use super::output::{check_files, complain, print, print_styled};
@@ -126,13 +126,9 @@ pub fn run(arguments: &DoctorArguments) -> Result<ExitStatus, Failure> {
     }
 
     let is_json = arguments.json || arguments.format.as_deref() == Some("json");
-    let shows_findings = !is_for_prometheus && (is_json || arguments.full);
-    let goals = report.settings.goals;
-    let has_pinned_timers = goals.failover.is_none() || goals.heartbeat.is_some();
-    if shows_findings && has_pinned_timers && evidence.etcd.is_none() {
-        // Only replays say what pinned timers cost, and they take seconds. The diagnosis stands if
-        // they fail.
-        let _ = report.replay(&evidence.observations(period), &evidence, &Question::default());
+    if !is_for_prometheus && (is_json || arguments.full) {
+        let pinned_timers = report.pinned_timers(&evidence);
+        report.findings.splice(..0, pinned_timers);
     }
 
     if is_for_prometheus {

@@ -109,6 +109,12 @@ def test_only_the_page_with_the_secret_may_read(lab: Lab) -> None:
     until(lambda: ask(link + "view")[0] == 200)
 
 
+def test_pinned_timers_are_found(lab: Lab) -> None:
+    leader, *_ = lab.cluster("--heartbeat-interval=100", "--election-timeout=1000")
+    link = start_console(lab, f"--endpoints={leader.url}") + "view"
+    until(lambda: "Flags pin the heartbeat interval to 100 ms" in ask(link)[1])
+
+
 def test_a_removed_member_is_not_missed(lab: Lab) -> None:
     leader, _, leaving = lab.cluster()
     link = start_console(lab, f"--endpoints={leader.url}") + "view"

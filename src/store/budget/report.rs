@@ -22,7 +22,7 @@ use super::findings::{Finding, findings};
 use super::in_force::InForce;
 use super::minimum::{NEEDS, Need, SURPLUSES};
 use super::price::{Latency, Settings};
-use super::replays::{Basis, Question, ReplayError, Replays};
+use super::replays::{Basis, Question, ReplayError, Replays, timers_finding};
 use super::shares::{FOR_READS, FOR_WRITES, HotKey, Share};
 use super::totals::{Totals, leader_of};
 use crate::minimum::min_messages;
@@ -275,22 +275,34 @@ impl Report {
         evidence: &Evidence,
         question: &Question,
     ) -> Result<(), ReplayError> {
+        let (replays, findings) = Replays::of(all, &self.basis(evidence), question)?;
+        self.findings.splice(..0, findings);
+        self.replays = Some(replays);
+        Ok(())
+    }
+
+    /// The finding `pinned_timers` for a report without [`Report::replay`], which takes several
+    /// times as long. Returns `None` too if a replay fails.
+    pub fn pinned_timers(&self, evidence: &Evidence) -> Option<Finding> {
+        if evidence.etcd.is_some() || !self.settings.goals.pin_timers() {
+            return None;
+        }
+        let all = evidence.observations(self.diagnosis.verdict.period);
+        timers_finding(&all, &self.basis(evidence))
+    }
+
+    fn basis(&self, evidence: &Evidence) -> Basis {
         let period = self.diagnosis.verdict.period;
         let slices = evidence.members.iter().flat_map(|member| member.during(period));
         let errors = slices.flat_map(|slice| &slice.errors);
         let timeouts = errors.filter(|it| it.kind == ErrorKind::TimedOut).map(|it| it.count);
-        let basis = Basis {
+        Basis {
             settings: self.settings,
             seconds: self.seconds,
             messages: self.costs.messages.spent,
             syncs: self.costs.syncs.spent,
             timeout_share: part(timeouts.sum(), self.requests),
-        };
-
-        let (replays, findings) = Replays::of(all, &basis, question)?;
-        self.findings.splice(..0, findings);
-        self.replays = Some(replays);
-        Ok(())
+        }
     }
 
     /// The cluster's goals after all advised changes. Each finding includes those before it.

@@ -6,8 +6,8 @@
 //! - `verdict`, `members`, `levels`, `culprits` and `budget` show the selected period. `markup`
 //!   builds their elements, and keeps every name as text.
 //! - `view` puts these parts together, and `page` adds the style and the script.
-//! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. A report is
-//!   the same page, for a fixed period.
+//! - `site` serves the page for each `query`, and `following` keeps its evidence fresh. `timers`
+//!   keeps its slowest finding. A report is the same page, for a fixed period.
 
 mod budget;
 mod changes;
@@ -27,6 +27,7 @@ mod site;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod timers;
 mod verdict;
 mod view;
 

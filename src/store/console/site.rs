@@ -25,6 +25,7 @@ use crate::following::Following;
 use crate::markup::Html;
 use crate::page::console_page;
 use crate::query::Query;
+use crate::timers::TimerCheck;
 use crate::view::explore;
 
 /// The window of a running cluster, unless the page asks for another.
@@ -39,7 +40,7 @@ pub enum Source {
 }
 
 impl Source {
-    fn view(&mut self, query: &Query) -> Result<Html, String> {
+    fn view(&mut self, query: &Query, timers: &mut TimerCheck) -> Result<Html, String> {
         let (evidence, usual) = match self {
             Source::Live(following) => {
                 let window = query.window(unix_now(), USUAL_WINDOW);
@@ -55,7 +56,7 @@ impl Source {
         };
         let known = evidence.period();
         let window = query.shown(query.window(known.until, usual), known);
-        Ok(explore(evidence, window, query.selection))
+        Ok(explore(evidence, window, query.selection, timers))
     }
 }
 
@@ -65,7 +66,7 @@ pub struct Console {
     guard: Guard,
     secret: String,
     is_live: bool,
-    source: Arc<Mutex<Source>>,
+    state: Arc<Mutex<(Source, TimerCheck)>>,
 }
 
 impl Console {
@@ -81,7 +82,7 @@ impl Console {
             guard: Guard::new("console", address.port()),
             secret: BASE64_URL_SAFE_NO_PAD.encode(secret),
             is_live: matches!(source, Source::Live(_)),
-            source: Arc::new(Mutex::new(source)),
+            state: Arc::new(Mutex::new((source, TimerCheck::default()))),
         })
     }
 
@@ -117,9 +118,12 @@ impl Console {
 
     /// Asking the members blocks, so each view is made on another thread, one at a time.
     async fn view(&self, query: Query) -> Result<Html, Refusal> {
-        let mut source = self.source.clone().lock_owned().await;
-        let made = tokio::task::spawn_blocking(move || source.view(&query)).await;
-        let made = made.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        let mut state = self.state.clone().lock_owned().await;
+        let made = tokio::task::spawn_blocking(move || {
+            let (source, timers) = &mut *state;
+            source.view(&query, timers)
+        });
+        let made = made.await.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
         made.map_err(|cause| (StatusCode::BAD_GATEWAY, cause))
     }
 

@@ -11,6 +11,7 @@ use crate::heat::MEASURES;
 use crate::page::report_page;
 use crate::query::Query;
 use crate::series::rates;
+use crate::timers::TimerCheck;
 use crate::view::explore;
 
 fn seconds(from: u64, until: u64) -> Period {
@@ -118,6 +119,7 @@ fn no_name_becomes_markup() {
 #[test]
 fn a_period_without_history_is_not_called_healthy() {
     let evidence = evidence(vec![vec![slice(seconds(100, 101), &[("/", 9)])]]);
-    let view = explore(&evidence, seconds(50, 101), Some(seconds(60, 70))).to_string();
+    let timers = &mut TimerCheck::default();
+    let view = explore(&evidence, seconds(50, 101), Some(seconds(60, 70)), timers).to_string();
     assert!(view.contains("No member remembers this period."), "{view}");
 }

@@ -11,6 +11,7 @@ use crate::levels::levels;
 use crate::markup::{Element, Html, tag};
 use crate::members::members;
 use crate::timeline::timeline;
+use crate::timers::TimerCheck;
 use crate::verdict::{Choice, verdict};
 
 const KEYS_OF_REPORT: &str = "The cluster over time. The arrow keys read its values.";
@@ -87,8 +88,15 @@ pub fn empty() -> Html {
 }
 
 /// The charts of `window`, and the report of the `selection` or else of that window.
-pub fn explore(evidence: &Evidence, window: Period, selection: Option<Period>) -> Html {
-    let report = Report::of_period(evidence, selection.unwrap_or(window));
+pub fn explore(
+    evidence: &Evidence,
+    window: Period,
+    selection: Option<Period>,
+    timers: &mut TimerCheck,
+) -> Html {
+    let mut report = Report::of_period(evidence, selection.unwrap_or(window));
+    timers.complete(&mut report, evidence);
+
     let (choice, troubles) = match selection {
         Some(_) => (Choice::Selected, Diagnosis::troubles(evidence, window)),
         None => (Choice::Whole, report.diagnosis.troubles.clone()),

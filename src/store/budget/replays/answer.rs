@@ -102,3 +102,13 @@ impl Replays {
         Ok((replays, choice.findings))
     }
 }
+
+/// The finding about the timers of the members in `all`. It needs only two replays.
+pub(crate) fn timers_finding(all: &[Observation], basis: &Basis) -> Option<Finding> {
+    let observed = Observed::of(all, basis.settings.latency_goal)?;
+    let replayed = observed.replay.run().ok()?;
+    let (measure, _) = Measure::compare(&observed, &replayed);
+
+    let search = Search { observed: &observed, basis, accepts_price: false, measure };
+    search.choose_timers(replayed).ok()?
+}

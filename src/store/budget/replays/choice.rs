@@ -191,6 +191,12 @@ impl Search<'_> {
         })
     }
 
+    /// Only the first step of [`Search::choose`].
+    pub fn choose_timers(&self, unchanged: Replayed) -> Result<Option<Finding>, String> {
+        let present = Trial { replay: self.observed.replay.clone(), result: unchanged };
+        Ok(self.timers(&present)?.map(|(finding, _)| finding))
+    }
+
     /// The finding for the step from `before` to `after`. Its counts are for the report's period.
     fn finding(&self, name: &'static str, words: String, before: &Trial, after: &Trial) -> Finding {
         let both = |of: fn(&Trial) -> f64| [before, after].map(|it| of(it) * self.basis.seconds);
@@ -237,7 +243,7 @@ impl Search<'_> {
             |goal| present.with_goals(Goals { failover: Some(goal), heartbeat: None, ..goals });
         let saves = |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - WORTHWHILE);
 
-        let is_pinned = goals.failover.is_none() || goals.heartbeat.is_some();
+        let is_pinned = goals.pin_timers();
         let mut best = if is_pinned { Trial::of(with_goal(stated))? } else { present.clone() };
         if self.accepts_price {
             let looser = Trial::of(with_goal((stated + stated).min(Goals::MAX_FAILOVER)))?;

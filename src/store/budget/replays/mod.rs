@@ -15,6 +15,7 @@ mod observed;
 mod tests;
 mod what_if;
 
+pub(crate) use answer::timers_finding;
 pub use answer::{Question, ReplayError, Replays};
 pub use charts::{batch_wait_chart, failover_chart};
 pub use choice::{Basis, BatchWaitPoint, FailoverPoint};

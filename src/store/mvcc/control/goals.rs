@@ -27,6 +27,11 @@ impl Goals {
     /// Its highest value.
     pub const MAX_FAILOVER: Micros = Micros::from_seconds(60);
 
+    /// Whether a flag fixes the heartbeat interval or the election timeout.
+    pub const fn pin_timers(&self) -> bool {
+        self.failover.is_none() || self.heartbeat.is_some()
+    }
+
     /// The shortest goal for the time of a request at which a `batch_wait` is not called slow.
     pub const fn least_latency_goal(batch_wait: Micros) -> Micros {
         Micros(batch_wait.0.saturating_mul(3))
