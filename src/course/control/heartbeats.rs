@@ -88,14 +88,19 @@ pub fn plan(goal: Goal, count: usize, link: Link, resend_timeout: Micros) -> Pla
     best.map_or_else(most, |(_, _, plan)| plan)
 }
 
+/// No plan has a shorter timeout, even if its goal is shorter. So a leader survives one or two lost
+/// replies, and a heartbeat may be late by two resends.
+pub fn least_timeout(round_trip: Micros, resend_timeout: Micros) -> Micros {
+    Micros(4 * round_trip.max(resend_timeout).0)
+}
+
 /// The plan for a given number of inquiries. If possible, timeout and inquiry both fit into the
-/// goal. The timeout is at least four round trips, so that a leader survives one or two lost
-/// replies.
+/// goal.
 fn asking(goal: Goal, link: Link, resend_timeout: Micros, inquiries: u64) -> Plan {
     let asking = asking_time(link, resend_timeout, inquiries);
-    let trips = link.round_trip.map_or(0, |trip| trip.0 * 4);
-    // The timeout is spread by a sixteenth, and covers a heartbeat that is late by two resends.
-    let least = trips.max(goal.detection.0 / 4).max(resend_timeout.0 * 4);
+    let round_trip = link.round_trip.unwrap_or_default();
+    let least = least_timeout(round_trip, resend_timeout).0.max(goal.detection.0 / 4);
+    // The timeout is spread by a sixteenth.
     let timeout = (goal.detection.since(asking).0 * 16 / 17).max(least);
     Plan {
         inquiries,

@@ -123,7 +123,8 @@ impl Console {
             let (source, timers) = &mut *state;
             source.view(&query, timers)
         });
-        let made = made.await.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+        let made =
+            made.await.map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
         made.map_err(|cause| (StatusCode::BAD_GATEWAY, cause))
     }
 

@@ -9,6 +9,7 @@ use crate::judge::{Judge, Measure, Price, short_time};
 
 /// A curve is flat if its messages differ by less than this share, and no point has a price.
 const FLAT_SHARE: f64 = 0.05;
+const ELECTION_TIMEOUT: &str = "election_timeout_min_us";
 const LATENCIES: &[Measure] = &[Measure::P50LatencyUs, Measure::P99LatencyUs];
 const FAILOVERS: &[Measure] = &[Measure::FailoverUs, Measure::SilentFailoverUs];
 
@@ -25,8 +26,19 @@ pub struct Axis {
     /// The values to try, given the present settings and the round trip in microseconds.
     values: fn(&Tuning, u64) -> Vec<u64>,
     get: fn(&Tuning) -> u64,
-    /// The settings with this value, if they can be valid.
-    set: fn(&Tuning, u64) -> Option<Tuning>,
+}
+
+impl Axis {
+    /// `tuning` with this `value`, and with the timers that depend on it moved as `--set` does.
+    fn set(&self, tuning: &Tuning, value: u64) -> Option<Tuning> {
+        let mut start = tuning.clone();
+        // A longer timeout saves messages only by the longer heartbeat interval that it allows.
+        if self.setting == ELECTION_TIMEOUT {
+            set_election_timeout(&mut start, value);
+            start = changed(&start, |_| ()).unwrap_or(start);
+        }
+        Some(adjust(&start, &[(self.setting.into(), value.into())]).ok()?.tuning)
+    }
 }
 
 static AXES: [Axis; 6] = [
@@ -39,16 +51,14 @@ static AXES: [Axis; 6] = [
             [1, 2, 8, 16].map(|quarters| it.heartbeat_interval_us * quarters / 4).into()
         },
         get: |it| it.heartbeat_interval_us,
-        set: |it, us| Some(adjust(it, &[("heartbeat_interval_us".into(), us.into())]).ok()?.tuning),
     },
     Axis {
-        setting: "election_timeout_min_us",
+        setting: ELECTION_TIMEOUT,
         title: "election timeout",
         prices: FAILOVERS,
         format: |us| short_time(us as f64),
         values: timeouts,
         get: |it| it.election_timeout_min_us,
-        set: |it, us| changed(it, |it| set_election_timeout(it, us)),
     },
     Axis {
         setting: "linger_us",
@@ -57,7 +67,6 @@ static AXES: [Axis; 6] = [
         format: |us| short_time(us as f64),
         values: |_, _| vec![0, 500, 2_000, 10_000, 50_000],
         get: |it| it.linger_us,
-        set: |it, us| changed(it, |it| it.linger_us = us),
     },
     Axis {
         setting: "batch_most_entries",
@@ -66,7 +75,6 @@ static AXES: [Axis; 6] = [
         format: count,
         values: |_, _| vec![1, 4, 16, 256],
         get: |it| it.batch_most_entries,
-        set: |it, entries| changed(it, |it| it.batch_most_entries = entries),
     },
     Axis {
         setting: "batch_most_bytes",
@@ -75,7 +83,6 @@ static AXES: [Axis; 6] = [
         format: bytes,
         values: |_, _| vec![4_000, 16_000, 60_000],
         get: |it| it.batch_most_bytes,
-        set: |it, bytes| changed(it, |it| it.batch_most_bytes = bytes),
     },
     Axis {
         setting: "pipeline_window",
@@ -84,7 +91,6 @@ static AXES: [Axis; 6] = [
         format: count,
         values: |_, _| vec![1, 2, 4, 16, 64],
         get: |it| it.pipeline_window,
-        set: |it, batches| changed(it, |it| it.pipeline_window = batches),
     },
 ];
 
@@ -144,7 +150,7 @@ impl Curve {
         values.sort_unstable();
         values.dedup();
 
-        let with_value = |value| (axis.set)(recommended, value);
+        let with_value = |value| axis.set(recommended, value);
         let tunings = Vec::from_iter(values.into_iter().filter_map(with_value));
         judge.prepare(&tunings);
 
@@ -183,4 +189,20 @@ impl Curve {
 pub fn curves(judge: &Judge, recommended: &Tuning, round_trip_us: u64) -> Vec<Curve> {
     let once = judge.screening();
     AXES.iter().map(|axis| Curve::measure(axis, &once, recommended, round_trip_us)).collect()
+}
+
+#[test]
+fn each_curve_can_show_the_value_of_any_profile_among_the_settings_of_any_other() {
+    let mut profiles = Vec::from_iter(super::candidates::built_in().map(|(_, tuning)| tuning));
+    let patient = |it: &mut Tuning| it.resend_timeout_us = it.heartbeat_interval_us / 2;
+    profiles.extend(Vec::from_iter(profiles.iter().filter_map(|it| changed(it, patient))));
+
+    for axis in &AXES {
+        for value in profiles.iter().map(axis.get) {
+            for advised in &profiles {
+                let shown = axis.set(advised, value).as_ref().map(axis.get);
+                assert_eq!(shown, Some(value), "{} in {advised:?}", axis.setting);
+            }
+        }
+    }
 }

@@ -1,9 +1,10 @@
 //! Whether a read lease is safe with a scenario's clocks. Reruns cannot tell: a stale read needs an
 //! election at just the wrong moment.
 
-use laconic_raft::Tuning;
+use laconic_control::heartbeats::least_timeout;
 use laconic_raft::tuning::{Control, Reads};
-use laconic_sim::scenario::{FaultKind, Scenario};
+use laconic_raft::{Micros, Tuning};
+use laconic_sim::scenario::{Extensions, FaultKind, Scenario};
 
 /// A raised margin has this share of the promise to spare, for the longest step of a replica (R10).
 const SPARE_SHARE: f64 = 0.02;
@@ -15,10 +16,12 @@ pub struct ClockError {
     drift: f64,
     /// The largest jump of a clock.
     jump_us: u64,
+    /// The round trip of the longest link, which can lengthen a controller's promise.
+    round_trip: Micros,
 }
 
 impl ClockError {
-    pub fn of(scenario: &Scenario) -> ClockError {
+    pub fn of(scenario: &Scenario, extensions: &Extensions) -> ClockError {
         let ppm = |rank| scenario.clock_drift_ppm.get(rank).copied().unwrap_or(0);
         let rates = || (0..scenario.replicas).map(|rank| 1.0 + f64::from(ppm(rank)) / 1e6);
         let drift = 1.0 - rates().fold(f64::MAX, f64::min) / rates().fold(0.0, f64::max);
@@ -27,7 +30,8 @@ impl ClockError {
             FaultKind::ClockJump { by, .. } => Some(by.0),
             _ => None,
         });
-        ClockError { drift, jump_us: jumps.max().unwrap_or(0) }
+        let one_way = scenario.network.one_way.max(extensions.longest_one_way());
+        ClockError { drift, jump_us: jumps.max().unwrap_or(0), round_trip: one_way + one_way }
     }
 
     /// Whether a leader's lease could outlast a follower's promise.
@@ -50,22 +54,24 @@ impl ClockError {
     }
 
     fn margin_us(self, tuning: &Tuning, spare_share: f64) -> u64 {
-        let promise_us = longest_promise_us(tuning) as f64;
+        let promise_us = longest_promise_us(tuning, self.round_trip) as f64;
         (promise_us * (self.drift + spare_share)).ceil() as u64 + self.jump_us
     }
 }
 
-/// A controller can lengthen the promise, up to the time in which it aims to detect a crash.
-fn longest_promise_us(tuning: &Tuning) -> u64 {
-    match tuning.control {
-        Control::Static => tuning.promise_us,
-        Control::Adaptive => tuning.promise_us.max(tuning.detection_target_us),
+/// A controller promises its election timeout. That is below the time in which it aims to detect a
+/// crash, unless the links are too slow for that aim.
+fn longest_promise_us(tuning: &Tuning, round_trip: Micros) -> u64 {
+    if tuning.control == Control::Static {
+        return tuning.promise_us;
     }
+    let least = least_timeout(round_trip, Micros(tuning.resend_timeout_us));
+    tuning.promise_us.max(tuning.detection_target_us).max(least.0)
 }
 
-/// The share by which the clocks' rates may differ; `None` if reads use no lease.
+/// The share by which the clocks' rates may differ on short links; `None` if reads use no lease.
 pub fn tolerated_drift(tuning: &Tuning) -> Option<f64> {
-    let share = tuning.lease_margin_us as f64 / longest_promise_us(tuning) as f64;
+    let share = tuning.lease_margin_us as f64 / longest_promise_us(tuning, Micros(0)) as f64;
     (tuning.reads == Reads::Lease).then_some(share)
 }
 
@@ -73,7 +79,10 @@ pub fn tolerated_drift(tuning: &Tuning) -> Option<f64> {
 fn a_margin_covers_the_difference_between_the_fastest_and_the_slowest_clock() {
     let drifting = |ppm: &[i32]| {
         let scenario = Scenario::load("simple-1").unwrap();
-        ClockError::of(&Scenario { clock_drift_ppm: ppm.to_vec(), ..scenario })
+        ClockError::of(
+            &Scenario { clock_drift_ppm: ppm.to_vec(), ..scenario },
+            &Extensions::default(),
+        )
     };
     let usual = Tuning::default();
     assert!(!drifting(&[60_000]).breaks(&usual));
@@ -82,4 +91,16 @@ fn a_margin_covers_the_difference_between_the_fastest_and_the_slowest_clock() {
     let widened = drifting(&[150_000, -150_000]).made_safe(usual.clone());
     assert!(tolerated_drift(&widened) > Some(1.0 - 0.85 / 1.15) && widened.check().is_ok());
     assert_eq!(drifting(&[500_000, -500_000]).made_safe(usual).reads, Reads::Confirm);
+}
+
+#[test]
+fn a_margin_covers_the_longer_promise_of_a_controller_on_long_links() {
+    let adaptive = laconic_basis::tuning_file::load("adaptive").unwrap().tuning;
+    let breaks = |one_way_ms| {
+        let mut scenario = Scenario::load("simple-1").unwrap();
+        scenario.clock_drift_ppm = vec![30_000];
+        scenario.network.one_way = Micros::from_millis(one_way_ms);
+        ClockError::of(&scenario, &Extensions::default()).breaks(&adaptive)
+    };
+    assert_eq!([0, 500].map(breaks), [false, true]);
 }

@@ -108,6 +108,10 @@ impl Judge {
         &self.subject.experiment.scenario
     }
 
+    fn clock_error(&self) -> ClockError {
+        ClockError::of(self.scenario(), &self.subject.extensions)
+    }
+
     fn memory(&self) -> MutexGuard<'_, Memory> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -201,7 +205,7 @@ impl Judge {
 
     /// `tuning`, changed if its read lease is unsafe with the scenario's clocks.
     pub(super) fn made_safe(&self, tuning: Tuning) -> Tuning {
-        ClockError::of(self.scenario()).made_safe(tuning)
+        self.clock_error().made_safe(tuning)
     }
 
     /// The runs of the user's scenario, one for each seed.
@@ -330,7 +334,7 @@ impl Judge {
 
     /// What rules out a change from the settings `before` to those `after`, if anything does.
     pub fn harm(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
-        if ClockError::of(self.scenario()).breaks(after) {
+        if self.clock_error().breaks(after) {
             return Some(Harm::UnsafeLease);
         }
 
