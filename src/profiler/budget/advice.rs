@@ -16,7 +16,7 @@ pub(super) const OVERLAP: &str =
 
 /// Headings for the findings without a saving.
 pub(super) const WITHOUT_SAVING: [(FindingVerdict, &str); 2] = [
-    (FindingVerdict::Nothing, "Checked, with nothing to save"),
+    (FindingVerdict::Nothing, "Checked, but without findings"),
     (FindingVerdict::TooLittle, "Too little data to say"),
 ];
 

@@ -237,6 +237,15 @@ pub fn changed_settings(reports: &[BudgetReport; 2]) -> Vec<SettingChange> {
     all
 }
 
+/// What two runs cannot show if these settings differ, as a sentence.
+pub(crate) fn caveat(changes: &[SettingChange]) -> Option<&'static str> {
+    let parts = ["heartbeat", "election", "promise", "inquiries", "quiet", "control", "detection"];
+    let affects_failover = |it: &SettingChange| parts.iter().any(|part| it.setting.contains(part));
+    changes.iter().any(affects_failover).then_some(
+        "The changed settings affect the failover, which `laconic compare profiles` measures.",
+    )
+}
+
 /// The `changes` as a part of a document; empty if there are none.
 pub fn table_of_settings(changes: &[SettingChange]) -> Vec<Block> {
     if changes.is_empty() {
@@ -245,5 +254,7 @@ pub fn table_of_settings(changes: &[SettingChange]) -> Vec<Block> {
     let row = |it: &SettingChange| [it.setting.clone()].into_iter().chain(it.shown()).collect();
     let rows = changes.iter().map(row).collect();
     let table = Table { head: vec!["setting", "before", "after"], rows, left: 1, bars: None };
-    vec![Block::Heading("Settings that differ".to_owned()), Block::Table(table)]
+    let mut blocks = vec![Block::Heading("Settings that differ".to_owned()), Block::Table(table)];
+    blocks.extend(caveat(changes).map(|sentence| Block::Paragraph(sentence.to_owned())));
+    blocks
 }

@@ -4,7 +4,7 @@
 use laconic_util::words::{capital, counted, failed_check, limit, number, percent, spaced, time};
 
 use super::charts::waterfall::{Step, StepGroup, Total, Waterfall};
-use super::diff::{Difference, changed_settings};
+use super::diff::{Difference, caveat, changed_settings};
 use super::document::{CONDITION, floor_means, latency_name, lost_credit, next_step, verdict};
 use super::external::leaderless_us;
 use super::first_screen::{BigFigure, FirstScreen, PriceTile, Tone};
@@ -136,6 +136,7 @@ pub fn of_difference(reports: &[BudgetReport; 2], difference: &Difference) -> Fi
 
     let (verdict, tone) = verdict_on_difference(reports, &prices);
     let mut notes = vec![settings_in_words(reports)];
+    notes.extend(caveat(&changed_settings(reports)).map(str::to_owned));
     notes.extend(difference.words.iter().filter(|it| it.starts_with("The runs differ")).cloned());
     FirstScreen {
         verdict,
@@ -169,6 +170,10 @@ fn verdict_on_difference(reports: &[BudgetReport; 2], prices: &[PriceTile]) -> (
             let PriceTile { title, before, after, .. } = tile;
             let after = after.as_deref().unwrap_or_default();
             (format!("{change}, but the {title} rises from {before} to {after}."), Tone::Fair)
+        }
+        _ if caveat(&changed_settings(reports)).is_some() => {
+            let verdict = "at no cost in latency; its price in failover is not measured";
+            (format!("{change}, {verdict}."), Tone::Neutral)
         }
         _ => {
             let tone = if new < old { Tone::Good } else { Tone::Neutral };

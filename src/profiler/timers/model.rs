@@ -120,7 +120,7 @@ pub struct Conditions {
     pub voters: u64,
     /// Those of them whose stalls are not known.
     pub unmeasured_voters: u64,
-    /// For how long all of them were measured.
+    /// For how long a majority of them was measured.
     #[serde(rename = "period_us")]
     pub period: Micros,
     /// The usual round trip of the longest link; `None` if none was measured.

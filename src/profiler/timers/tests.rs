@@ -47,6 +47,17 @@ fn timers_that_work_stay_at_any_distance() {
 }
 
 #[test]
+fn a_far_too_long_timeout_is_told_what_would_be_enough() {
+    let reason = |timeout_ms| {
+        let timers = Timers::with_timeout(Micros::from_millis(timeout_ms));
+        let measured = Conditions { timers, stalls: vec![stalls(2_048, 100.0)], ..calm(1) };
+        TimerAdvice::of(measured).unwrap().reason()
+    };
+    assert!(reason(50_000).contains("a timeout of 2.5 s is enough"), "{}", reason(50_000));
+    assert!(!reason(4_000).contains("is enough"));
+}
+
+#[test]
 fn a_timeout_without_room_for_a_vote_grows_to_at_least_the_default() {
     let timers = Timers { heartbeat: Micros::from_millis(10), timeout: Micros::from_millis(50) };
     assert_eq!(advised(Conditions { timers, ..calm(42) }), (Verdict::Lengthen, 1_000));

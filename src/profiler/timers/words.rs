@@ -3,7 +3,7 @@
 use laconic_raft::Micros;
 use laconic_util::words::{counted, in_unit, number, time};
 
-use crate::advice::{LONGEST_USEFUL, TimerAdvice, Verdict};
+use crate::advice::{LONGEST_USEFUL, TOLERATED_PER_DAY, TimerAdvice, Verdict};
 use crate::model::{Origin, Stalls, Timers};
 
 const PERIOD_UNITS: [(&str, f64); 4] =
@@ -141,7 +141,23 @@ impl TimerAdvice {
             _ => format!("The leader changed {changes}."),
         });
         sentences.extend(self.hidden_stall_words());
+        sentences.extend(self.shorter_words());
         sentences.join(" ")
+    }
+
+    /// What half the present timeout, or less, would gain. That is no advice, because a long timeout
+    /// also hides the silences that no metric shows.
+    fn shorter_words(&self) -> Option<String> {
+        let lengths = Timers::DEFAULT.timeout..=Micros(self.present.timers.timeout.0 / 2);
+        let mut shorter = self.curve.iter().filter(|it| lengths.contains(&it.timers.timeout));
+        let enough = shorter.find(|it| it.elections_per_day <= TOLERATED_PER_DAY)?;
+        Some(format!(
+            "For the measured stalls, a timeout of {} is enough. A failover would then take about \
+             {}, not {}.",
+            shown(enough.timers.timeout),
+            shown(enough.failover),
+            shown(self.present.failover),
+        ))
     }
 
     /// What the advised timers gain, and what else they change; `None` if the timers stay.

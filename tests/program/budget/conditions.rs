@@ -61,21 +61,21 @@ fn only_a_short_pause_makes_an_election_needless() {
 
 #[test]
 #[ignore = "slow"]
-fn slow_a_steady_load_gets_no_batch_wait_that_only_suits_the_courses_clumps() {
+fn slow_a_steady_load_gets_no_advice_that_only_suits_the_courses_clumps() {
     let case = Case::new("steady.json");
     case.simulate("course");
     let advice = case.json("budget run --format json --seeds 3")[0]["advice"].take();
-    let [before, after] = [&advice["before"], &advice["recommended"]["after"]]
-        .map(|figures| figures["exact_p50_latency_us"].as_f64().unwrap());
-    assert!(after < 1.25 * before, "{advice}");
-    assert!(advice["recommended"]["exact_saving"].as_f64().unwrap() < 0.05, "{advice}");
+    assert!(advice["recommended"].is_null(), "{advice}");
+    assert!(advice["second_choice"]["exact_saving"].as_f64().unwrap() > 0.05, "{advice}");
 }
 
 #[test]
 fn the_advice_widens_a_lease_margin_that_the_clocks_exceed() {
     let case = Case::new("idle.json --set lifetime=5 --set clock_drift_ppm=[150000,-150000]");
     case.simulate("course");
-    case.workdir.run("budget run --seeds 1 --save-profile mine.toml");
+    let report = case.text("budget run --seeds 1 --save-profile mine.toml");
+    assert!(report.contains("Reads can be stale"), "{report}");
+    assert!(report.contains("which every Raft has: no change"), "{report}");
 
     let path = case.workdir.path().join("mine.toml");
     let tuning = laconic::tuning_file::load(path.to_str().unwrap()).unwrap().tuning;

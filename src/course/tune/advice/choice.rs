@@ -121,6 +121,8 @@ pub struct Advice {
     pub searched: bool,
     /// How the reruns differ from the user's run, one sentence each.
     pub notes: Vec<String>,
+    /// Whether the present settings can give stale reads with the scenario's clocks.
+    pub unsafe_lease: bool,
     /// What stays wrong with the user's run in spite of the advice, as a sentence.
     pub unsolved: Option<String>,
     /// The figures of the present settings.
@@ -142,6 +144,7 @@ impl Advice {
             seeds: judge.seeds(),
             searched: false,
             notes,
+            unsafe_lease: judge.has_unsafe_lease(judge.base()),
             unsolved: None,
             before: judge.scorecard(judge.base()),
             recommended: None,

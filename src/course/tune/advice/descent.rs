@@ -15,6 +15,8 @@ const MIN_GAIN: f64 = 0.02;
 const LARGE_GAIN: f64 = 0.05;
 /// A second choice must also save this share of the user's present messages, beyond the first.
 const SECOND_CHOICE_GAIN: f64 = 0.03;
+/// Of two costly candidates, the cheaper one must save this share of the other's messages.
+const CLEAR_GAIN: f64 = 0.08;
 /// The search is repeated if its refused result would have saved this share more.
 const MAX_LOST_GAIN: f64 = 0.15;
 /// How often all settings are swept at most.
@@ -188,7 +190,6 @@ impl<'a> Descent<'a> {
                     return Some((limited_figure(name)?, judge.clone()));
                 }
                 Some(Objection::Harm(_)) => return None,
-                None if judge.only_delays(&self.best, tuning) => return None,
                 None => {}
             }
         }
@@ -218,11 +219,8 @@ impl<'a> Descent<'a> {
 
     /// Whether `tuning` saves the share `gain`, or keeps a check or limit that the best one misses.
     fn improves(&self, judge: &Judge, tuning: &Tuning, gain: f64) -> bool {
-        let misses = |tuning| -> usize {
-            judge.runs(tuning).iter().map(|run| run.failed.len() + run.exceeded.len()).sum()
-        };
-        let is_cheaper = judge.messages(tuning) < judge.messages(&self.best) * (1.0 - gain);
-        is_cheaper || misses(tuning) < misses(&self.best)
+        let misses = judge.misses(&self.best);
+        judge.gains(&self.best, tuning, gain) || (misses > 0 && judge.misses(tuning) < misses)
     }
 
     /// A candidate must keep what the base has kept, and what the search has repaired since.
@@ -246,19 +244,19 @@ impl<'a> Descent<'a> {
 
         let stages = self.judge.stages();
         let is_good = |tuning: &Tuning| {
-            let holds = |judge| {
-                self.improves(judge, tuning, LARGE_GAIN)
+            let holds = |judge: &Judge| {
+                judge.saving(tuning) >= judge.saving(&self.best) + SECOND_CHOICE_GAIN
+                    && self.improves(judge, tuning, LARGE_GAIN)
                     && self.harm(judge, tuning).is_none()
-                    && !judge.only_delays(&self.best, tuning)
             };
             stages.iter().all(holds)
         };
         loop {
-            let mut saving = screening.saving(&self.best);
+            let mut messages = screening.messages(&self.best);
             let mut chosen = None;
             for (place, tuning) in costly.iter().enumerate() {
-                if screening.saving(tuning) >= saving + SECOND_CHOICE_GAIN {
-                    saving = screening.saving(tuning);
+                if screening.messages(tuning) <= messages * (1.0 - CLEAR_GAIN) {
+                    messages = screening.messages(tuning);
                     chosen = Some(place);
                 }
             }

@@ -9,6 +9,7 @@ use laconic_util::words::{counted, percent};
 use super::choice::{Advice, Choice};
 use super::levers::{OTHERS, way};
 use super::waterfall::{from_textbook, to_advice};
+use super::words::STALE_READS;
 use crate::judge::{Judge, Measure, Price, Scorecard};
 
 /// The figures that always get a tile, if the scenario has them.
@@ -32,6 +33,7 @@ pub fn first_screen(report: &BudgetReport, judge: &Judge, advice: &Advice) -> Fi
     // If the course withholds credit, the advice says more than that grade.
     let trouble =
         overview::trouble(report).filter(|(_, tone)| *tone == Tone::Bad || choice.is_none());
+    let trouble = advice.unsafe_lease.then(|| (STALE_READS.to_owned(), Tone::Bad)).or(trouble);
 
     let waterfall = match choice {
         Some(choice) => Some(to_advice(report, judge, choice)),

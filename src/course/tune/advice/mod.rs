@@ -26,8 +26,8 @@ use laconic_budget::report::Finding;
 use laconic_raft::Tuning;
 use laconic_util::words::{failed_check, limit};
 
-use super::judge::Judge;
-use candidates::{Scope, changed, profiles_for, scale_timers};
+use super::judge::{Judge, Sample};
+use candidates::{Scope, changed, changes, profiles_for, scale_timers};
 
 pub use choice::{Advice, Choice};
 pub use curves::{Curve, curves};
@@ -75,11 +75,12 @@ pub fn advise(report: &BudgetReport, judge: &Judge, accepted: AcceptedPrice) -> 
     let mut advice = Advice::without_search(judge);
     advice.searched = true;
     advice.second_choice = second.map(|tuning| Choice::of(judge, &tuning));
-    if let Some(harm) = judge.harm_at_full_length(descent.best()) {
+    let best = descent.best();
+    if let Some(harm) = judge.harm_at_full_length(best) {
         advice.notes.push(format!("With the best settings at full length, {harm}."));
-    } else if descent.best() != base {
+    } else if best != base {
         let reasons = reasons.into_iter().map(|(change, reason)| (change.knob, reason)).collect();
-        let choice = Choice::in_parts(judge, &common, descent.best());
+        let choice = Choice::in_parts(judge, end_of_first_part(judge, &common, best), best);
         advice.recommended = Some(Choice { reasons, ..choice });
     }
 
@@ -92,12 +93,26 @@ pub fn advise(report: &BudgetReport, judge: &Judge, accepted: AcceptedPrice) -> 
 
 /// The first check or limit that the user's own seed still misses with the `advised` settings.
 fn unsolved(judge: &Judge, advised: &Tuning) -> Option<String> {
-    let run = &judge.screening().runs(advised)[0];
-    if let Some(check) = run.failed.first() {
-        return Some(format!("With this advice, the run still fails: {}.", failed_check(check)));
+    let miss = |run: &Sample| match run.failed.first() {
+        Some(check) => Some(format!("still fails: {}", failed_check(check))),
+        None => Some(format!("still exceeds the limit on {}", limit(run.exceeded.first()?))),
+    };
+    match miss(&judge.screening().runs(advised)[0]) {
+        Some(miss) => Some(format!("With this advice, the run {miss}.")),
+        None => {
+            let miss = miss(&*judge.exact_run(advised)?)?;
+            Some(format!("With this advice and exact times (`--precise`), the run {miss}."))
+        }
     }
-    let limit = limit(run.exceeded.first()?);
-    Some(format!("With this advice, the run still exceeds the limit on {limit}."))
+}
+
+/// The settings between the two parts of the advice. `common` and `best` are the results of the two
+/// searches.
+fn end_of_first_part<'a>(judge: &'a Judge, common: &'a Tuning, best: &'a Tuning) -> &'a Tuning {
+    let base = judge.base();
+    // A safe lease is none of the things that every Raft has.
+    let common = if *common == judge.made_safe(base.clone()) { base } else { common };
+    if Scope::TimersAndBatching.covers(&changes(common, best)) { best } else { common }
 }
 
 /// Searches within `scope`, from the best settings of `descent` on.

@@ -19,6 +19,10 @@ const MAIN_FIGURES: [Measure; 6] = [
     Measure::SilentFailoverUs,
 ];
 
+/// What is wrong with a run whose lease is unsafe, as the beginning of a sentence.
+pub(super) const STALE_READS: &str =
+    "Reads can be stale, because the clocks differ by more than the lease's margin";
+
 /// How much a text says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
@@ -58,7 +62,7 @@ impl Part {
     fn summary(&self) -> String {
         let title = match self.name {
             PartName::TimersAndBatching => "Timers and batching, which every Raft has",
-            PartName::OwnMechanisms => "Then Laconic's own mechanisms",
+            PartName::OwnMechanisms => "Then Laconic's own mechanisms, and what they allow",
         };
         if self.changes.is_empty() {
             return format!("{title}: no change.");
@@ -69,7 +73,11 @@ impl Part {
         } else {
             format!("{} settings", self.changes.len())
         };
-        let price = if self.prices.is_empty() { "none".into() } else { Price::list(&self.prices) };
+        let price = if self.prices.is_empty() {
+            "nothing gets a quarter worse".to_owned()
+        } else {
+            Price::list(&self.prices)
+        };
         format!("{title}: {changes}. That {}. Price: {price}.", saves(self.saving))
     }
 }
@@ -159,7 +167,8 @@ impl Advice {
     }
 
     fn sentences(&self, detail: Detail) -> Vec<String> {
-        let mut items = Vec::from_iter(self.unsolved.clone());
+        let mut items = Vec::from_iter(self.unsafe_lease.then(|| format!("{STALE_READS}.")));
+        items.extend(self.unsolved.clone());
         if let Some(choice) = &self.recommended {
             items.push(format!("Recommended: {}", choice.summary()));
             items.extend(choice.parts.iter().map(Part::summary));

@@ -190,6 +190,11 @@ impl Judge {
         !self.subject.experiment.precise && !scenario.has_tests() && scenario.requests > 0
     }
 
+    /// The user's scenario with each timing that is checked.
+    fn timings(&self) -> impl Iterator<Item = Variant> {
+        std::iter::once(Variant::Own).chain(self.checks_exact_times().then_some(Variant::Exact))
+    }
+
     /// Whether the scenario has this figure.
     pub(super) fn has(&self, figure: Measure) -> bool {
         match figure {
@@ -201,6 +206,11 @@ impl Judge {
     /// The share of the messages of `tuning` that is their proven minimum, on the first seed.
     pub(super) fn minimum_share(&self, tuning: &Tuning) -> Option<f64> {
         self.samples(tuning, Variant::Analysed)[0].minimum_share
+    }
+
+    /// Whether `tuning` can give stale reads with the scenario's clocks.
+    pub(super) fn has_unsafe_lease(&self, tuning: &Tuning) -> bool {
+        self.clock_error().breaks(tuning)
     }
 
     /// `tuning`, changed if its read lease is unsafe with the scenario's clocks.
@@ -246,12 +256,25 @@ impl Judge {
         Some((before - self.value(tuning, Measure::ExactMessages)?) / before.max(1.0))
     }
 
-    /// Whether a change saves nothing with exact times, and makes the requests slower there. Such a
-    /// batch wait only suits the course's clumps, however short it is.
-    pub(super) fn only_delays(&self, before: &Tuning, after: &Tuning) -> bool {
-        let ratio = |figure| Some(self.value(after, figure)? / self.value(before, figure)?);
-        ratio(Measure::ExactMessages).is_some_and(|ratio| ratio > 0.98)
-            && ratio(Measure::ExactP50LatencyUs).is_some_and(|ratio| ratio > 1.2)
+    /// Whether a change saves the share `gain` of the messages, with each timing that is checked.
+    /// Otherwise the change may only suit the course's clumps.
+    pub(super) fn gains(&self, before: &Tuning, after: &Tuning, gain: f64) -> bool {
+        let messages = |tuning, timing| mean(&self.samples(tuning, timing), |run| run.messages);
+        self.timings()
+            .all(|timing| messages(after, timing) < messages(before, timing) * (1.0 - gain))
+    }
+
+    /// The checks and limits that the runs miss, with the timing that misses more.
+    pub(super) fn misses(&self, tuning: &Tuning) -> usize {
+        let of_run = |run: &Arc<Sample>| run.failed.len() + run.exceeded.len();
+        let with = |timing| self.samples(tuning, timing).iter().map(of_run).sum();
+        self.timings().map(with).max().unwrap_or(0)
+    }
+
+    /// The run of the first seed with exact times, if the judge checks those.
+    pub(super) fn exact_run(&self, tuning: &Tuning) -> Option<Arc<Sample>> {
+        let first = || self.screening().samples(tuning, Variant::Exact)[0].clone();
+        self.checks_exact_times().then(first)
     }
 
     /// The value of one figure; `None` if the scenario lacks it, or if it needs answers and there
@@ -290,10 +313,13 @@ impl Judge {
 
     fn price(&self, before: &Tuning, after: &Tuning, figure: Measure) -> Option<Price> {
         let on_all = Price::of(figure, self.value(before, figure)?, self.value(after, figure)?);
-        on_all.or_else(|| {
+        let on_unlucky = || {
             let [before, after] = [before, after].map(|tuning| self.unlucky_value(tuning, figure));
             Some(Price { seeds: Seeds::Unlucky, ..Price::of(figure, before?, after?)? })
-        })
+        };
+        let on_the_same =
+            || self.spread(before, figure)?.frequent_price(&*self.spread(after, figure)?, figure);
+        on_all.or_else(on_unlucky).or_else(on_the_same)
     }
 
     /// The figures that are no price, but vary so much that some seeds make them look like one.
@@ -334,7 +360,7 @@ impl Judge {
 
     /// What rules out a change from the settings `before` to those `after`, if anything does.
     pub fn harm(&self, before: &Tuning, after: &Tuning) -> Option<Harm> {
-        if self.clock_error().breaks(after) {
+        if self.has_unsafe_lease(after) {
             return Some(Harm::UnsafeLease);
         }
 

@@ -12,6 +12,8 @@ use super::scorecard::{Measure, Price, Seeds};
 const GROUPS: u64 = 200;
 /// This many groups, or 2 % of them, are worse than the one that counts as unlucky.
 const WORSE_GROUPS: usize = 4;
+/// What this many groups pay, or 10 % of them, is a price and no mere risk.
+const FREQUENT_GROUPS: usize = 20;
 
 /// The value of a figure in each group. Equally long lists of runs give groups of the same seeds.
 #[derive(Debug)]
@@ -36,12 +38,26 @@ impl Spread {
 
     /// The highest price that any one group pays `after` a change.
     pub fn highest_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
+        self.prices(after, figure).pop()
+    }
+
+    /// A price that many groups pay. The unlucky values miss such a price if the present settings
+    /// are as unlucky, but more rarely. Chance alone makes as many groups better as worse, so each
+    /// group that gets better cancels one that gets worse.
+    pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
+        let better = after.prices(self, figure).len();
+        self.prices(after, figure).into_iter().nth_back(better + FREQUENT_GROUPS - 1)
+    }
+
+    /// The prices of the groups that get worse than is tolerated, the highest last.
+    fn prices(&self, after: &Spread, figure: Measure) -> Vec<Price> {
         let pairs = self.0.iter().zip(&after.0);
         let prices = pairs.filter_map(|(before, after)| Price::of(figure, (*before)?, (*after)?));
-        let highest = prices
-            .filter(Price::exceeds_tolerance)
-            .max_by_key(|price| figure.worsening(price.before, price.after) as u64)?;
-        Some(Price { seeds: Seeds::Unlucky, ..highest })
+        let prices = prices.filter(Price::exceeds_tolerance);
+
+        let mut prices = Vec::from_iter(prices.map(|it| Price { seeds: Seeds::Unlucky, ..it }));
+        prices.sort_by_key(|price| figure.worsening(price.before, price.after) as u64);
+        prices
     }
 }
 
@@ -65,6 +81,16 @@ mod tests {
 
         let price = p99(0).highest_price(&p99(10), Measure::P99LatencyUs).unwrap();
         assert_eq!(price.to_string(), "p99 3 ms → 50 ms on unlucky seeds");
+    }
+
+    #[test]
+    fn a_tail_that_gets_more_frequent_is_a_price_and_one_that_moves_to_other_seeds_is_none() {
+        let figure = Measure::P99LatencyUs;
+        assert_eq!(p99(10).unlucky(figure), p99(20).unlucky(figure));
+        assert_eq!(p99(10).frequent_price(&p99(20), figure).map(|it| it.after), Some(50_000.0));
+
+        let moved = Spread(p99(10).0.into_iter().rev().collect());
+        assert_eq!(p99(10).frequent_price(&moved, figure), None);
     }
 
     #[test]

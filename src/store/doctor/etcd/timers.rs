@@ -42,19 +42,25 @@ fn stalls(
     let least_us = counts_above.iter().map(least_us).fold(0, u64::saturating_add);
     let surplus_us = jobs.time_us.saturating_sub(least_us);
 
-    // A bucket is as wide as its lower bound. The first one is missing, and the last has no end.
-    let width_us = |above: u64| if above < LAST_BOUND_US { above } else { surplus_us };
+    // A bucket is as wide as its lower bound, and the first one is missing. The last has no end,
+    // so it is widened for the time that the others cannot hold.
     let in_first =
         jobs.count.saturating_sub(counts_above.values().copied().fold(0, u64::saturating_add));
-    let rooms = counts_above.iter().map(|(above, count)| width_us(*above).saturating_mul(*count));
-    let room_us = rooms.fold(in_first.saturating_mul(FIRST_BOUND_US), u64::saturating_add);
+    let closed = counts_above.range(..LAST_BOUND_US).map(|(above, it)| above.saturating_mul(*it));
+    let closed_us = closed.fold(in_first.saturating_mul(FIRST_BOUND_US), u64::saturating_add);
+
+    let in_last = counts_above.get(&LAST_BOUND_US).copied().unwrap_or(0);
+    let overflow_us = surplus_us.saturating_sub(closed_us).checked_div(in_last).unwrap_or(0);
+    let last_width_us = LAST_BOUND_US.max(overflow_us.saturating_mul(2));
+    let width_us = |above: u64| if above < LAST_BOUND_US { above } else { last_width_us };
+    let room_us = closed_us.saturating_add(last_width_us.saturating_mul(in_last));
 
     let of_bucket = |(&above, &count): (&u64, &u64)| {
         // The sum of all jobs shows how far those of one bucket are above its lower bound: by at
         // most the whole surplus, and by at least what the other buckets have no room for.
         let own_room_us = width_us(above).saturating_mul(count);
         let most_us = surplus_us.min(own_room_us);
-        let least_us = surplus_us.saturating_sub(room_us - own_room_us).min(most_us);
+        let least_us = surplus_us.saturating_sub(room_us.saturating_sub(own_room_us)).min(most_us);
         let mean_us = least_us.midpoint(most_us) / count.max(1);
         // The longest one is taken to be half as far again.
         let width = (mean_us.saturating_mul(3) / 2).min(most_us).min(width_us(above));
@@ -120,7 +126,10 @@ fn present_timers(etcd: &Etcd, stated: TimerFlags) -> (Timers, Origin) {
 pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvice> {
     let etcd = evidence.etcd.as_ref()?;
     let lives = || etcd.lifetimes.values().filter(|life| life.length > Micros(0));
-    let period = lives().map(|life| life.length).min()?;
+    // One member's restart must not erase what the others have counted.
+    let mut lengths = Vec::from_iter(lives().map(|life| life.length));
+    lengths.sort_unstable();
+    let period = *lengths.get(lengths.len().checked_sub(1)? / 2)?;
 
     let peers = evidence.authority().into_iter().flat_map(|it| it.state.members.values());
     let listed = peers.filter(|peer| !peer.is_learner).count();
@@ -128,7 +137,7 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     let probed = lives().map(|life| life.round_trips.len() + 1).min().filter(|_| !evidence.is_live);
 
     // A member also counts the elections after restarts of the others, and its own failed attempts.
-    let changes = lives().map(|life| life.leader_changes).min()?;
+    let changes = lives().filter(|it| it.length >= period).map(|it| it.leader_changes).min()?;
     let transfers = lives().map(|life| life.transfers).fold(0, u64::saturating_add);
     let has_pre_vote = |life: &Lifetime| {
         life.flags.and_then(|flags| flags.has_pre_vote).unwrap_or(life.has_pre_vote_by_default)
@@ -136,7 +145,8 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
 
     let (mut long_syncs, mut long_commits) = (Vec::new(), Vec::new());
     for (rank, life) in etcd.lifetimes.iter().filter(|(_, life)| life.length > Micros(0)) {
-        let long = |jobs| stalls(&evidence.name_of(*rank), jobs, life.length, lives().count());
+        let length = life.length.max(period);
+        let long = |jobs| stalls(&evidence.name_of(*rank), jobs, length, lives().count());
         long_syncs.extend(long((&life.syncs, &life.syncs_above)));
         long_commits.extend(long((&life.commits, &life.commits_above)));
     }
@@ -211,4 +221,39 @@ fn the_sum_of_a_histogram_narrows_its_buckets() {
     assert_eq!(longest_ms(100, 8_192, 20_000), 25_904);
     // Among very many fast syncs, the sum says nothing.
     assert_eq!(longest_ms(10_000_000, 2_048, 2_200), 3_584);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DAY: Micros = Micros::from_seconds(86_400);
+
+    #[test]
+    fn the_restart_of_one_member_keeps_the_elections_that_the_others_have_seen() {
+        let life = |length, leader_changes| Lifetime {
+            length,
+            leader_changes,
+            round_trips: BTreeMap::from([(1, Work::default()), (2, Work::default())]),
+            ..Lifetime::default()
+        };
+        let lives = [life(DAY, 90), life(DAY, 91), life(Micros::from_seconds(900), 0)];
+        let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
+        let evidence = Evidence { etcd: Some(etcd), ..Evidence::default() };
+
+        let advice = timer_advice(&evidence, TimerFlags::default()).unwrap();
+        assert_eq!((advice.measured.period, advice.measured.elections), (DAY, 90));
+        assert_eq!(advice.verdict, Verdict::Lengthen);
+    }
+
+    #[test]
+    fn the_last_bucket_gets_only_the_time_that_the_fast_syncs_cannot_hold() {
+        let longest_seconds = |fast: u64, slow_us: u64| {
+            let jobs = Work { count: fast + 1, time_us: fast * 3_000 + slow_us, ..Work::default() };
+            let counts = BTreeMap::from([(2_000, fast), (LAST_BOUND_US, 1)]);
+            stalls("m1", (&jobs, &counts), DAY, 3)[0].up_to.as_seconds()
+        };
+        assert!((9.0..=16.4).contains(&longest_seconds(3_000_000, 9_000_000)));
+        assert!((39.0..=41.0).contains(&longest_seconds(100, 40_000_000)));
+    }
 }
