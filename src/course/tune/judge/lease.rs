@@ -95,7 +95,7 @@ fn a_margin_covers_the_difference_between_the_fastest_and_the_slowest_clock() {
 
 #[test]
 fn a_margin_covers_the_longer_promise_of_a_controller_on_long_links() {
-    let adaptive = laconic_basis::tuning_file::load("adaptive").unwrap().tuning;
+    let adaptive = laconic_model::tuning_file::load("adaptive").unwrap().tuning;
     let breaks = |one_way_ms| {
         let mut scenario = Scenario::load("simple-1").unwrap();
         scenario.clock_drift_ppm = vec![30_000];
