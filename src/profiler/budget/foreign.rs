@@ -110,11 +110,11 @@ pub(super) fn silences(report: &BudgetReport) -> Vec<Block> {
 
 /// What a reader is to do next, as the end of a sentence.
 pub(super) fn advice(report: &BudgetReport, program: &Program) -> String {
-    match program.symptoms.len() {
+    match report.findings.first().filter(|_| !program.symptoms.is_empty()) {
         _ if !is_complete(report) => "advice needs all records".to_owned(),
-        0 if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
-        0 => "no problems were found".to_owned(),
-        _ => "the first finding says what to fix first".to_owned(),
+        None if !program.missing.is_empty() => "too much is missing for advice".to_owned(),
+        None => "no problems were found".to_owned(),
+        Some(worst) => format!("look at this first: {}", worst.title),
     }
 }
 
