@@ -1,5 +1,5 @@
-//! Checks two of the profiler's figures with real processes: the saving of the advice for `textbook`
-//! in three of the course's scenarios, and the throughput of closed-loop clients.
+//! Checks two of the profiler's figures with real processes: the saving of the advice for
+//! `textbook` in three of the course's scenarios, and the throughput of closed-loop clients.
 //! `cargo bench --bench advice_real` exits with 1 if a saving does not hold.
 //!
 //! It needs an idle machine: a replica that waits for a core causes resends.
