@@ -145,8 +145,8 @@ impl TimerAdvice {
         sentences.join(" ")
     }
 
-    /// What half the present timeout, or less, would gain. That is no advice, because a long timeout
-    /// also hides the silences that no metric shows.
+    /// What half the present timeout, or less, would gain. That is no advice, because a long
+    /// timeout also hides the silences that no metric shows.
     fn shorter_words(&self) -> Option<String> {
         let lengths = Timers::DEFAULT.timeout..=Micros(self.present.timers.timeout.0 / 2);
         let mut shorter = self.curve.iter().filter(|it| lengths.contains(&it.timers.timeout));
