@@ -144,8 +144,8 @@ fn slow_a_curve_marks_the_value_that_the_page_recommends() {
     let case = Case::new("simple-2 --set drops=0.6");
     case.workdir.run(&format!("sim {} --seed 3 --report page.html", case.scenario));
     let page = case.read("page.html");
-    assert!(page.contains("<td class=\"text\">1.3 s → 2.6 s</td>"));
-    assert!(page.contains("Election timeout: 1.3 s → 2.6 s"));
+    assert!(page.contains("<td class=\"text\">1.3 s → 450 ms</td>"));
+    assert!(page.contains("Election timeout: 1.3 s → 450 ms"));
 }
 
 #[test]
