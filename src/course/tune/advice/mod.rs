@@ -110,7 +110,7 @@ fn unsolved(judge: &Judge, advised: &Tuning) -> Option<String> {
 /// searches.
 fn end_of_first_part<'a>(judge: &'a Judge, common: &'a Tuning, best: &'a Tuning) -> &'a Tuning {
     let base = judge.base();
-    // A safe lease is none of the things that every Raft has.
+    // A wider lease margin belongs to the second part, because not every Raft has leases.
     let common = if *common == judge.made_safe(base.clone()) { base } else { common };
     if Scope::TimersAndBatching.covers(&changes(common, best)) { best } else { common }
 }

@@ -59,8 +59,8 @@ impl ClockError {
     }
 }
 
-/// A controller promises its election timeout. That is below the time in which it aims to detect a
-/// crash, unless the links are too slow for that aim.
+/// With a controller, the promise equals the election timeout. That timeout is below the detection
+/// target, unless the links are too slow for that target.
 fn longest_promise_us(tuning: &Tuning, round_trip: Micros) -> u64 {
     if tuning.control == Control::Static {
         return tuning.promise_us;

@@ -12,7 +12,7 @@ use super::scorecard::{Measure, Price, Seeds};
 const GROUPS: u64 = 200;
 /// This many groups, or 2 % of them, are worse than the one that counts as unlucky.
 const WORSE_GROUPS: usize = 4;
-/// What this many groups pay, or 10 % of them, is a price and no mere risk.
+/// A figure that gets worse in this many groups, which is 10 % of them, is a price and not a risk.
 const FREQUENT_GROUPS: usize = 20;
 
 /// The value of a figure in each group. Equally long lists of runs give groups of the same seeds.
@@ -41,9 +41,9 @@ impl Spread {
         self.prices(after, figure).pop()
     }
 
-    /// A price that many groups pay. The unlucky values miss such a price if the present settings
-    /// are as unlucky, but more rarely. Chance alone makes as many groups better as worse, so each
-    /// group that gets better cancels one that gets worse.
+    /// A price that many groups pay `after` a change. A change can make a slow tail more frequent
+    /// without making that tail slower, and [`Spread::unlucky`] then shows no difference. Chance
+    /// alone improves as many groups as it worsens, so each better group cancels a worse group.
     pub fn frequent_price(&self, after: &Spread, figure: Measure) -> Option<Price> {
         let better = after.prices(self, figure).len();
         self.prices(after, figure).into_iter().nth_back(better + FREQUENT_GROUPS - 1)
