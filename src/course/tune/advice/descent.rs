@@ -13,8 +13,6 @@ use crate::judge::{Harm, Judge, Measure, Price};
 const MIN_GAIN: f64 = 0.02;
 /// Only a saving of this share is worth a second choice, or a search for a remedy of its price.
 const LARGE_GAIN: f64 = 0.05;
-/// A second choice must also save this share of the user's present messages, beyond the first.
-const SECOND_CHOICE_GAIN: f64 = 0.03;
 /// Of two costly candidates, the cheaper one must save this share of the other's messages.
 const CLEAR_GAIN: f64 = 0.08;
 /// The search is repeated if its refused result would have saved this share more.
@@ -47,6 +45,8 @@ pub struct Descent<'a> {
     taken: Vec<Tuning>,
     /// The candidates that only their price has ruled out.
     costly: Vec<Tuning>,
+    /// The latest result of pruning in this scope, with the reasons for its changes.
+    pruned: Option<(Tuning, Reasons)>,
     /// Whether a candidate may be taken at all. The first argument is the base.
     is_allowed: fn(&Tuning, &Tuning) -> bool,
 }
@@ -62,6 +62,7 @@ impl<'a> Descent<'a> {
             best: judge.base().clone(),
             taken: Vec::new(),
             costly: Vec::new(),
+            pruned: None,
             is_allowed: |_, _| true,
         }
     }
@@ -80,6 +81,7 @@ impl<'a> Descent<'a> {
         self.scope = scope;
         self.origin = self.best.clone();
         self.taken.clear();
+        self.pruned = None;
     }
 
     /// The best settings so far.
@@ -126,11 +128,13 @@ impl<'a> Descent<'a> {
             return self.sweep(candidates);
         }
 
-        // All seeds would be too much work for each step, so they judge only the result. If they
-        // refuse that result, the earlier steps get their turn.
+        // All seeds would be too much work for each step, so they judge only the pruned result. If
+        // they refuse that result, the earlier steps get their turn.
         let mut draft = Descent { judge: &usual, ..self.clone() };
         draft.sweep(candidates.clone());
+        draft.prune();
         self.costly = draft.costly;
+        self.pruned = draft.pruned;
         self.choose_with_remedies(vec![draft.best.clone()], MAX_REMEDIES);
         self.choose(draft.taken);
 
@@ -245,9 +249,7 @@ impl<'a> Descent<'a> {
         let stages = self.judge.stages();
         let is_good = |tuning: &Tuning| {
             let holds = |judge: &Judge| {
-                judge.saving(tuning) >= judge.saving(&self.best) + SECOND_CHOICE_GAIN
-                    && self.improves(judge, tuning, LARGE_GAIN)
-                    && self.harm(judge, tuning).is_none()
+                self.improves(judge, tuning, LARGE_GAIN) && self.harm(judge, tuning).is_none()
             };
             stages.iter().all(holds)
         };
@@ -270,6 +272,13 @@ impl<'a> Descent<'a> {
 
     /// Drops each change that does not help. Returns the others, each with its reason.
     pub fn prune(&mut self) -> Reasons {
+        let known = self.pruned.take().filter(|(tuning, _)| *tuning == self.best);
+        let reasons = known.map_or_else(|| self.drop_needless_changes(), |(_, reasons)| reasons);
+        self.pruned = Some((self.best.clone(), reasons.clone()));
+        reasons
+    }
+
+    fn drop_needless_changes(&mut self) -> Reasons {
         let stages = self.judge.stages();
         let mut needed = Reasons::new();
         loop {
@@ -312,7 +321,9 @@ impl<'a> Descent<'a> {
             open.iter().enumerate().find_map(|(place, it)| Some((place, without(&tuning, it)?)))
         {
             let change = open.remove(place);
-            if let Some(need) = self.need(&quick, &simpler) {
+            if quick.tells_apart(&tuning, &simpler)
+                && let Some(need) = self.need(&quick, &simpler)
+            {
                 reasons.push((change, format!("Without it, {need}")));
             } else {
                 tuning = simpler.clone();

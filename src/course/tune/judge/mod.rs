@@ -1,12 +1,13 @@
 //! The one judge of settings, for `budget`, `tune` and `compare`.
 //!
 //! It runs settings on the user's scenario and on `variants` of it. A `tally` follows each run,
-//! which leaves a `sample`. `scorecard` has the figures and their prices, and `harm` and `lease`
-//! have what rules settings out. A run is done only when a figure needs it, and only once, so
-//! settings that fail the first question cost little. With many seeds, the judge also knows the
-//! `spread` of each figure.
+//! which leaves a `sample`. `latency` pools the samples' waits. `scorecard` has the figures and
+//! their prices, and `harm` and `lease` have what rules settings out. A run is done only when a
+//! figure needs it, and only once, so settings that fail the first question cost little. With many
+//! seeds, the judge also knows the `spread` of each figure.
 
 mod harm;
+mod latency;
 mod lease;
 mod sample;
 mod scorecard;
@@ -25,6 +26,7 @@ use rustc_hash::FxHashMap;
 
 use super::experiment::ExtendedExperiment;
 use harm::harm;
+use latency::{is_steady, latency};
 use lease::ClockError;
 use sample::mean;
 use scorecard::Seeds;
@@ -164,10 +166,21 @@ impl Judge {
 
     fn samples(&self, tuning: &Tuning, variant: Variant) -> Vec<Arc<Sample>> {
         let count = match variant {
+            Variant::Loss if self.is_steady_with_loss(tuning) => USUAL_SEEDS,
             Variant::Own | Variant::Exact | Variant::Loss => self.seeds,
             Variant::Crash | Variant::Silence => self.seeds.max(FAILOVERS),
             Variant::Analysed | Variant::Idle | Variant::Whole => 1,
         };
+        self.first_samples(tuning, variant, count)
+    }
+
+    /// Whether the usual seeds already tell what all seeds would. The lossy variant has no faults,
+    /// so none of its seeds is unlike the others.
+    fn is_steady_with_loss(&self, tuning: &Tuning) -> bool {
+        self.seeds > USUAL_SEEDS && is_steady(&self.usual().samples(tuning, Variant::Loss))
+    }
+
+    fn first_samples(&self, tuning: &Tuning, variant: Variant, count: usize) -> Vec<Arc<Sample>> {
         let seeds = self.first_seeds(count);
         let id = self.memory().id(tuning);
 
@@ -181,6 +194,16 @@ impl Judge {
 
         let memory = self.memory();
         seeds.iter().map(|seed| memory.samples[&(id, variant, *seed)].clone()).collect()
+    }
+
+    /// Whether the first run of any variant differs between two settings. Many settings only matter
+    /// to a mechanism that is off, and these few runs are enough to see that.
+    pub(super) fn tells_apart(&self, one: &Tuning, other: &Tuning) -> bool {
+        let differs = |variant: &Variant| {
+            self.first_samples(one, *variant, 1) != self.first_samples(other, *variant, 1)
+        };
+        let variants = [Variant::Own, Variant::Crash, Variant::Loss, Variant::Silence];
+        variants.par_iter().any(differs)
     }
 
     /// Whether settings must also hold with exact times. Only the course sends its requests in
@@ -398,8 +421,8 @@ type Statistic = fn(&[Arc<Sample>]) -> Option<f64>;
 /// The variant whose runs give `figure`, and how they give it.
 fn source(figure: Measure) -> (Variant, Statistic) {
     let messages: Statistic = |runs| Some(mean(runs, |run| run.messages));
-    let median: Statistic = |runs| latency(runs, 50);
-    let p99: Statistic = |runs| latency(runs, 99);
+    let median: Statistic = |runs| latency(runs, 500);
+    let p99: Statistic = |runs| latency(runs, 990);
     let failover: Statistic = |runs| Some(mean(runs, |run| run.failover.0 as f64));
 
     match figure {
@@ -421,37 +444,4 @@ fn source(figure: Measure) -> (Variant, Statistic) {
             (Variant::Own, |runs| Some(mean(runs, |run| run.needless_elections as f64)))
         }
     }
-}
-
-/// A percentile of the waits of all `runs` together, in microseconds.
-fn latency(runs: &[Arc<Sample>], percent: usize) -> Option<f64> {
-    let all: usize = runs.iter().map(|run| run.waits.len()).sum();
-    let place = all * percent / 100;
-    let at_most = |us: u64| -> usize {
-        runs.iter().map(|run| run.waits.partition_point(|wait| wait.0 <= us)).sum()
-    };
-
-    // A spread asks for hundreds of groups, and a bisection is much quicker than a merge.
-    let (mut low, mut high) = (0, runs.iter().filter_map(|run| run.waits.last()).max()?.0);
-    while low < high {
-        let middle = low + (high - low) / 2;
-        if at_most(middle) > place {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
-    }
-    Some(low as f64)
-}
-
-#[test]
-fn a_percentile_covers_the_waits_of_all_runs() {
-    let run = |waits: &[u64]| {
-        let waits = waits.iter().copied().map(laconic_raft::Micros).collect();
-        Arc::new(Sample { waits, ..Sample::default() })
-    };
-    let runs = [run(&[1, 7, 7]), run(&[]), run(&[3, 5, 900])];
-    let percentiles = [0, 49, 50, 99].map(|percent| latency(&runs, percent));
-    assert_eq!(percentiles, [1.0, 5.0, 7.0, 900.0].map(Some));
-    assert_eq!(latency(&runs[1..2], 50), None);
 }

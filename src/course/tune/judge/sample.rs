@@ -21,7 +21,7 @@ const CLOSE: f64 = 0.95;
 pub const P99_LIMIT: &str = "p99_latency_us";
 
 /// What one run has shown.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 pub struct Sample {
     /// Its messages. Those of a shortened run are scaled up to the whole scenario.
     pub messages: f64,
