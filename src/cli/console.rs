@@ -53,7 +53,7 @@ mod served {
     use std::os::unix::fs::OpenOptionsExt;
     use std::time::{Duration, SystemTime};
 
-    use laconic_console::Console;
+    use laconic_store_budget::console::Console;
 
     use crate::cli::console::ConsoleArguments;
     use crate::cli::failure::{ExitStatus, Failure};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use laconic_admin::backup;
-use laconic_client::Client;
+use laconic_common::client::Client;
 
 use super::endpoints::{Endpoints, parse_period};
 use super::failure::{ExitStatus, Failure};

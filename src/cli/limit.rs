@@ -49,7 +49,7 @@ pub use served::run;
 mod served {
     use std::time::Duration;
 
-    use laconic_client::Client;
+    use laconic_common::client::Client;
     use laconic_history::PrefixLimit;
     use laconic_mvcc::api::{Bytes, Limit, LimitUse, LimitsResponse};
 

@@ -83,16 +83,16 @@ pub mod wal {
 
 /// The controller that adjusts a replica's heartbeats and batching while it runs.
 pub mod control {
-    pub use laconic_control::Controller;
+    pub use laconic_replica::control::Controller;
 
     /// Chooses the cheapest heartbeats that detect a crash in time.
     pub mod heartbeats {
-        pub use laconic_control::heartbeats::{Goal, Link, PARTS_OF_LATENESS, Plan, plan};
+        pub use laconic_replica::control::heartbeats::{Goal, Link, PARTS_OF_LATENESS, Plan, plan};
     }
 
     /// Chooses how long a batch waits for more entries.
     pub mod linger {
-        pub use laconic_control::linger::Linger;
+        pub use laconic_replica::control::linger::Linger;
     }
 }
 

@@ -99,8 +99,7 @@ fn nothing_pure_reaches_a_socket_a_clock_or_a_file() {
         let names = ["archive", "clock.rs", "test_profiles.rs"];
         names.iter().any(|name| path.starts_with(root().join("src/records").join(name)))
     };
-    let pure =
-        ["src/raft", "src/records", "src/course/control", "src/course/replica", "src/store/mvcc"];
+    let pure = ["src/raft", "src/records", "src/course/replica", "src/store/mvcc"];
     let files = files_below(&pure);
     for path in files.iter().filter(|path| is_rust(path) && !does_io(path)) {
         let text = cycles::built(&fs::read_to_string(path).unwrap());

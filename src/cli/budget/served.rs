@@ -2,11 +2,11 @@
 
 use laconic_budget::report::LimitRow;
 use laconic_budget::{Chart, page};
-use laconic_console::report_page;
 use laconic_doctor::timer_advice;
 use laconic_history::TimerFlags;
 use laconic_history::counts::Observation;
 use laconic_raft::Micros;
+use laconic_store_budget::console::report_page;
 use laconic_store_budget::{
     CHARTS, Question, ReplayError, advised_profile, brief, chart, diff, document,
 };

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use laconic_client::{Client, Credentials};
+use laconic_common::client::{Client, Credentials};
 use laconic_mvcc::api::{PutRequest, PutResponse, RangeRequest, RangeResponse, StatusResponse};
 use serde_json::json;
 

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use laconic_admin::Remote;
-use laconic_console::{Following, Storage};
 use laconic_history::Evidence;
 use laconic_sources::Sampler;
+use laconic_store_budget::console::{Following, Storage};
 
 use super::endpoints::find;
 use super::source::Source;
@@ -42,20 +42,22 @@ pub fn console_source(
     endpoints: &Endpoints,
     metrics_urls: &[String],
     paths: &[PathBuf],
-) -> Result<laconic_console::Source, Failure> {
+) -> Result<laconic_store_budget::console::Source, Failure> {
     Ok(match Source::open(endpoints, metrics_urls, paths)? {
         Source::Running(remote) => {
-            laconic_console::Source::Live(follow(*remote, endpoints.clone()))
+            laconic_store_budget::console::Source::Live(follow(*remote, endpoints.clone()))
         }
-        Source::Stored(evidence) => laconic_console::Source::Saved(*evidence),
+        Source::Stored(evidence) => laconic_store_budget::console::Source::Saved(*evidence),
         Source::Etcd(cluster) => {
             let sampler = Sampler::start(*cluster)?;
-            laconic_console::Source::Live(Following::new(Box::new(move |since, _| {
-                if sampler.length().is_zero() {
-                    return Err("etcd is being sampled for the first time".to_owned());
-                }
-                sampler.evidence(since).map_err(|failure| failure.to_string())
-            })))
+            laconic_store_budget::console::Source::Live(Following::new(Box::new(
+                move |since, _| {
+                    if sampler.length().is_zero() {
+                        return Err("etcd is being sampled for the first time".to_owned());
+                    }
+                    sampler.evidence(since).map_err(|failure| failure.to_string())
+                },
+            )))
         }
     })
 }

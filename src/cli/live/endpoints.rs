@@ -1,8 +1,8 @@
 //! Finds the cluster that the flags name.
 
 use laconic_admin::Remote;
-use laconic_client::Credentials;
-use laconic_client::connection::NotFound;
+use laconic_common::client::Credentials;
+use laconic_common::client::connection::NotFound;
 use laconic_sources::{Cluster, Installation};
 
 use crate::cli::endpoints::Endpoints;

@@ -1,9 +1,9 @@
 //! `laconic top --endpoints`: the verdict of `laconic doctor`, and the load of the last seconds.
 
-use laconic_console::Following;
 use laconic_doctor::{Diagnosis, answer};
 use laconic_history::{Evidence, Period, Stock, unix_now};
 use laconic_raft::Micros;
+use laconic_store_budget::console::Following;
 use laconic_store_budget::{Report, busiest};
 use laconic_util::blocks::{Block, heading};
 use laconic_util::terminal::text;

@@ -7,8 +7,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use laconic_client::{Client, status};
 use laconic_common::Failure;
+use laconic_common::client::{Client, status};
 use laconic_common::unpacking::unpack;
 use laconic_mvcc::state::{Revision, State};
 use laconic_server::for_admin::{describe, snapshot_contents};

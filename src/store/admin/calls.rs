@@ -5,9 +5,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use laconic_client::connection::Cause;
-use laconic_client::{Client, status};
 use laconic_common::Failure;
+use laconic_common::client::connection::Cause;
+use laconic_common::client::{Client, status};
 use laconic_mvcc::api::{
     AlarmMember, AlarmRequest, AlarmResponse, MemberInfo, MemberListRequest, MembersResponse,
     SnapshotResponse,

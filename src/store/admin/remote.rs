@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use laconic_client::connection::{Access, Answer, Cause, Error, NotFound, Silence};
-use laconic_client::{Credentials, connection};
+use laconic_common::client::connection::{Access, Answer, Cause, Error, NotFound, Silence};
+use laconic_common::client::{Credentials, connection};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
 use laconic_history::{Absent, Detail, Evidence, MemberHistory, Quorum, unix_now};

@@ -9,10 +9,12 @@
 //!   [`etcd_timers`] the timers that suit it.
 //! - `clocks` aligns the members' records for a trace.
 //! - [`compliance`] says how an operator's budget was kept.
+//! - [`console`] shows all that as a web page.
 
 mod advice;
 mod clocks;
 pub mod compliance;
+pub mod console;
 mod curve;
 mod diff;
 mod doctor;

@@ -1,5 +1,7 @@
-//! What the server shares with the programs that call a cluster, or read its backups.
+//! The [`client`] of a cluster, and what the server shares with the programs that call a cluster or
+//! read its backups.
 
+pub mod client;
 pub mod failure;
 pub mod net;
 pub mod tls;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use laconic_control::linger::Linger;
 use laconic_raft::{Micros, Tuning};
+use laconic_replica::control::linger::Linger;
 
 use crate::control::arrivals::{Burst, bursts, changing, poisson};
 use crate::control::online;

@@ -1,7 +1,7 @@
 //! Other projects' batching policies, and the simulation that measures a policy's cost.
 
-use laconic_control::linger::Linger;
 use laconic_raft::{LingerRule, Lingering, Micros};
+use laconic_replica::control::linger::Linger;
 
 /// A policy that decides when a batch goes.
 pub trait Policy {

@@ -18,7 +18,7 @@ pub const CORE: Subject = Subject {
     name: "schemata",
     crates: &[
         "src/raft",
-        "src/course/control",
+        "src/course/replica/control",
         "src/course/replica",
         "src/profiler/model",
         "src/profiler/budget",

@@ -18,7 +18,7 @@ mod unsent;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use laconic_control::Controller;
+use crate::control::Controller;
 use laconic_raft::{
     Disposition, Event, Handled, Index, Input, Member, Message, Micros, Output, Raft, Status, Term,
     Ticket, To, Tuning, Why,

@@ -1,9 +1,9 @@
 //! Whether a read lease is safe with a scenario's clocks. Reruns cannot tell: a stale read needs an
 //! election at just the wrong moment.
 
-use laconic_control::heartbeats::least_timeout;
 use laconic_raft::tuning::{Control, Reads};
 use laconic_raft::{Micros, Tuning};
+use laconic_replica::control::heartbeats::least_timeout;
 use laconic_sim::scenario::{Extensions, FaultKind, Scenario};
 
 /// A raised margin has this share of the promise to spare, for the longest step of a replica (R10).

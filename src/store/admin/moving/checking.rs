@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use laconic_client::{Client, status};
 use laconic_common::Failure;
+use laconic_common::client::{Client, status};
 use laconic_history::counts::{member_name, printable};
 use laconic_mvcc::api::{
     AlarmMember, HashRequest, HashResponse, MemberInfo, StatusResponse, alarm,

@@ -17,8 +17,8 @@ mod report;
 use std::path::Path;
 use std::time::Duration;
 
-use laconic_client::{Client, Credentials, status};
 use laconic_common::Failure;
+use laconic_common::client::{Client, Credentials, status};
 use laconic_common::unpacking::unpack;
 use laconic_mvcc::api::{AlarmMember, AlarmRequest, AlarmResponse, MemberInfo, alarm_action};
 use laconic_mvcc::disk::names::ETCD_DATA;

@@ -1,0 +1,60 @@
+//! Who has the largest part of the requests and the bytes.
+
+use laconic_history::counts::Tally;
+use laconic_history::{Evidence, Period, Slice, Use};
+use laconic_util::words::percent;
+
+use crate::console::markup::{Element, meter, tag};
+use crate::console::series::{Unit, slices, total};
+
+const MAX_ROWS: usize = 4;
+/// A smaller part is not worth a row.
+const MIN_SHARE: f64 = 0.01;
+
+fn bytes(tally: &Tally) -> u64 {
+    total([tally.bytes_written, tally.bytes_returned])
+}
+
+/// The parts of `source` in the requests and in the bytes of `sum`.
+fn shares(source: &Use, sum: &Slice) -> [f64; 2] {
+    let part = |of: fn(&Tally) -> u64| of(&source.tally) as f64 / of(&sum.total).max(1) as f64;
+    [part(|tally| tally.requests).min(1.0), part(bytes).min(1.0)]
+}
+
+fn row(place: usize, source: &Use, sum: &Slice) -> Element {
+    let is_its_only_key = |key: &&Use| {
+        let is_own = key.who == source.who && key.what.starts_with(&source.what);
+        is_own && key.tally.commits > 0 && key.tally.commits >= source.tally.commits
+    };
+    let key = sum.keys.iter().filter(|_| source.tally.commits > 0).find(is_its_only_key);
+    let what = format!("{} {}", source.operation, key.unwrap_or(source).what);
+    let rate = |unit: Unit, amount: u64| unit.words(amount as f64 / sum.period.seconds());
+    let details = format!(
+        "{} {what}\nrequests: {}\nwritten: {}\nread: {}\nfailed: {}",
+        source.who,
+        rate(Unit::Rate, source.tally.requests),
+        rate(Unit::ByteRate, source.tally.bytes_written),
+        rate(Unit::ByteRate, source.tally.bytes_returned),
+        rate(Unit::Rate, source.tally.failed),
+    );
+    let name =
+        tag("p").with(tag("b").with(&*source.who)).with(tag("span").class("quiet").with(what));
+    let figure = |share| tag("span").class("figure").with(percent(share)).with(meter(share, ""));
+    let row = tag("div").class("culprit").explained(format!("culprit-{place}"), &details);
+    row.with(name).with_all(shares(source, sum).map(figure))
+}
+
+/// The busiest controllers or clients in `period`; `None` if there was no request.
+pub fn culprits(evidence: &Evidence, period: Period) -> Option<Element> {
+    let sum = Slice::sum(slices(evidence, period));
+    // An earlier version knows only its clients.
+    let sources = if sum.sources.is_empty() { &sum.clients } else { &sum.sources };
+    let largest = |source: &Use| shares(source, &sum).into_iter().fold(0.0, f64::max);
+    let mut sources = Vec::from_iter(sources.iter().filter(|source| largest(source) >= MIN_SHARE));
+    sources.sort_by(|one, other| largest(other).total_cmp(&largest(one)));
+    sources.truncate(MAX_ROWS);
+    let titles = ["requests", "bytes"].map(|title| tag("span").class("figure").with(title));
+    let head = tag("div").class("culprit").with(tag("h2").with("Who asks most")).with_all(titles);
+    let rows = sources.iter().enumerate().map(|(place, source)| row(place, source, &sum));
+    (!sources.is_empty()).then(|| tag("section").with(head).with_all(rows))
+}

@@ -1,0 +1,69 @@
+//! The page around the views: the style and the helpers that every report has, and the console's.
+
+use crate::Report;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use laconic_budget::html;
+use laconic_history::Evidence;
+use ring::digest::{SHA256, digest};
+
+use crate::console::markup::{Element, Html, tag};
+use crate::console::view::{empty, fixed};
+
+const PAGE: &str = include_str!("assets/console.html");
+const STYLE: &str = include_str!("assets/console.css");
+/// Each script is before those that use it.
+const SCRIPTS: [&str; 3] =
+    [html::HELPERS, include_str!("assets/timeline.js"), include_str!("assets/console.js")];
+
+/// The windows that the page offers: the label, and the seconds.
+const WINDOWS: [(&str, u32); 6] = [
+    ("1 min", 60),
+    ("5 min", 300),
+    ("1 h", 3_600),
+    ("6 h", 21_600),
+    ("1 day", 86_400),
+    ("1 week", 604_800),
+];
+
+/// `mode` tells the script what the page can do: `live`, `saved` or `report`.
+fn page(mode: &str, controls: Element, views: impl IntoIterator<Item = Html>) -> String {
+    let script = SCRIPTS.join("\n");
+    // Only this script may run, whatever else finds its way into the page.
+    let hash = BASE64_STANDARD.encode(digest(&SHA256, script.as_bytes()));
+    let connect = if mode == "report" { "'none'" } else { "'self'" };
+    let title = if mode == "report" { "Message budget of a served cluster" } else { "Laconic" };
+    let frame = PAGE
+        .replace("{{title}}", title)
+        .replace("{{mode}}", mode)
+        .replace("{{hash}}", &hash)
+        .replace("{{connect}}", connect)
+        .replace("{{controls}}", &Html::from(controls).to_string())
+        .replace("{{version}}", env!("CARGO_PKG_VERSION"))
+        .replace("{{style}}", &(html::style() + STYLE))
+        .replace("{{script}}", &script);
+    // The views come last, because a name in them may look like a slot.
+    frame.replace("{{views}}", &String::from_iter(views.into_iter().map(|it| it.to_string())))
+}
+
+/// The page that asks its server for other periods. It has no `view` while no member answers.
+pub fn console_page(view: Option<Html>, is_live: bool) -> String {
+    let button = |label| tag("button").set("type", "button").with(label);
+    let windows = WINDOWS.map(|(label, seconds)| button(label).set("data-last", seconds));
+    let windows = tag("span").class("joined").set("role", "group").with_all(windows);
+    let controls = tag("div")
+        .set("id", "controls")
+        .with(windows.set("aria-label", "The time shown"))
+        .with(if is_live {
+            button("Pause").set("id", "pause")
+        } else {
+            button("All").set("id", "all")
+        });
+    page(if is_live { "live" } else { "saved" }, controls, [view.unwrap_or_else(empty)])
+}
+
+/// One file that shows each of `reports` with its evidence, and loads nothing.
+pub fn report_page<'a>(reports: impl IntoIterator<Item = (&'a Report, &'a Evidence)>) -> String {
+    let views = reports.into_iter().map(|(report, evidence)| fixed(evidence, report));
+    page("report", tag("div").set("id", "controls"), views)
+}

@@ -1,0 +1,40 @@
+//! Keeps the finding about pinned timers from one view to the next, because it needs replays.
+
+use crate::{Finding, Report, Settings};
+use laconic_history::{Evidence, Period};
+
+/// A finding serves until an end of its period has moved by this part of the period.
+const MAX_MOVE_DIVISOR: u64 = 10;
+
+/// The latest finding, and the report for which it was made.
+struct Checked {
+    period: Period,
+    settings: Settings,
+    finding: Option<Finding>,
+}
+
+impl Checked {
+    fn fits(&self, report: &Report) -> bool {
+        let (old, new) = (self.period, report.diagnosis.verdict.period);
+        let moved_us = old.from.0.abs_diff(new.from.0).max(old.until.0.abs_diff(new.until.0));
+        self.settings.goals == report.settings.goals
+            && moved_us <= old.length().0 / MAX_MOVE_DIVISOR
+    }
+}
+
+/// Adds `pinned_timers` to a console's reports.
+#[derive(Default)]
+pub struct TimerCheck(Option<Checked>);
+
+impl TimerCheck {
+    /// Adds the finding to `report`, which was made of `evidence`.
+    pub fn complete(&mut self, report: &mut Report, evidence: &Evidence) {
+        self.0.take_if(|checked| !checked.fits(report));
+        let checked = self.0.get_or_insert_with(|| Checked {
+            period: report.diagnosis.verdict.period,
+            settings: report.settings,
+            finding: report.pinned_timers(evidence),
+        });
+        report.findings.splice(..0, checked.finding.clone());
+    }
+}

@@ -1,0 +1,46 @@
+//! Finds the certificates with which kubeadm, minikube, k3s and RKE2 reach their etcd.
+
+use std::path::Path;
+
+use laconic_common::client::Credentials;
+
+/// Each has a name, a directory, and the stems of the CA's file and of the client's two files.
+const PLACES: [(&str, &str, &str, &str); 4] = [
+    ("kubeadm", "/etc/kubernetes/pki/etcd", "ca", "healthcheck-client"),
+    ("minikube", "/var/lib/minikube/certs/etcd", "ca", "healthcheck-client"),
+    ("k3s", "/var/lib/rancher/k3s/server/tls/etcd", "server-ca", "client"),
+    ("RKE2", "/var/lib/rancher/rke2/server/tls/etcd", "server-ca", "client"),
+];
+
+/// The etcd of a distribution of Kubernetes on this machine.
+pub struct Installation {
+    /// The distribution.
+    pub name: &'static str,
+    /// The directory of its certificates.
+    pub directory: &'static str,
+    /// Those certificates.
+    pub credentials: Credentials,
+}
+
+impl Installation {
+    /// Where all of them serve clients.
+    pub const ENDPOINT: &str = "https://127.0.0.1:2379";
+    /// Where they serve the metrics. The client port of k3s and RKE2 has only gRPC.
+    pub const METRICS: &str = "http://127.0.0.1:2381";
+
+    /// The first one whose certificates this user can see.
+    pub fn find() -> Option<Installation> {
+        PLACES.into_iter().find_map(|(name, directory, authority, client)| {
+            let file = |stem: &str, ending: &str| {
+                Some(Path::new(directory).join(format!("{stem}.{ending}")))
+                    .filter(|it| it.is_file())
+            };
+            let credentials = Credentials {
+                authorities: Some(file(authority, "crt")?),
+                identity: Some((file(client, "crt")?, file(client, "key")?)),
+                login: None,
+            };
+            Some(Installation { name, directory, credentials })
+        })
+    }
+}
