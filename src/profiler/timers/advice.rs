@@ -1,12 +1,12 @@
-//! Chooses the timers. A longer timeout delays every failover, so the present one stays unless it
-//! causes elections, and the advised one is the shortest that does not.
+//! Chooses the timers. A longer timeout delays every failover, so it must prevent enough elections
+//! to pay for that.
 
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::model::{Conditions, Prediction, Timers};
 
-/// One needless election a week is not worth a slower failover.
+/// One needless election a week is not worth a slower failover. Each further one is worth a second.
 pub(crate) const TOLERATED_PER_DAY: f64 = 1.0 / 7.0;
 /// With a longer timeout, a failover outlasts the 15 s leases of Kubernetes' controllers.
 pub(crate) const LONGEST_USEFUL: Micros = Micros::from_seconds(10);
@@ -45,15 +45,34 @@ pub struct TimerAdvice {
     pub measured: Conditions,
 }
 
-/// The shortest timeout above the present one that `suffices`. It is never below etcd's default,
-/// which leaves room for a lost packet.
-fn shortest(measured: &Conditions, suffices: impl Fn(&Prediction) -> bool) -> Option<Prediction> {
-    let shortest = measured.shortest_timeout().max(measured.timers.timeout + Micros(1));
-    let first = shortest.max(Timers::DEFAULT.timeout).0.div_ceil(STEP.0);
+/// The elections and the failover as one figure, in elections a day.
+fn cost(prediction: &Prediction) -> f64 {
+    let elections = prediction.elections_per_day.max(TOLERATED_PER_DAY);
+    elections + TOLERATED_PER_DAY * prediction.failover.as_seconds()
+}
 
-    let timers = (first..=LONGEST_USEFUL.0 / STEP.0).map(|steps| Micros(steps * STEP.0));
-    let mut predictions = timers.map(|timeout| measured.predict(Timers::with_timeout(timeout)));
-    predictions.find(suffices)
+/// The timers that have room for a vote: the present ones, and those with a longer timeout. A new
+/// timeout is never below etcd's default, which leaves room for a lost packet.
+fn candidates(measured: &Conditions) -> impl Iterator<Item = Timers> {
+    let least = Timers::DEFAULT.timeout.max(measured.timers.timeout + Micros(1));
+    let steps = least.0.div_ceil(STEP.0)..=LONGEST_USEFUL.0 / STEP.0;
+    let longer = steps.map(|steps| Timers::with_timeout(Micros(steps * STEP.0)));
+
+    let all = std::iter::once(measured.timers).chain(longer);
+    all.filter(|timers| timers.timeout >= measured.shortest_timeout())
+}
+
+/// The candidate with the lowest cost; `None` if even the longest one leaves too many elections.
+fn best(measured: &Conditions) -> Option<Prediction> {
+    // If some stalls are too long for any timeout, it is still worth outlasting most others.
+    let longest = candidates(measured).last()?;
+    let [before, after] = [measured.timers, longest].map(|it| measured.fatal_stalls_per_day(it));
+    if after > before / 10.0 && measured.predict(longest).elections_per_day > TOLERATED_PER_DAY {
+        return None;
+    }
+
+    let predictions = candidates(measured).map(|timers| measured.predict(timers));
+    predictions.min_by(|one, other| cost(one).total_cmp(&cost(other)))
 }
 
 impl TimerAdvice {
@@ -64,15 +83,9 @@ impl TimerAdvice {
         }
 
         let present = measured.predict(measured.timers);
-        let is_good = present.elections_per_day <= TOLERATED_PER_DAY
-            && present.timers.timeout >= measured.shortest_timeout();
-        // If some stalls are too long for any timeout, it is still worth outlasting most others.
-        let fatal = |prediction: &Prediction| measured.fatal_stalls_per_day(prediction.timers);
-        let better = shortest(&measured, |it| it.elections_per_day <= TOLERATED_PER_DAY)
-            .or_else(|| shortest(&measured, |it| fatal(it) <= fatal(&present) / 10.0));
-        let (verdict, advised) = match better {
-            _ if is_good => (Verdict::Keep, present),
-            Some(better) => (Verdict::Lengthen, better),
+        let (verdict, advised) = match best(&measured) {
+            Some(best) if best == present => (Verdict::Keep, present),
+            Some(best) => (Verdict::Lengthen, best),
             None => (Verdict::NoTimeoutHelps, present),
         };
 

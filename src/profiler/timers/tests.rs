@@ -72,6 +72,17 @@ fn the_timeout_just_outlasts_frequent_stalls_and_ignores_rare_ones() {
 }
 
 #[test]
+fn a_rare_long_stall_does_not_pay_for_a_timeout_that_outlasts_it() {
+    let long = |per_day| Stalls { above: Micros::from_seconds(8), ..stalls(9_000, per_day) };
+    let with = |stalls| advised(Conditions { stalls, ..calm(1) });
+
+    // One such sync in two days hits a leader once in six.
+    assert_eq!(with(vec![long(1.0 / 6.0)]), (Verdict::Keep, 1_000));
+    assert_eq!(with(vec![long(1.0 / 6.0), stalls(2_048, 100.0)]), (Verdict::Lengthen, 2_300));
+    assert!(with(vec![long(20.0)]).1 > 8_000);
+}
+
+#[test]
 fn the_advice_never_shortens_a_timeout_that_it_could_not_read() {
     let is_conditional = |origin| {
         let measured = Conditions { origin, ..calm(700) };

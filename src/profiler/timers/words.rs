@@ -141,6 +141,9 @@ impl TimerAdvice {
             _ => format!("The leader changed {changes}."),
         });
         sentences.extend(self.hidden_stall_words());
+        if self.verdict == Verdict::Keep && self.present.elections_per_day > TOLERATED_PER_DAY {
+            sentences.push("So few elections are not worth a much slower failover.".to_owned());
+        }
         sentences.extend(self.shorter_words());
         sentences.join(" ")
     }
@@ -178,6 +181,11 @@ impl TimerAdvice {
         ))
     }
 
+    /// Whether the period is too short to include the causes of stalls that recur only weekly.
+    pub fn is_provisional(&self) -> bool {
+        self.measured.period < TELLING_PERIOD
+    }
+
     /// For how long the cluster was measured, and how sure the advice is therefore.
     pub fn certainty(&self) -> String {
         let period = self.measured.period;
@@ -194,7 +202,7 @@ impl TimerAdvice {
         if (1..MIN_TELLING_STALLS).contains(&harmful) {
             words += " With so few stalls, the number of elections is only a rough guess.";
         }
-        if period < TELLING_PERIOD {
+        if self.is_provisional() {
             // An event that was not seen in a period has, with 95 % confidence, a rate below this.
             let unseen = TimerAdvice::rate_words(Stalls::daily(3, period));
             words += &format!(

@@ -88,6 +88,8 @@ impl Totals {
 pub struct Lifetime {
     /// For how long it has run.
     pub length: Micros,
+    /// Whether it is a learner now.
+    pub is_learner: bool,
     /// The syncs of its WAL.
     pub syncs: Work,
     /// How many of them took longer than each bound in microseconds, and up to the next.

@@ -125,7 +125,9 @@ fn present_timers(etcd: &Etcd, stated: TimerFlags) -> (Timers, Origin) {
 /// present timers.
 pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvice> {
     let etcd = evidence.etcd.as_ref()?;
-    let lives = || etcd.lifetimes.values().filter(|life| life.length > Micros(0));
+    let of_voters =
+        || etcd.lifetimes.iter().filter(|(_, it)| it.length > Micros(0) && !it.is_learner);
+    let lives = || of_voters().map(|(_, life)| life);
     // One member's restart must not erase what the others have counted.
     let mut lengths = Vec::from_iter(lives().map(|life| life.length));
     lengths.sort_unstable();
@@ -134,7 +136,9 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     let peers = evidence.authority().into_iter().flat_map(|it| it.state.members.values());
     let listed = peers.filter(|peer| !peer.is_learner).count();
     // A saved page lists no members, but has a round trip to each of the others.
-    let probed = lives().map(|life| life.round_trips.len() + 1).min().filter(|_| !evidence.is_live);
+    let learners = etcd.lifetimes.values().filter(|life| life.is_learner).count();
+    let probed = lives().map(|life| (life.round_trips.len() + 1).saturating_sub(learners)).min();
+    let probed = probed.filter(|_| !evidence.is_live);
 
     // A member also counts the elections after restarts of the others, and its own failed attempts.
     let changes = lives().filter(|it| it.length >= period).map(|it| it.leader_changes).min()?;
@@ -144,7 +148,7 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     };
 
     let (mut long_syncs, mut long_commits) = (Vec::new(), Vec::new());
-    for (rank, life) in etcd.lifetimes.iter().filter(|(_, life)| life.length > Micros(0)) {
+    for (rank, life) in of_voters() {
         let length = life.length.max(period);
         let long = |jobs| stalls(&evidence.name_of(*rank), jobs, length, lives().count());
         long_syncs.extend(long((&life.syncs, &life.syncs_above)));
@@ -199,8 +203,11 @@ pub fn is_remote(context: &Context, etcd: &Etcd, rank: u8, round_trip_us: u64) -
 /// Adds the advice on timers to the `suspects` that it bears on.
 pub fn quote(context: &Context, suspects: &mut [Suspect]) {
     let Some(advice) = timer_advice(context.evidence, TimerFlags::default()) else { return };
-    let more = format!("`laconic budget{}` gives the reasons.", context.endpoints_flag());
-    let step = format!("{} {more}", advice.action());
+    let mut step = advice.action();
+    if advice.is_provisional() {
+        step += " That is provisional, because the measurements cover less than a week.";
+    }
+    step += &format!(" `laconic budget{}` gives the reasons.", context.endpoints_flag());
 
     for suspect in suspects.iter_mut().filter(|suspect| OF_TIMERS.contains(&suspect.kind)) {
         // Whoever sees a distance wonders about the timers, also if they are good.
@@ -244,6 +251,29 @@ mod tests {
         let advice = timer_advice(&evidence, TimerFlags::default()).unwrap();
         assert_eq!((advice.measured.period, advice.measured.elections), (DAY, 90));
         assert_eq!(advice.verdict, Verdict::Lengthen);
+    }
+
+    #[test]
+    fn a_learner_is_no_voter_and_its_stalls_cause_no_election() {
+        let voter = Lifetime {
+            length: DAY,
+            round_trips: (1..=3).map(|id| (id, Work::default())).collect(),
+            ..Lifetime::default()
+        };
+        let advice = |is_learner| {
+            let stalled = Lifetime {
+                is_learner,
+                syncs: Work { count: 90, time_us: 270_000_000, ..Work::default() },
+                syncs_above: BTreeMap::from([(2_048_000, 90)]),
+                ..voter.clone()
+            };
+            let lives = [voter.clone(), voter.clone(), voter.clone(), stalled];
+            let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
+            let evidence = Evidence { etcd: Some(etcd), ..Evidence::default() };
+            let advice = timer_advice(&evidence, TimerFlags::default()).unwrap();
+            (advice.measured.voters, advice.verdict == Verdict::Keep)
+        };
+        assert_eq!([true, false].map(advice), [(3, true), (4, false)]);
     }
 
     #[test]
