@@ -76,7 +76,9 @@ def observe(change: str, *flags: object) -> Any:
 
         with_clients, load = members[:3], float(settings["load"])
         watches = [Watch(it.client, key=b"/nodes/", range_end=b"/nodes0") for it in with_clients]
-        with steady_load(with_clients, puts=30 * load, reads=8 * load, renewals=2 * load):
+        # If half of the requests were puts at followers, which take a round trip more than the
+        # others, even two real runs would have different medians.
+        with steady_load(with_clients, puts=30 * load, reads=3 * load, renewals=load):
             time.sleep(WARM_UP_SECONDS)
             replays = budget(f"--endpoints={members[0].url}", f"--for={SECONDS}s", *flags)
         del watches

@@ -10,7 +10,7 @@ use laconic_timers::rough;
 use laconic_util::words::{count, number, percent};
 use serde::Serialize;
 
-use super::figures::{Figures, quantile};
+use super::figures::{Figures, median_range, quantile};
 use super::measure::Measure;
 use super::observed::{Observed, with_goals};
 use crate::findings::{Finding, Verified, WORTHWHILE};
@@ -111,6 +111,12 @@ impl Trial {
 
     fn latency(&self, share: f64) -> Micros {
         quantile(&self.result.latencies, share).unwrap_or_default()
+    }
+
+    /// By how much the median of `other` is shorter, wherever chance puts the two medians.
+    fn sure_gain(&self, other: &Trial) -> Micros {
+        let [own, other] = [self, other].map(|trial| median_range(&trial.result.latencies));
+        own.zip(other).map_or(Micros(0), |(own, other)| own.start().since(*other.end()))
     }
 
     fn write_p99(&self) -> Micros {
@@ -305,7 +311,7 @@ impl Search<'_> {
         let trials = Trial::all(others.map(|leader| Replay { leader, ..present.replay.clone() }))?;
         let median = present.latency(0.5);
         let is_better = |trial: &Trial| {
-            let gain = median.since(trial.latency(0.5));
+            let gain = present.sure_gain(trial);
             let is_no_worse =
                 trial.latency(0.99).0 as f64 <= present.latency(0.99).0 as f64 * P99_NOISE;
             gain >= least && part(gain.0, median.0) >= share && is_no_worse

@@ -60,6 +60,13 @@ impl Accuracy {
             sentences
                 .push(format!("A replay of the unchanged cluster is off by {}.", known.join(", ")));
         }
+        if let Some((low, high)) = self.unsteady_median_us {
+            let [low, high] = [low, high].map(|time| rough(time.0 as f64));
+            sentences.push(format!(
+                "The median lies between two kinds of requests, so chance moves it from {low} to \
+                 {high}."
+            ));
+        }
         if !self.has_arrivals {
             sentences.push("Only the rates of the requests are known, not their times.".to_owned());
         }

@@ -1,10 +1,15 @@
 //! What a cluster does, observed or replayed.
 
+use std::ops::RangeInclusive;
+
 use laconic_history::counts::{Histogram, Observation, part};
 use laconic_raft::Micros;
 use serde::Serialize;
 
 use crate::totals::Totals;
+
+/// Chance moves about this share of a few hundred requests from one side of the median to the other.
+const MEDIAN_SLACK: f64 = 0.04;
 
 /// The traffic from one member to another.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -44,6 +49,12 @@ pub struct Figures {
 pub fn quantile(sorted: &[Micros], share: f64) -> Option<Micros> {
     let place = (sorted.len() as f64 * share).ceil() as usize;
     sorted.get(place.saturating_sub(1)).copied()
+}
+
+/// Where the median of the `sorted` times may lie if a few requests differ. Writes at followers
+/// take a round trip more than the others, so the median can jump if about half are of that kind.
+pub fn median_range(sorted: &[Micros]) -> Option<RangeInclusive<Micros>> {
+    Some(quantile(sorted, 0.5 - MEDIAN_SLACK)?..=quantile(sorted, 0.5 + MEDIAN_SLACK)?)
 }
 
 impl Figures {

@@ -5,7 +5,7 @@ use laconic_raft::Micros;
 use laconic_store_sim::{Replay, Replayed};
 use serde::Serialize;
 
-use super::figures::{Figures, LinkBytes, quantile};
+use super::figures::{Figures, LinkBytes, median_range, quantile};
 use super::observed::Observed;
 
 /// A replay is true if its counts are within this share of the observed ones.
@@ -32,6 +32,9 @@ pub struct Accuracy {
     pub has_true_counts: bool,
     /// Whether all errors are small. Otherwise no replay states a latency.
     pub has_true_latency: bool,
+    /// The two times between which a few requests would move the median, if those are far apart.
+    /// The median of a true replay can then be either.
+    pub unsteady_median_us: Option<(Micros, Micros)>,
     /// Whether the times of the requests are known. A history has only their rates.
     pub has_arrivals: bool,
 }
@@ -71,8 +74,12 @@ impl Measure {
             counts.iter().all(|(real, ours)| (real - ours).abs() <= edge.max(COUNT_ERROR * real));
 
         let (medians, tails) = (real.p50_us.zip(ours.p50_us), real.p99_us.zip(ours.p99_us));
+        let range = median_range(&replayed.latencies);
+        let range = range.map(|it| (*it.start() + measure.handling, *it.end() + measure.handling));
+        let nearest =
+            real.p50_us.zip(range).map(|(real, (low, high))| (real, real.clamp(low, high)));
         let has_true_latency =
-            has_true_counts && is_near(medians, MEDIAN_ERROR) && is_near(tails, P99_ERROR);
+            has_true_counts && is_near(nearest, MEDIAN_ERROR) && is_near(tails, P99_ERROR);
 
         let of_times = |(real, ours): (Micros, Micros)| error(real.0 as f64, ours.0 as f64);
         let [messages, syncs] = counts.map(|(real, ours)| error(real, ours));
@@ -83,6 +90,7 @@ impl Measure {
             p99: tails.and_then(of_times),
             has_true_counts,
             has_true_latency,
+            unsteady_median_us: range.filter(|_| has_true_latency && !is_near(range, MEDIAN_ERROR)),
             has_arrivals: observed.has_arrivals,
         };
         (Measure { promises_latency: has_true_latency, ..measure }, accuracy)

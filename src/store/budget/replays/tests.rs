@@ -147,6 +147,26 @@ fn slow_only_a_leader_that_is_far_from_its_clients_is_moved() {
     assert!(!names(&report(&with_true_counts(cluster([40, 40, 40], 0)))).contains(&"far_leader"));
 }
 
+/// Equal members, of which the leader gets `at_leader` of the writes, and m1 the others.
+fn with_two_kinds_of_writes(at_leader: u64) -> Vec<Observation> {
+    let mut all = cluster([20, 20, 20], 1);
+    all[0].arrivals = all[1].arrivals.split_off((WRITES - at_leader) as usize);
+    with_true_counts(all)
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_a_median_between_two_kinds_of_requests_moves_no_leader_and_discredits_no_replay() {
+    let mut all = with_two_kinds_of_writes(WRITES / 2 - 2);
+    all[0].latencies = with_two_kinds_of_writes(WRITES / 2 + 2).remove(0).latencies;
+
+    let report = report(&all);
+    let accuracy = report.replays.as_ref().unwrap().accuracy;
+    assert!(accuracy.p50.unwrap() > 0.5 && accuracy.has_true_latency, "{accuracy:?}");
+    assert!(accuracy.words().unwrap().contains("between two kinds of requests"));
+    assert!(!names(&report).contains(&"far_leader"));
+}
+
 #[test]
 fn freed_timers_keep_the_stated_goal_and_end_an_election_storm() {
     let mut all = cluster([80, 80, 80], 0);
