@@ -91,6 +91,10 @@ fn run_diff(arguments: &DiffArguments) -> Result<ExitStatus, Failure> {
     }
     let budgets = [RunBudget::plain(&arguments.before)?, RunBudget::plain(&arguments.after)?];
     let reports = budgets.each_ref().map(|budget| budget.report.clone());
-    arguments.form.emit(&reports, &diff(&reports[0], &reports[1]))?;
+    let mut difference = diff(&reports[0], &reports[1]);
+    if let Some((before, after)) = budgets[0].throughput.zip(budgets[1].throughput) {
+        before.add_change(after, &mut difference);
+    }
+    arguments.form.emit(&reports, &difference)?;
     Ok(status(&budgets))
 }

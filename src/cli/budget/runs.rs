@@ -41,7 +41,7 @@ use crate::cli::trace::open_spans;
 pub struct RunBudget {
     pub report: BudgetReport,
     message_times: Vec<MessageTime>,
-    throughput: Option<Throughput>,
+    pub throughput: Option<Throughput>,
     results: Results,
     directory: PathBuf,
     run: SavedRun,

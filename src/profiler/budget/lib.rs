@@ -79,7 +79,9 @@ pub use charts::{
     Chart, FrontPlot, FrontPoint, SpreadPanel, SpreadRow, Standing, bar_chart, chart, drawing,
     names as chart_names, scale, spreads, waterfall,
 };
-pub use diff::{Difference, SettingChange, changed_settings, diff, table_of_settings};
+pub use diff::{
+    Difference, DifferenceRow, SettingChange, changed_settings, diff, table_of_settings,
+};
 pub use document::{document, summary};
 pub use html::{html, html_of_difference};
 pub use knobs::written;

@@ -35,6 +35,22 @@ fn closed_loop_clients_get_one_answer_each_for_a_round_trip() {
 }
 
 #[test]
+fn the_difference_of_two_runs_has_their_throughput() {
+    let case = Case::new("simple-2");
+    let [one, two] = [1, 2].map(|clients| {
+        throughput(
+            &case,
+            &format!("--set clients={clients} --set network.one_way_ms=10 --out c{clients}"),
+        )
+    });
+
+    let difference = case.json("budget diff c1 c2 --format json");
+    let row = difference["figures"].as_array().unwrap().last().unwrap();
+    assert_eq!(*row, serde_json::json!({"name": "Answers a second", "before": one, "after": two}));
+    assert!(difference["words"].to_string().contains("The throughput goes from"));
+}
+
+#[test]
 fn a_distant_replica_slows_a_quorum_only_if_the_quorum_needs_it() {
     let case = Case::new("simple-2");
     let with_links = |between: &str, and: &str| {
