@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::totals::Totals;
 
-/// Chance moves about this share of a few hundred requests from one side of the median to the other.
+/// Chance moves about this share of a few hundred requests across the median.
 const MEDIAN_SLACK: f64 = 0.04;
 
 /// The traffic from one member to another.
