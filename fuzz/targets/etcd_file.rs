@@ -7,11 +7,15 @@ use std::sync::LazyLock;
 
 use laconic_mvcc::api::KeyValue;
 use laconic_mvcc::command::Lease;
-use laconic_mvcc::etcd_file::{Database, Head, Layout, write};
+use laconic_mvcc::etcd_file::{Database, DatabaseMetadata, Layout, write};
 use libfuzzer_sys::fuzz_target;
 
 static VALID: LazyLock<Vec<u8>> = LazyLock::new(|| {
-    let head = Head { compacted: 3, leases: vec![Lease::default()], ..Head::default() };
+    let head = DatabaseMetadata {
+        compacted: 3,
+        leases: vec![Lease::default()],
+        ..DatabaseMetadata::default()
+    };
     let version = |mod_revision| {
         let (key, value, version) = (vec![1].into(), vec![0; 900].into(), mod_revision % 4);
         Ok(KeyValue { key, value, mod_revision, version, ..KeyValue::default() })

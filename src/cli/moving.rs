@@ -135,7 +135,9 @@ pub use served::run;
 #[cfg(feature = "serve")]
 mod served {
     use laconic_admin::backup;
-    use laconic_admin::moving::{Move, Options, Program, Report, carry, compare_stopped};
+    use laconic_admin::moving::{
+        Move, Options, Program, Report, compare_stopped, move_member_files,
+    };
     use rustix::fs::Mode;
     use rustix::process::umask;
 
@@ -177,7 +179,7 @@ mod served {
                 return show(&compare_stopped(file, directory, wal_dir.as_deref())?);
             }
             Step::Carry { from, to } => {
-                carry(from, to)?;
+                move_member_files(from, to)?;
                 String::new()
             }
             Step::Settings { merged, store } => {

@@ -34,13 +34,15 @@ pub mod log {
 /// The contents of each type of message.
 pub mod message {
     pub use laconic_raft::message::{
-        Append, AppendReply, Hint, MAX_HOPS, Position, PreVote, PreVoteReply, Question, Refusal,
+        Append, AppendReply, Hint, MAX_HOPS, Position, PreVote, PreVoteKind, PreVoteReply, Refusal,
         Repeated, Route, Transfer, Vote, VoteReply,
     };
 
     // Former paths.
     #[doc(hidden)]
-    pub use laconic_raft::message::{Cause, Form, Kind, MAX_HOPS as MOST_HOPS, Message, Why};
+    pub use laconic_raft::message::{
+        Cause, Form, Kind, MAX_HOPS as MOST_HOPS, Message, Question, Why,
+    };
 }
 
 /// The choices and limits of the settings in a [`Tuning`](crate::raft::Tuning).

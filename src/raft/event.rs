@@ -87,7 +87,7 @@ pub enum Output {
         to: To,
         /// The message.
         message: Message,
-        /// Why it is sent.
+        /// Why the message is sent.
         why: Why,
     },
     /// The log is committed up to here; apply it.
@@ -106,7 +106,7 @@ pub enum Output {
 /// The immediate result of an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handled {
-    /// The message led to this.
+    /// What the received message led to.
     Message(Disposition),
     /// The put is in the leader's log at this index. It takes effect only if that entry is
     /// committed.
@@ -119,13 +119,13 @@ pub enum Handled {
 #[strum(serialize_all = "snake_case")]
 #[repr(u8)]
 pub enum Disposition {
-    /// It was accepted and did what it asks for.
+    /// The message was accepted and did what it asks for.
     Accepted = 0,
-    /// It was answered with a no.
+    /// The message was rejected, and its sender got a negative reply.
     Rejected = 1,
-    /// It is of an older term, round or candidacy, and has no effect.
+    /// The message is of an older term, round or candidacy, and has no effect.
     Stale = 2,
-    /// It said nothing new.
+    /// The message said nothing new.
     Duplicate = 3,
     /// No correct replica sends this to this one now, so it is dropped.
     Implausible = 4,
@@ -148,10 +148,10 @@ pub enum Deposed {
     HigherTerm = 0,
     /// No quorum answered for an election timeout (check-quorum, §6.2 of the dissertation).
     NoQuorum = 1,
-    /// It transferred leadership (rule R38).
+    /// The leader transferred leadership (rule R38).
     HandedOver = 2,
-    /// It fell silent, and another member started an election. Only imported runs of other programs
-    /// use this reason.
+    /// The leader fell silent, and another member started an election. Only imported runs of other
+    /// programs use this reason.
     Silent = 3,
 }
 
@@ -202,7 +202,7 @@ pub enum Event {
     SteppedDown {
         /// The term it led.
         term: Term,
-        /// Why it stopped.
+        /// Why the leader stopped.
         reason: Deposed,
     },
     /// This replica gave its vote.
@@ -218,7 +218,7 @@ pub enum Event {
         first: Index,
         /// Last index added.
         last: Index,
-        /// Their term.
+        /// The entries' term.
         term: Term,
     },
     /// The end of this replica's log was dropped at a conflict of terms.

@@ -18,12 +18,12 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
         refuse(context, &append);
         return Disposition::Rejected;
     }
-    if !store(context, &append) {
+    if !append_entries(context, &append) {
         return Disposition::Implausible;
     }
     let core = &mut context.core;
-    if append.round > core.this_term.promised_round {
-        core.this_term.promised_round = append.round;
+    if append.round > core.term_state.promised_round {
+        core.term_state.promised_round = append.round;
         core.promise(context.now, append.promise);
     } else {
         // The leader relies on this old round's promise, which may be longer than the newer
@@ -33,7 +33,7 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     }
     if core.is_counted() {
         append.accepted.insert(core.me);
-        note_hops(core, &append);
+        record_chain_acks(core, &append);
     }
     // Rule R11: only what this append has checked is known to agree with the leader.
     context.commit_through(append.commit.min(append.through()));
@@ -48,14 +48,14 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
 pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
     core.promise_until = core.promise_until.min(*now);
-    core.this_term.inquiry = None;
-    core.this_term.advised_timeout = Micros(0);
+    core.term_state.inquiry = None;
+    core.term_state.advised_timeout = Micros(0);
     core.reset_election(*now);
     if transfer == Transfer::StartElection {
         core.election_at = *now;
     }
     let term = core.term;
-    if let Some(leader) = core.this_term.leader.take() {
+    if let Some(leader) = core.term_state.leader.take() {
         context.emit(Event::LeaderGivenUp { leader, term });
     }
 }
@@ -74,20 +74,20 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 /// is alive, because the network may duplicate messages (rule R21).
 fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
     // Another member may have named this leader already. The store still needs the event.
-    let is_first = context.core.this_term.heard_round == 0 && context.core.policies.has_streams();
-    if is_first || context.core.this_term.leader != Some(append.leader) {
-        context.core.this_term.leader = Some(append.leader);
+    let is_first = context.core.term_state.heard_round == 0 && context.core.policies.has_streams();
+    if is_first || context.core.term_state.leader != Some(append.leader) {
+        context.core.term_state.leader = Some(append.leader);
         context.emit(Event::LeaderHeard { leader: append.leader, term: append.term });
     }
     context.core.heard_commit = context.core.heard_commit.max(append.commit);
-    if append.round > context.core.this_term.heard_round {
+    if append.round > context.core.term_state.heard_round {
         inquiry::on_heard(context, append.question);
         let Context { core, now, .. } = context;
-        core.this_term.heard_round = append.round;
+        core.term_state.heard_round = append.round;
         core.heard_at = *now;
         *core.times_heard += 1;
         core.adopt_timeout(append.election_timeout);
-        core.this_term.advised_inquiries = append.inquiries;
+        core.term_state.advised_inquiries = append.inquiries;
         core.reported_loss_ppm = Some(append.loss_ppm);
         core.adopt_round_trip(append.round_trip);
         core.reset_election(*now);
@@ -97,7 +97,7 @@ fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
 /// Puts the new entries into the log. An entry that is there already stays. Only a real conflict of
 /// terms truncates, and never below the commit index (rule R12). False if the append contradicts
 /// what is committed, which no correct leader does.
-fn store(context: &mut Context<'_>, append: &Append) -> bool {
+fn append_entries(context: &mut Context<'_>, append: &Append) -> bool {
     let core = &mut context.core;
     if append.previous.index <= core.commit && !core.log.holds(append.previous) {
         return false;
@@ -139,22 +139,22 @@ fn store(context: &mut Context<'_>, append: &Append) -> bool {
 }
 
 /// Notes who has accepted a chain before this member, in case the answer is lost (rule R32).
-fn note_hops(core: &mut Core, append: &Append) {
-    let is_newest = core.this_term.chain_ack.is_none_or(|known| known.round < append.round);
+fn record_chain_acks(core: &mut Core, append: &Append) {
+    let is_newest = core.term_state.chain_ack.is_none_or(|known| known.round < append.round);
     if append.accepted.len() > 1 && is_newest {
         let Append { round, accepted: members, .. } = *append;
-        core.this_term.chain_ack = Some(Repeated { round, through: append.through(), members });
+        core.term_state.chain_ack = Some(Repeated { round, through: append.through(), members });
     }
 }
 
 /// An earlier acknowledgement that covers the rest of a resend's route. Those hops accepted the
 /// same entries in a chain whose reply was lost (rule R32).
-fn repeated(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
+fn repeated_ack(core: &Core, append: &Append, rest: Route) -> Option<Repeated> {
     let serves = |known: &Repeated| {
         known.through >= append.through() && rest.members().is_subset_of(known.members)
     };
     let is_asked = append.cause == Cause::Resend && append.wants_answer && !rest.is_empty();
-    core.this_term.chain_ack.filter(|known| is_asked && serves(known))
+    core.term_state.chain_ack.filter(|known| is_asked && serves(known))
 }
 
 /// Relays the append to the next hop (rule R14), or answers if this was the last, or if the others
@@ -165,11 +165,11 @@ fn relay_or_reply(context: &mut Context<'_>, append: Append) {
         // A learner's copy does not count, so it takes no part in a chain (rule R39).
         return;
     }
-    let repeated = repeated(context.core, &append, rest);
+    let repeated = repeated_ack(context.core, &append, rest);
     if repeated.is_none()
         && let Some(next) = rest.first()
     {
-        if !context.core.this_term.relayed_rounds.insert(append.round) {
+        if !context.core.term_state.relayed_rounds.insert(append.round) {
             return context.mark(Mark::CopyNotPassedOn);
         }
         let relayed = Append { route: rest, ..append };
@@ -178,7 +178,7 @@ fn relay_or_reply(context: &mut Context<'_>, append: Append) {
     if !append.wants_answer {
         return;
     }
-    let reply = AppendReply { repeated, ..answer_to(context, &append, None) };
+    let reply = AppendReply { repeated, ..reply_to(context, &append, None) };
     let direct = repeated.is_none() && append.accepted == MemberSet::only(context.core.me);
     if direct && context.core.tuning.shared_acknowledgements {
         defer_ack(context, reply);
@@ -191,8 +191,8 @@ fn relay_or_reply(context: &mut Context<'_>, append: Append) {
 /// result has the newest round and the highest index. This is safe because all appends of a term
 /// come from one log (rule R13).
 fn defer_ack(context: &mut Context<'_>, reply: AppendReply) {
-    context.mark_if(context.core.this_term.pending_ack.is_some(), Mark::AcknowledgementsShared);
-    let pending_ack = context.core.this_term.pending_ack.get_or_insert(reply);
+    context.mark_if(context.core.term_state.pending_ack.is_some(), Mark::AcknowledgementsShared);
+    let pending_ack = context.core.term_state.pending_ack.get_or_insert(reply);
     let through = pending_ack.through.max(reply.through);
     if reply.round > pending_ack.round {
         *pending_ack = reply;
@@ -202,8 +202,8 @@ fn defer_ack(context: &mut Context<'_>, reply: AppendReply) {
 
 /// Sends the pending acknowledgement, after the caller has read all queued messages.
 pub(super) fn acknowledge(context: &mut Context<'_>) {
-    if let Some(reply) = context.core.this_term.pending_ack.take()
-        && let Some(leader) = context.core.this_term.leader
+    if let Some(reply) = context.core.term_state.pending_ack.take()
+        && let Some(leader) = context.core.term_state.leader
     {
         context.send(leader, Message::AppendReply(reply));
     }
@@ -214,7 +214,7 @@ pub(super) fn acknowledge(context: &mut Context<'_>) {
 pub(super) fn refuse(context: &mut Context<'_>, append: &Append) {
     let refused = append.previous.index;
     let hint = context.core.log.hint_below(refused);
-    let reply = answer_to(context, append, Some(Refusal { refused, hint }));
+    let reply = reply_to(context, append, Some(Refusal { refused, hint }));
     context.send(append.leader, Message::AppendReply(reply));
 }
 
@@ -234,7 +234,7 @@ pub(super) fn refuse_lower_term(context: &mut Context<'_>, append: &Append) {
     context.send(append.leader, Message::AppendReply(reply));
 }
 
-fn answer_to(context: &Context<'_>, append: &Append, refusal: Option<Refusal>) -> AppendReply {
+fn reply_to(context: &Context<'_>, append: &Append, refusal: Option<Refusal>) -> AppendReply {
     AppendReply {
         term: context.core.term,
         round: append.round,

@@ -19,18 +19,18 @@ pub struct Raft {
 /// An election that this replica started.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Candidacy {
-    /// Members that said yes, this replica included.
+    /// Members that granted the request, this replica included.
     pub granted: MemberSet,
-    /// Members that answered yes or no.
-    pub heard: MemberSet,
+    /// Members that granted or refused the request.
+    pub replied: MemberSet,
     /// When the election began. The time to an answer that comes before anyone is
     /// asked again is a round trip.
     pub began_at: Micros,
-    /// When to ask again those who have not answered; `None`: not any more.
+    /// When to repeat the request to the voters that have not replied; `None`: never.
     pub retry_at: Option<Micros>,
-    /// How often those were asked again.
+    /// How often the request was repeated.
     pub retries: u8,
-    /// When anyone was asked last.
+    /// When the last request was sent.
     pub asked_at: Micros,
     /// The members that were reachable in a failed election of this term. `None`: this is the first
     /// election since a leader was heard (rule R28).

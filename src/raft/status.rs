@@ -31,9 +31,9 @@ impl RoleName {
 pub struct Status {
     /// The member's rank.
     pub member: Member,
-    /// Its role.
+    /// The member's role.
     pub role: RoleName,
-    /// Its term.
+    /// The member's term.
     pub term: Term,
     /// The leader that it names.
     pub leader: Option<Member>,
@@ -47,7 +47,7 @@ pub struct Status {
     pub promise_until: Micros,
     /// Until when a leader answers reads under its lease; `None` without one.
     pub lease_until: Option<Micros>,
-    /// When it wants to be woken.
+    /// When the member wants to be woken.
     pub deadline: Micros,
 }
 

@@ -15,13 +15,13 @@ use crate::election::{inquiry, voting};
 use crate::follower;
 use crate::log::configuration::Configuration;
 use crate::membership::requests;
-use crate::message::incarnation::{Incarnations, Objection};
-use crate::message::question::Question;
+use crate::message::incarnation::{Incarnations, StaleDiskEvidence};
+use crate::message::pre_vote_kind::PreVoteKind;
 use crate::node::{Raft, Role};
-use crate::recovery::{disk_check, lost_entries, roll_call};
+use crate::recovery::{disk_check, lost_entries, vote_restriction};
 use crate::replication::leader::Leader;
 use crate::state::estimate::RoundTrip;
-use crate::state::loss::Integrity;
+use crate::state::loss::LogIntegrity;
 use crate::state::mark::{Mark, Marks};
 use crate::state::random::Random;
 use crate::state::unhashed::Unhashed;
@@ -43,7 +43,7 @@ impl Raft {
             initial_members: count,
             random,
             term: 0,
-            this_term: TermState::default(),
+            term_state: TermState::default(),
             heard_at: now,
             times_heard: Unhashed::default(),
             log: Log::default(),
@@ -60,13 +60,13 @@ impl Raft {
             joined_in: 0,
             join_request_at: Micros::NEVER,
             incarnations: Incarnations::default(),
-            integrity: Integrity::Whole,
-            roll_call: None,
-            awaited: None,
+            integrity: LogIntegrity::Intact,
+            vote_restriction: None,
+            lost_announcement: None,
             has_diverged: false,
             removed_candidate: None,
             policies: Policies::SELF_CONTAINED,
-            promotes: None,
+            promotable_learner: None,
             marks: Unhashed::default(),
             tuning: Unhashed { value: tuning },
         };
@@ -112,11 +112,11 @@ impl Raft {
                 Role::Leader(leader) if leader.has_quorum_contact(context.core, now) => {
                     return Some(Handled::Put(leader.propose(&mut context, command)));
                 }
-                _ => context.out.push(Output::Refused(ticket, context.core.this_term.leader)),
+                _ => context.out.push(Output::Refused(ticket, context.core.term_state.leader)),
             },
             Input::Read { ticket } => match role {
                 Role::Leader(leader) => leader.read(&mut context, ticket),
-                _ => context.out.push(Output::Refused(ticket, context.core.this_term.leader)),
+                _ => context.out.push(Output::Refused(ticket, context.core.term_state.leader)),
             },
             Input::Retune(tuning) => {
                 *context.core.tuning = tuning;
@@ -141,13 +141,13 @@ impl Raft {
     ) {
         let decides_members = !self.core.policies.caller_decides_members();
         match (asked.asks(), &mut self.role) {
-            (Some(Question::Started(incarnation)), _) => {
+            (Some(PreVoteKind::Started(incarnation)), _) => {
                 self.check_disk_of(now, member, incarnation, asked, out);
             }
-            (Some(Question::Remove(other)), _) if decides_members => {
+            (Some(PreVoteKind::Remove(other)), _) if decides_members => {
                 self.remove_member(now, other, asked.last, out)
             }
-            (Some(Question::Join(incarnation)), Role::Leader(leader)) if decides_members => {
+            (Some(PreVoteKind::Join(incarnation)), Role::Leader(leader)) if decides_members => {
                 leader.add_learner(
                     &mut Context { core: &mut self.core, now, out },
                     member,
@@ -155,7 +155,7 @@ impl Raft {
                 );
             }
             // In a quiet cluster, only a request reveals that the leader is gone (rule R30).
-            (Some(Question::Join(_)), role) if self.core.tuning.quiet => {
+            (Some(PreVoteKind::Join(_)), role) if self.core.tuning.quiet => {
                 inquiry::on_leader_wanted(role, &mut Context { core: &mut self.core, now, out });
             }
             _ => {}
@@ -220,13 +220,13 @@ impl Raft {
 
     /// The leader as far as this replica knows; it goes into the `leader` key of datagrams.
     pub fn leader(&self) -> Option<Member> {
-        self.core.this_term.leader
+        self.core.term_state.leader
     }
 
     /// The leader, if it has been heard recently enough to send clients there.
     pub fn live_leader(&self, now: Micros) -> Option<Member> {
         let fresh = now < self.core.heard_at + self.core.leader_trust_period();
-        self.core.this_term.leader.filter(|leader| *leader == self.core.me || fresh)
+        self.core.term_state.leader.filter(|leader| *leader == self.core.me || fresh)
     }
 
     /// Counts appends heard from leaders, so a change means that one was heard (rule R5).
@@ -276,7 +276,7 @@ impl Raft {
             member: self.core.me,
             role,
             term: self.core.term,
-            leader: self.core.this_term.leader,
+            leader: self.core.term_state.leader,
             commit: self.core.commit,
             heard_commit: self.core.heard_commit,
             last: self.core.log.last(),
@@ -294,9 +294,9 @@ impl Raft {
         }
     }
 
-    /// Whether it has voted in its term.
+    /// Whether the member has voted in its term.
     pub(super) const fn has_voted(&self) -> bool {
-        self.core.this_term.voted_for.is_some()
+        self.core.term_state.voted_for.is_some()
     }
 
     /// The latest configuration that this member knows to be committed.
@@ -324,19 +324,19 @@ impl Raft {
         self.core.promise_until
     }
 
-    /// Until when it answers reads under its lease (rules R7 to R9). `None` without one.
+    /// Until when the member answers reads under its lease (rules R7 to R9). `None` without one.
     pub(super) fn lease_until(&self) -> Option<Micros> {
         self.leadership().and_then(|leader| leader.lease_until(&self.core))
     }
 
     /// The newest round of this term that this member has accepted; 0: none.
     pub const fn promised_round(&self) -> Round {
-        self.core.this_term.promised_round
+        self.core.term_state.promised_round
     }
 
     /// The match index and newest accepted round of each follower. Empty if this member does not
     /// lead.
-    pub(super) fn counted(&self) -> impl Iterator<Item = (Member, Index, Round)> + '_ {
+    pub(super) fn follower_progress(&self) -> impl Iterator<Item = (Member, Index, Round)> + '_ {
         self.leadership().into_iter().flat_map(|leader| {
             self.core.others().iter().map(|member| {
                 let progress = &leader.progress[member.rank()];
@@ -348,7 +348,7 @@ impl Raft {
     /// An upper estimate of the loss between this leader and its live followers, in parts per
     /// million. `None` if this member does not lead.
     pub fn loss_at_most_ppm(&self) -> Option<u64> {
-        self.leadership().map(|leader| leader.loss.at_most_ppm())
+        self.leadership().map(|leader| leader.loss.upper_bound_ppm())
     }
 
     /// The followers as this leader sees them, by rank. Empty if this member does not lead.
@@ -384,9 +384,9 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
     } else if context.now >= context.core.disk_check_at() {
         disk_check::ask(context);
     } else if context.now >= context.core.join_request_at {
-        requests::ask(context);
+        requests::send_join_request(context);
     } else if inquiry::is_due(context) {
-        inquiry::proceed(role, context);
+        inquiry::retry_or_give_up(role, context);
     } else if context.now >= context.core.candidacy_at() {
         inquiry::on_election_timeout(role, context);
     } else {
@@ -406,13 +406,13 @@ fn on_message(
         return Disposition::Implausible;
     }
     if let Message::PreVoteReply(reply) = &message
-        && let Some(objection) = Objection::of_term(reply.campaign_term)
+        && let Some(evidence) = StaleDiskEvidence::from_term(reply.campaign_term)
     {
-        disk_check::on_objection(role, context, from, reply.term, objection);
+        disk_check::on_stale_disk_evidence(role, context, from, reply.term, evidence);
         return Disposition::Accepted;
     }
     disk_check::on_heard(context, from, &message);
-    if !roll_call::admits(role, context, from, &message) {
+    if !vote_restriction::accepts_message(role, context, from, &message) {
         return Disposition::Stale;
     }
     if matches!(message, Message::Vote(_)) {
@@ -478,7 +478,7 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
         return Disposition::Implausible;
     }
     let mut transfer = None;
-    if append.round > context.core.this_term.heard_round {
+    if append.round > context.core.term_state.heard_round {
         *role = Role::Follower;
         transfer = append.transfer();
     }
@@ -487,7 +487,7 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
     lost_entries::on_append(context, &append);
     let through = append.through();
     let disposition = follower::on_append(context, append);
-    lost_entries::on_compared(context.core, through, disposition);
+    lost_entries::check_divergence(context.core, through, disposition);
     lost_entries::on_log_grown(context);
     if let Some(transfer) = transfer {
         follower::on_transfer(context, transfer);
@@ -515,10 +515,10 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
     if reason == Deposed::NoQuorum {
         // The leader kept asking all followers, so only those that replied are reachable (rule
         // R28).
-        context.core.this_term.reachable = Some(leader.healthy(context.core));
+        context.core.term_state.reachable = Some(leader.healthy(context.core));
     }
     *role = Role::Follower;
-    context.core.this_term.leader = None;
+    context.core.term_state.leader = None;
     context.core.reset_election(context.now);
     context.emit(Event::SteppedDown { term: context.core.term, reason });
     context.out.extend(reads.into_iter().map(|ticket| Output::Refused(ticket, None)));

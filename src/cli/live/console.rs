@@ -17,7 +17,7 @@ use crate::cli::failure::Failure;
 fn is_of_other_members(evidence: &Evidence) -> bool {
     let answered = evidence.members.iter().map(|member| member.state.rank);
     let asked = BTreeSet::from_iter(answered.chain(evidence.absent.iter().map(|it| it.rank)));
-    evidence.authority().is_some_and(|member| !member.state.members.keys().eq(&asked))
+    evidence.authoritative_member().is_some_and(|member| !member.state.members.keys().eq(&asked))
 }
 
 /// Follows the cluster that was found at `endpoints`, also through changes of its members.

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use laconic_admin::Remote;
 use laconic_doctor::Diagnosis;
-use laconic_history::{Evidence, MemberHistory, Packed, Period, directory, file, unix_now};
+use laconic_history::{
+    CompressedSlice, Evidence, MemberHistory, Period, directory, file, unix_now,
+};
 use laconic_raft::Micros;
 use laconic_server::for_admin::{files_in, has_store};
 use laconic_sources::{Cluster, Input, LogSource, find_outage};
@@ -246,7 +248,7 @@ fn add_data_directory(evidence: &mut Evidence, directory: &Path) -> Result<(), F
     if stored.intact_bytes.is_none() {
         evidence.problems.push(format!("{}: a part of it is damaged", path.display()));
     }
-    let slices = stored.slices.iter().map(Packed::unpack).collect();
+    let slices = stored.slices.iter().map(CompressedSlice::unpack).collect();
     evidence.members.push(MemberHistory { slices, ..state });
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `laconic top --endpoints`: the verdict of `laconic doctor`, and the load of the last seconds.
 
 use laconic_doctor::{Diagnosis, answer};
-use laconic_history::{Evidence, Period, Stock, unix_now};
+use laconic_history::{Evidence, Period, ResourceKind, unix_now};
 use laconic_raft::Micros;
 use laconic_store_budget::console::Following;
 use laconic_store_budget::{Report, busiest};
@@ -37,7 +37,7 @@ fn figures(report: &Report) -> Vec<String> {
         lines.push(format!("Latency: median {median}, 99th percentile {p99}."));
     }
     let level = |stock| levels.iter().find(|level| level.name == stock);
-    if let Some((quota, watchers)) = level(Stock::Quota).zip(level(Stock::Watchers)) {
+    if let Some((quota, watchers)) = level(ResourceKind::Quota).zip(level(ResourceKind::Watchers)) {
         lines.push(format!(
             "Quota: {} of {}. Watchers at the fullest member: {}.",
             percent(quota.value as f64 / quota.limit.max(1) as f64),

@@ -3,7 +3,7 @@
 //! branches that cannot be seen from outside.
 
 use crate::event::{Event, Input, Output};
-use crate::message::{Append, Cause, Message, PreVote, Question, Why};
+use crate::message::{Append, Cause, Message, PreVote, PreVoteKind, Why};
 use crate::node::Role;
 use crate::state::Core;
 use crate::state::mark::Mark::*;
@@ -37,7 +37,7 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
         (Message::Append(append), _) => return on_append(role, core, append),
         (Message::AppendReply(_), _) => AnswerToOldLeadership,
         (Message::Vote(request), _) if core.may_vote() => {
-            match (core.this_term.voted_for, core.this_term.leader) {
+            match (core.term_state.voted_for, core.term_state.leader) {
                 (Some(other), _) if other != from => VoteRefusedAsGiven,
                 (_, Some(_)) => VoteRefusedForLeader,
                 (_, None) if request.last < core.log.last() => VoteRefusedByLog,
@@ -56,7 +56,7 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
 fn on_append(role: &Role, core: &mut Core, append: &Append) {
     let Core { marks, log, .. } = core;
     if !matches!(role, Role::Follower) {
-        let is_new = append.round > core.this_term.heard_round;
+        let is_new = append.round > core.term_state.heard_round;
         marks.add(if is_new { CampaignEndedByLeader } else { CampaignOutlivedOldCopy });
     }
     marks.add_if(append.previous.index < core.commit, AppendBelowCommit);
@@ -64,7 +64,7 @@ fn on_append(role: &Role, core: &mut Core, append: &Append) {
         marks.add(AppendRefused);
         return marks.add_if(!append.accepted.is_empty(), ChainBroken);
     }
-    marks.add_if(append.round <= core.this_term.promised_round, OldRoundAccepted);
+    marks.add_if(append.round <= core.term_state.promised_round, OldRoundAccepted);
     marks.add_if(append.commit > append.through(), CommitHeldBack);
     if let (Some(first), Some(last)) = (append.entries.first(), append.entries.last())
         && log.term_at(append.previous.index + 1) == Some(first.term)
@@ -131,7 +131,7 @@ fn on_sent(role: &Role, message: &Message, why: Why, marks: &mut Marks) {
             marks.add_if(reply.repeated.is_some() || reply.members.len() > 1, ChainAcknowledged);
         }
         (Message::PreVote(request), ..) => {
-            marks.add_if(matches!(request.asks(), Some(Question::Inquiry(_))), LeaderAsked);
+            marks.add_if(matches!(request.asks(), Some(PreVoteKind::Inquiry(_))), LeaderAsked);
         }
         _ => {}
     }

@@ -64,9 +64,9 @@ pub enum Broken {
         member: Member,
         /// The term of the votes.
         term: Term,
-        /// Who got its first vote.
+        /// The candidate that got the first vote.
         one: Member,
-        /// Who got the other.
+        /// The candidate that got the second vote.
         other: Member,
     },
     /// A majority votes for a leader (§5.2).
@@ -74,7 +74,7 @@ pub enum Broken {
     TooFewVotes {
         /// The leader.
         leader: Member,
-        /// Its term.
+        /// The leader's term.
         term: Term,
         /// How many members voted for it in this term, itself included.
         votes: usize,
@@ -84,9 +84,9 @@ pub enum Broken {
     Promise {
         /// The member that broke its promise.
         member: Member,
-        /// When it did, by its own clock.
+        /// When the member broke its promise, by its own clock.
         now: Micros,
-        /// Until when it has promised not to.
+        /// Until when the member has promised not to vote.
         until: Micros,
     },
     /// A leader commits entries of earlier terms only with one of its own (§5.4.2).
@@ -106,7 +106,7 @@ pub enum Broken {
         leader: Member,
         /// The follower.
         member: Member,
-        /// Up to where the leader takes their logs to agree.
+        /// The match index that the leader has recorded for the follower.
         matched: Index,
     },
     /// Rules R9 and R32: a leader credits a follower only with rounds that it accepted.
@@ -124,7 +124,7 @@ pub enum Broken {
     LeaseWithoutPromises {
         /// The leader.
         leader: Member,
-        /// Until when its lease lasts.
+        /// Until when the leader's lease lasts.
         until: Micros,
         /// When this was seen.
         now: Micros,
@@ -134,14 +134,14 @@ pub enum Broken {
 }
 
 /// An entry when it was first seen: its term, the term before it, and its command.
-type Seen = (Term, Term, Arc<[u8]>);
+type FirstSeenEntry = (Term, Term, Arc<[u8]>);
 
 /// What the invariants need to remember of the cluster's past.
 #[derive(Debug, Default)]
 pub struct Invariants {
     leaders: BTreeMap<Term, Member>,
     /// By index: every entry that was ever there, usually one.
-    seen: Vec<Vec<Seen>>,
+    seen: Vec<Vec<FirstSeenEntry>>,
     /// The committed entries, by index.
     committed: Vec<Entry>,
     /// The term in which each of them was committed: that of the leader, which commits first.
@@ -205,7 +205,7 @@ impl Invariants {
                 place.push((entry.term, before, entry.command.clone()));
                 Ok(())
             }
-            Some((_, other, command)) if *other == before && is_same(command, raft, index) => {
+            Some((_, other, command)) if *other == before && has_command(command, raft, index) => {
                 Ok(())
             }
             Some(_) => Err(Broken::LogMatching { index, term: entry.term }),
@@ -223,15 +223,16 @@ impl Invariants {
             };
             match self.committed.get(index as usize - 1) {
                 None => {
-                    // It may be cleaned already, in the same step, so it is taken as it was seen.
+                    // The same step may have compacted the entry already, so use the copy from its
+                    // first append.
                     let mut seen = self.seen.get(index as usize - 1).into_iter().flatten();
                     let whole = seen.rfind(|(term, _, _)| *term == entry.term);
                     let command = whole.map_or(&entry.command, |(_, _, command)| command).clone();
                     self.committed.push(Entry { term: entry.term, command });
                     self.committed_in.push(raft.term());
                 }
-                Some(other) if other.term == entry.term && is_same(&other.command, raft, index) => {
-                }
+                Some(other)
+                    if other.term == entry.term && has_command(&other.command, raft, index) => {}
                 Some(_) => return Err(Broken::StateMachineSafety { member, index }),
             }
         }
@@ -250,7 +251,7 @@ impl Invariants {
 }
 
 /// Whether a member's log has `command` at `index`, or had it before cleaning (rule R37).
-fn is_same(command: &Arc<[u8]>, raft: &Raft, index: Index) -> bool {
+fn has_command(command: &Arc<[u8]>, raft: &Raft, index: Index) -> bool {
     let is_cleaned = |found: &Arc<[u8]>| found.is_empty() && index <= raft.commit();
     let found = raft.log().entry(index).map(|entry| &entry.command);
     found.is_some_and(|found| Arc::ptr_eq(command, found) || command == found || is_cleaned(found))
@@ -298,7 +299,8 @@ fn check_pair(one: &Raft, other: &Raft) -> Result<(), Broken> {
     let deepest = pairs().rfind(|(left, right, _)| left.term == right.term);
     let deepest = deepest.map_or(0, |(_, _, index)| index);
     for (left, right, index) in pairs() {
-        let agree = is_same(&left.command, other, index) || is_same(&right.command, one, index);
+        let agree =
+            has_command(&left.command, other, index) || has_command(&right.command, one, index);
         if left.term == right.term && agree {
             continue;
         }

@@ -91,14 +91,14 @@ impl SafetyChecks {
         let member = raft.member();
         match *event {
             Event::Voted { candidate, term } => {
-                self.keeps_promise(member, now)?;
+                self.check_promise(member, now)?;
                 self.on_vote(raft, candidate, term)
             }
             Event::BecameCandidate { term } => {
-                self.keeps_promise(member, now)?;
+                self.check_promise(member, now)?;
                 self.on_vote(raft, member, term)
             }
-            Event::BecamePreCandidate { .. } => self.keeps_promise(member, now),
+            Event::BecamePreCandidate { .. } => self.check_promise(member, now),
             Event::BecameLeader { term, .. } => self.on_leader(raft, term),
             Event::SteppedDown { term, reason: Deposed::NoQuorum } => {
                 self.handed_over.insert(term);
@@ -109,7 +109,7 @@ impl SafetyChecks {
                 self.promised[member.rank()] = now;
                 Ok(())
             }
-            // The promise may have been released. If not, `after_step` records it again.
+            // The promise may have been released. If not, `after_step` records the promise again.
             Event::LeaderGivenUp { term, .. } if self.handed_over.contains(&term) => {
                 self.promised[member.rank()] = now;
                 Ok(())
@@ -135,7 +135,7 @@ impl SafetyChecks {
         if raft.is_stored() {
             self.synced[rank] = (self.promised[rank], raft.term(), raft.promised_round());
         }
-        self.check_counted(raft, &other)?;
+        self.check_match_indexes(raft, &other)?;
         now.map_or(Ok(()), |now| self.check_lease(raft, now, other))
     }
 
@@ -153,7 +153,7 @@ impl SafetyChecks {
         let voters = leader.voters();
         let others = voters.iter().filter(|member| *member != leader.member());
         // A member that lost its promise with its disk may not vote, so it is bound too.
-        let is_bound = |raft: &Raft| raft.is_bound(now);
+        let is_bound = |raft: &Raft| raft.must_not_vote(now);
         let others_bound = others.filter_map(other).filter(|raft| is_bound(raft)).count();
         let bound = others_bound + usize::from(is_bound(leader));
         if bound * 2 > voters.len() {
@@ -162,8 +162,8 @@ impl SafetyChecks {
         Err(Broken::LeaseWithoutPromises { leader: leader.member(), until, now, bound })
     }
 
-    /// Rule R7: no vote and no candidacy while a promise is in force, whatever became of it.
-    fn keeps_promise(&self, member: Member, now: Micros) -> Result<(), Broken> {
+    /// Rule R7: no vote and no candidacy while a promise is in force, even after a restart.
+    fn check_promise(&self, member: Member, now: Micros) -> Result<(), Broken> {
         let until = self.promised[member.rank()];
         if now < until { Err(Broken::Promise { member, now, until }) } else { Ok(()) }
     }
@@ -193,16 +193,16 @@ impl SafetyChecks {
 
     /// Each follower must hold the entries and have accepted the round that its leader recorded
     /// (rules R9, R13, R32). A follower in a higher term may have dropped entries since.
-    fn check_counted<'a>(
+    fn check_match_indexes<'a>(
         &self,
         leader: &Raft,
         other: impl Fn(Member) -> Option<&'a Raft>,
     ) -> Result<(), Broken> {
-        for (member, matched, round) in leader.counted() {
+        for (member, matched, round) in leader.follower_progress() {
             // A member with an outdated disk is stopped soon (rule R43).
             let is_stopped_soon = self.outdated.contains(member);
             let is_counted = |other: &&Raft| {
-                let asks = is_stopped_soon && other.is_checking_its_disk();
+                let asks = is_stopped_soon && other.is_disk_unconfirmed();
                 other.term() <= leader.term() && other.may_vote() && !asks
             };
             let Some(follower) = other(member).filter(is_counted) else {

@@ -23,8 +23,8 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
 
     // If another member waits for the result of the inquiry, that member campaigns first.
     let inquiries = core.inquiries();
-    if let Some(inquiry) = &mut core.this_term.inquiry
-        && (!inquiry.answer_to.is_empty() || inquiry.replaces.is_some())
+    if let Some(inquiry) = &mut core.term_state.inquiry
+        && (!inquiry.deferred_pre_votes.is_empty() || inquiry.replaces.is_some())
     {
         inquiry.asked = inquiries;
         inquiry.next_at = *now;
@@ -33,9 +33,9 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
 
     // All followers get their refusals at the same moment. They take turns, or votes would split.
     let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
-    core.this_term.inquiry = None;
-    core.election_at = core.election_at.min(core.bound_until().max(*now) + wait);
-    if !std::mem::replace(&mut core.this_term.leader_timed_out, true) {
+    core.term_state.inquiry = None;
+    core.election_at = core.election_at.min(core.vote_blocked_until().max(*now) + wait);
+    if !std::mem::replace(&mut core.term_state.leader_timed_out, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }
@@ -51,7 +51,7 @@ impl Core {
 
         // Most ranks of the store have no member.
         let followers =
-            self.others().iter().filter(|member| Some(*member) != self.this_term.leader);
+            self.others().iter().filter(|member| Some(*member) != self.term_state.leader);
         followers.filter(|member| place(*member) < place(self.me)).count() as u64
     }
 

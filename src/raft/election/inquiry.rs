@@ -3,12 +3,14 @@
 
 use super::voting;
 use crate::event::{Disposition, Event};
-use crate::message::question::{LossReport, Question};
+use crate::message::pre_vote_kind::{LossReport, PreVoteKind};
 use crate::message::{Cause, Message, PreVote, PreVoteReply};
 use crate::node::Role;
 use crate::state::mark::Mark;
 use crate::state::{Context, Core, Inquiry};
-use crate::tuning::{Control, MIN_INQUIRY_TIMEOUT, NOT_WATCHING, inquiries_take, inquiry_gap};
+use crate::tuning::{
+    Control, MIN_INQUIRY_TIMEOUT, NON_WATCHER_TIMEOUT, inquiries_take, inquiry_gap,
+};
 use crate::types::{Member, Micros};
 
 /// Handles a pre-vote request. A leader replies with an append. A follower first checks on its
@@ -24,13 +26,16 @@ pub(crate) fn on_pre_vote(
         return leader.on_loss_report(context, from, report);
     }
     let core = &context.core;
-    if matches!(request.asks(), Some(Question::Started(new)) if new != core.incarnations.of(from)) {
-        // The objection was sent already (rule R43). A second reply would look like an approval.
+    if let Some(PreVoteKind::Started(new)) = request.asks()
+        && new != core.incarnations.of(from)
+    {
+        // The sender was already told that its disk is outdated (rule R43). A second reply would
+        // look like an approval.
         return Disposition::Rejected;
     }
     let leader_is_asked_first = core.inquiries() > 0;
     // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
-    let is_outside = core.is_outside(from);
+    let is_outside = core.is_non_member(from);
     // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
     let awaits_probe = core.tuning.probe_interval_us > 0
         && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].suspect);
@@ -57,8 +62,8 @@ fn must_check_leader_first(
     let core = &context.core;
     matches!(role, Role::Follower)
         && request.cause != Cause::Inquiry
-        && core.this_term.leader.is_some_and(|leader| leader != from)
-        && (!core.this_term.leader_timed_out || core.is_promised(context.now))
+        && core.term_state.leader.is_some_and(|leader| leader != from)
+        && (!core.term_state.leader_timed_out || core.is_promised(context.now))
 }
 
 /// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
@@ -74,7 +79,7 @@ fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> 
         return Disposition::Rejected;
     }
     context.mark(Mark::PreVoteAnsweredLate);
-    let waiting = &mut begin(context).answer_to;
+    let waiting = &mut begin(context).deferred_pre_votes;
     waiting.retain(|(member, _)| *member != from);
     waiting.push((from, request));
     Disposition::Accepted
@@ -84,15 +89,15 @@ fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> 
 pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
-    let (asked, next_at) = if core.this_term.leader_timed_out {
-        (core.inquiries(), core.bound_until())
+    let (asked, next_at) = if core.term_state.leader_timed_out {
+        (core.inquiries(), core.vote_blocked_until())
     } else {
         (0, *now)
     };
-    core.this_term.inquiry.get_or_insert(Inquiry {
+    core.term_state.inquiry.get_or_insert(Inquiry {
         asked,
         next_at,
-        answer_to: Vec::new(),
+        deferred_pre_votes: Vec::new(),
         replaces: None,
     })
 }
@@ -110,11 +115,11 @@ pub(crate) fn on_leader_hint(context: &mut Context<'_>, refusal: PreVoteReply) {
 /// Without inquiries, the leader counts as just heard.
 pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     let Context { core, now, .. } = context;
-    if core.this_term.leader.is_some() || !core.peers().contains(leader) {
+    if core.term_state.leader.is_some() || !core.peers().contains(leader) {
         return;
     }
     core.marks.add(Mark::LeaderNamed);
-    core.this_term.leader = Some(leader);
+    core.term_state.leader = Some(leader);
     if core.inquiries() > 0 {
         begin(context);
     } else {
@@ -122,22 +127,22 @@ pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     }
 }
 
-/// A client waits for a leader. If the leader has been silent for longer than an answer takes, it
-/// is asked.
+/// A client waits for a leader. If the leader has been silent for longer than a reply takes, this
+/// starts an inquiry.
 pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
     let core = &context.core;
     let is_silent = context.now >= core.heard_at + core.usual_timeout();
-    if is_silent && has_a_leader_to_ask(role, core) {
+    if is_silent && can_check_leader(role, core) {
         context.mark(Mark::LeaderAskedForClient);
         begin(context);
     }
 }
 
-fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
+fn can_check_leader(role: &Role, core: &Core) -> bool {
     core.inquiries() > 0
         && matches!(role, Role::Follower)
-        && core.this_term.leader.is_some()
-        && !core.this_term.leader_timed_out
+        && core.term_state.leader.is_some()
+        && !core.term_state.leader_timed_out
 }
 
 /// Handles an election timeout: starts an inquiry, or an election if there is no leader to ask.
@@ -145,11 +150,11 @@ fn has_a_leader_to_ask(role: &Role, core: &Core) -> bool {
 /// and one question is cheaper than an election.
 pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
-    if has_a_leader_to_ask(role, core) {
+    if can_check_leader(role, core) {
         begin(context);
-        proceed(role, context);
-    } else if core.this_term.reachable.is_some()
-        && core.this_term.leader.is_some()
+        retry_or_give_up(role, context);
+    } else if core.term_state.reachable.is_some()
+        && core.term_state.leader.is_some()
         && core.inquiries() > 0
     {
         core.marks.add(Mark::LeaderAskedOnceMore);
@@ -158,8 +163,8 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
         let inquiry = begin(context);
         inquiry.asked = asked;
         inquiry.next_at = now;
-        context.core.this_term.inquired_at.clear();
-        proceed(role, context);
+        context.core.term_state.inquired_at.clear();
+        retry_or_give_up(role, context);
     } else {
         voting::begin(role, context);
     }
@@ -167,60 +172,61 @@ pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
 
 /// Whether the inquiry in progress has something to do.
 pub(crate) fn is_due(context: &Context<'_>) -> bool {
-    context.core.this_term.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
+    context.core.term_state.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
 /// Asks the leader again, or gives up on it.
-pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
+pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
-    let (Some(leader), Some(mut inquiry)) = (core.this_term.leader, core.this_term.inquiry.take())
+    let (Some(leader), Some(mut inquiry)) =
+        (core.term_state.leader, core.term_state.inquiry.take())
     else {
         return;
     };
     if inquiry.asked < core.inquiries() {
         inquiry.asked += 1;
         if inquiry.asked == 1 {
-            core.this_term.inquired_at.clear();
+            core.term_state.inquired_at.clear();
         }
-        core.this_term.inquired_at.push(*now);
-        let question = core.this_term.inquired_at.len() as u64;
+        core.term_state.inquired_at.push(*now);
+        let question = core.term_state.inquired_at.len() as u64;
         let timeout = core.inquiry_timeout(leader);
         let is_last = inquiry.asked == core.inquiries();
         inquiry.next_at = *now
             + if is_last { timeout } else { inquiry_gap(timeout, core.inquiries(), inquiry.asked) };
-        core.this_term.inquiry = Some(inquiry);
+        core.term_state.inquiry = Some(inquiry);
         let term = core.term + 1;
         let last = core.log.last();
         let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
         return context.send(leader, message);
     }
-    if core.this_term.advised_timeout > core.tuning.election_timeout_min() {
+    if core.term_state.advised_timeout > core.tuning.election_timeout_min() {
         // The old leader's timeout no longer applies.
-        core.this_term.advised_timeout = Micros(0);
+        core.term_state.advised_timeout = Micros(0);
     }
-    if !std::mem::replace(&mut core.this_term.leader_timed_out, true) {
+    if !std::mem::replace(&mut core.term_state.leader_timed_out, true) {
         let term = core.term;
         context.emit(Event::LeaderGivenUp { leader, term });
     }
     let Context { core, now, .. } = context;
-    if inquiry.answer_to.is_empty() && inquiry.replaces.is_none() {
+    if inquiry.deferred_pre_votes.is_empty() && inquiry.replaces.is_none() {
         core.election_at = *now;
         return voting::begin(role, context);
     }
     if core.is_promised(*now) {
         // Rule R7: only time ends a promise, so the answer waits for that.
         core.marks.add(Mark::PreVoteHeldByPromise);
-        inquiry.next_at = core.bound_until();
-        core.this_term.inquiry = Some(inquiry);
+        inquiry.next_at = core.vote_blocked_until();
+        core.term_state.inquiry = Some(inquiry);
         return;
     }
     core.reset_election(*now);
-    if let Some(other) = inquiry.replaces.filter(|_| inquiry.answer_to.is_empty()) {
+    if let Some(other) = inquiry.replaces.filter(|_| inquiry.deferred_pre_votes.is_empty()) {
         // No waiting pre-candidate can win, so this member starts the election instead (rule R18).
         context.mark(Mark::StoodForOthers);
         return voting::campaign_soon(role, context, other);
     }
-    for (from, request) in inquiry.answer_to {
+    for (from, request) in inquiry.deferred_pre_votes {
         voting::on_pre_vote(role, context, from, request);
     }
 }
@@ -229,22 +235,22 @@ pub(crate) fn proceed(role: &mut Role, context: &mut Context<'_>) {
 /// refuses the waiting pre-votes.
 pub(crate) fn on_heard(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
-    core.this_term.leader_timed_out = false;
-    core.this_term.reachable = None;
+    core.term_state.leader_timed_out = false;
+    core.term_state.reachable = None;
     // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
-    if let Some(began) = place.and_then(|place| core.this_term.inquired_at.get(place).copied())
-        && let Some(leader) = core.this_term.leader
+    if let Some(began) = place.and_then(|place| core.term_state.inquired_at.get(place).copied())
+        && let Some(leader) = core.term_state.leader
     {
-        core.this_term.inquired_at.clear();
+        core.term_state.inquired_at.clear();
         core.round_trips[leader.rank()].sample(began, *now, 2);
     }
-    let Some(inquiry) = core.this_term.inquiry.take() else {
+    let Some(inquiry) = core.term_state.inquiry.take() else {
         return;
     };
     core.marks.add_if(inquiry.asked > 0, Mark::LeaderKept);
-    core.marks.add_if(!inquiry.answer_to.is_empty(), Mark::PreVoteRefusedForLeader);
-    for (from, request) in inquiry.answer_to {
+    core.marks.add_if(!inquiry.deferred_pre_votes.is_empty(), Mark::PreVoteRefusedForLeader);
+    for (from, request) in inquiry.deferred_pre_votes {
         voting::refuse_pre_vote(context, from, request);
     }
 }
@@ -256,9 +262,9 @@ pub(crate) fn on_refusal(
     reply: PreVoteReply,
 ) -> Disposition {
     let Context { core, now, .. } = context;
-    let of_leader = core.this_term.leader == Some(from) && reply.term == core.term;
+    let of_leader = core.term_state.leader == Some(from) && reply.term == core.term;
     let most = core.inquiries();
-    match &mut core.this_term.inquiry {
+    match &mut core.term_state.inquiry {
         Some(inquiry) if of_leader => {
             core.marks.add(Mark::LeaderDenied);
             inquiry.asked = most;
@@ -276,8 +282,8 @@ impl Core {
     /// then silent on purpose.
     pub fn inquiries(&self) -> u64 {
         match self.tuning.inquiries {
-            0 => u64::from(self.this_term.advised_timeout >= NOT_WATCHING),
-            own => own.max(self.this_term.advised_inquiries),
+            0 => u64::from(self.term_state.advised_timeout >= NON_WATCHER_TIMEOUT),
+            own => own.max(self.term_state.advised_inquiries),
         }
     }
 

@@ -4,19 +4,19 @@
 use crate::checks::coverage;
 use crate::event::{Disposition, Event, Output, To};
 use crate::membership::requests;
-use crate::membership::requests::ask_leader;
-use crate::message::question::Question;
+use crate::membership::requests::request_membership_change;
+use crate::message::pre_vote_kind::PreVoteKind;
 use crate::message::{Cause, Message, Position, PreVote, PreVoteReply, Vote, VoteReply, Why};
 use crate::node::{Candidacy, Role};
 use crate::replication::leader::Leader;
-use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, delivery_ppm, silences_by_loss};
+use crate::state::estimate::{MIN_LOSS_PROBABILITY_PPM, delivery_ppm, timeouts_explained_by_loss};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::tuning::ResendFrom;
 use crate::types::{Member, MemberSet, Micros};
 
 /// The most retries while no member has replied. All of them may be down.
-const MAX_RETRIES_IN_SILENCE: u8 = 3;
+const MAX_RETRIES_WITHOUT_REPLY: u8 = 3;
 /// The most retries after some member has replied. Loss may then explain the other silences.
 const MAX_RETRIES: u8 = 4;
 /// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
@@ -24,8 +24,8 @@ const MAX_RESENDS_FOR_AN_INQUIRY: u64 = 4;
 
 /// Postpones the election until this member's promise (rule R7) and startup silence have ended.
 /// Returns whether it was postponed.
-fn postpone(core: &mut Core, now: Micros) -> bool {
-    let earliest = core.bound_until().max(core.silent_until);
+fn postpone_election(core: &mut Core, now: Micros) -> bool {
+    let earliest = core.vote_blocked_until().max(core.silent_until);
     if now < earliest {
         core.marks.add_if(now < core.promise_until, Mark::CandidacyPutOffByPromise);
         core.election_at = earliest;
@@ -38,31 +38,31 @@ fn postpone(core: &mut Core, now: Micros) -> bool {
 pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if core.loss().is_some() {
-        // It could not send the entries that it has lost (rule R67).
+        // As the leader, this member could not send the entries that it has lost (rule R67).
         return core.reset_election(*now);
     }
     if !core.may_lead() {
-        // With a new disk it may lack entries that it acknowledged, so it waits until it is
-        // readmitted (rule R39).
+        // With a new disk, this member may lack entries that it acknowledged, so it waits until it
+        // is readmitted (rule R39).
         core.reset_election(*now);
         if core.is_removed(core.me) {
-            // It was removed, but does not know whether that is committed (rule R41).
-            let question = Question::Remove(core.me);
-            ask_leader(context, question);
+            // This member was removed, but does not know whether that is committed (rule R41).
+            let question = PreVoteKind::Remove(core.me);
+            request_membership_change(context, question);
         } else {
-            requests::ask(context);
+            requests::send_join_request(context);
         }
         return;
     }
     let in_turn = core.early_candidacy_at.take().is_some_and(|at| *now >= at);
-    if postpone(core, *now) {
+    if postpone_election(core, *now) {
         return;
     }
     // The old leader's timeout no longer applies to the next attempt.
     core.marks.add_if(in_turn, Mark::StoodInTurn);
-    if core.this_term.advised_timeout > core.tuning.election_timeout_min() {
+    if core.term_state.advised_timeout > core.tuning.election_timeout_min() {
         core.marks.add(Mark::StatedTimeoutDropped);
-        core.this_term.advised_timeout = Micros(0);
+        core.term_state.advised_timeout = Micros(0);
     }
     core.reset_election(*now);
     if core.is_only_voter() {
@@ -74,19 +74,19 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
     }
     // Too few members replied in the last election, so ask the others first.
     let reachable_before =
-        core.this_term.reachable.filter(|reachable| reachable.len() < core.followers_for_quorum());
-    let silent_leader = core.this_term.leader.filter(|leader| !core.is_reachable(*leader));
+        core.term_state.reachable.filter(|reachable| reachable.len() < core.followers_for_quorum());
+    let silent_leader = core.term_state.leader.filter(|leader| !core.is_reachable(*leader));
     // Without pre-votes, it is unknown which members are reachable. If this term had no leader, its
     // candidate may have lost time on a crashed member.
-    let knows_no_peer = !core.tuning.pre_vote && core.term > 0 && core.this_term.leader.is_none();
+    let knows_no_peer = !core.tuning.pre_vote && core.term > 0 && core.term_state.leader.is_none();
     let asked = match reachable_before {
-        Some(reachable) => not_reached(core, reachable, silent_leader),
+        Some(reachable) => unreached_voters(core, reachable, silent_leader),
         None if knows_no_peer => core.others(),
-        None => first_asked(core, silent_leader),
+        None => first_voters_to_ask(core, silent_leader),
     };
     if core.tuning.pre_vote {
-        core.this_term.reachable = Some(reachable_before.unwrap_or_default());
-        let suspect = core.this_term.leader.filter(|_| core.this_term.leader_timed_out);
+        core.term_state.reachable = Some(reachable_before.unwrap_or_default());
+        let suspect = core.term_state.leader.filter(|_| core.term_state.leader_timed_out);
         let new = new_candidacy(core, *now, asked);
         // The voters check on the old leader first (rule R28). Estimate that time from this
         // member's own link.
@@ -104,7 +104,7 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
         });
         let term = core.term + 1;
         context.emit(Event::BecamePreCandidate { term });
-        ask(role, context, asked, Cause::Campaign);
+        send_vote_requests(role, context, asked, Cause::Campaign);
     } else {
         become_candidate(role, context, asked);
     }
@@ -114,7 +114,7 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
 /// Otherwise f are asked, and the rest only on a retry: 2f messages instead of 2(n-1). Members
 /// known to be reachable come first, then the next in rank. `silent_leader`, the silent leader, is
 /// left out.
-fn first_asked(core: &Core, silent_leader: Option<Member>) -> MemberSet {
+fn first_voters_to_ask(core: &Core, silent_leader: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
         return core.others();
     }
@@ -131,7 +131,7 @@ fn first_asked(core: &Core, silent_leader: Option<Member>) -> MemberSet {
 
 /// The members to ask first after a failed election: those that did not reply. The silent leader is
 /// left out, because the inquiry has just asked it (rule R28).
-fn not_reached(core: &Core, reachable: MemberSet, silent_leader: Option<Member>) -> MemberSet {
+fn unreached_voters(core: &Core, reachable: MemberSet, silent_leader: Option<Member>) -> MemberSet {
     let unreached = core.others().without(reachable);
     let alive = unreached.without(silent_leader.map_or(MemberSet::EMPTY, MemberSet::only));
     if alive.is_empty() { unreached } else { alive }
@@ -141,7 +141,7 @@ fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
     let timeout = asked.iter().map(|member| core.resend_timeout(member, 1)).max();
     Candidacy {
         granted: MemberSet::only(core.me),
-        heard: MemberSet::only(core.me),
+        replied: MemberSet::only(core.me),
         began_at: now,
         retry_at: Some(now + timeout.unwrap_or(core.usual_timeout())),
         asked_at: now,
@@ -160,12 +160,12 @@ fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet
     *role = Role::Candidate(Candidacy { silent_leader, suspect, ..new });
     context.core.reset_election(context.now);
     context.start_term(term);
-    context.core.this_term.voted_for = Some(context.core.me);
+    context.core.term_state.voted_for = Some(context.core.me);
     context.emit(Event::BecameCandidate { term });
-    ask(role, context, asked, Cause::Campaign);
+    send_vote_requests(role, context, asked, Cause::Campaign);
 }
 
-fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
+fn send_vote_requests(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
     let term = context.core.term;
     let last = context.core.log.last();
     let message = match role {
@@ -183,15 +183,17 @@ fn ask(role: &Role, context: &mut Context<'_>, asked: MemberSet, cause: Cause) {
 
 /// The number of retries: as many as the last reported loss can explain, and at least one.
 fn max_retries(core: &Core, is_silent: bool) -> u8 {
-    let most = if is_silent { MAX_RETRIES_IN_SILENCE } else { MAX_RETRIES };
+    let most = if is_silent { MAX_RETRIES_WITHOUT_REPLY } else { MAX_RETRIES };
     let by_loss = |loss_ppm| {
-        let questions = silences_by_loss(delivery_ppm(loss_ppm, 2), CHANCE_OF_SILENCE_BY_LOSS);
+        let questions =
+            timeouts_explained_by_loss(delivery_ppm(loss_ppm, 2), MIN_LOSS_PROBABILITY_PPM);
         (questions - 1).clamp(1, most)
     };
     core.reported_loss_ppm.map_or(most, by_loss)
 }
 
-/// Asks all that have not answered, if it is time: one lost datagram must not fail an election.
+/// Repeats the request to the voters that have not replied, if a retry is due. One lost datagram
+/// must not fail an election.
 pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = &context;
     // A quorum has just answered the pre-vote, so it is reachable.
@@ -202,13 +204,13 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     if candidacy.retry_at.is_none_or(|at| *now < at) {
         return;
     }
-    let is_new = |reachable| candidacy.heard.without(reachable).len() > 1;
+    let is_new = |reachable| candidacy.replied.without(reachable).len() > 1;
     if candidacy.reachable_before.is_some_and(|reachable| !is_new(reachable)) {
         // No new member has replied since the last failed election.
         candidacy.retry_at = None;
         return context.mark(Mark::RepeatedCandidacyEnded);
     }
-    let is_silent = !was_answered && candidacy.heard.len() == 1;
+    let is_silent = !was_answered && candidacy.replied.len() == 1;
     let most = max_retries(core, is_silent);
     candidacy.retries += 1;
     candidacy.asked_at = *now;
@@ -217,7 +219,7 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     let is_last = candidacy.retries >= most || next >= core.election_at;
     candidacy.retry_at = (!is_last).then_some(next);
     let gave_up = candidacy.retry_at.is_none();
-    let mut silent = core.others().without(candidacy.heard);
+    let mut silent = core.others().without(candidacy.replied);
     // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
     // stepped down, or if a quorum needs it.
     if let Some(leader) = candidacy.silent_leader.filter(|_| !gave_up) {
@@ -226,7 +228,7 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
             silent = silent_leader;
         }
     }
-    ask(role, context, silent, Cause::Retry);
+    send_vote_requests(role, context, silent, Cause::Retry);
 }
 
 /// Replies whether this replica would vote for the sender. This changes nothing here except the
@@ -237,19 +239,19 @@ pub(crate) fn on_pre_vote(
     from: Member,
     request: PreVote,
 ) -> Disposition {
-    let seems_not_to_know = request.takes_in().is_none() && context.core.is_outside(from);
+    let seems_not_to_know = request.takes_in().is_none() && context.core.is_non_member(from);
     // Two removed members would otherwise report each other without end.
     let is_report = request.takes_out().is_some_and(|member| member != from);
     // A caller that decides about members also tells the removed ones.
     let can_ask_leader =
-        context.core.this_term.leader.is_some() && !context.core.policies.caller_decides_members();
+        context.core.term_state.leader.is_some() && !context.core.policies.caller_decides_members();
     if seems_not_to_know && !is_report && can_ask_leader {
         // Only the leader can notify a removed member, which may never ask the leader itself (rule
         // R41).
-        ask_leader(context, Question::Remove(from));
+        request_membership_change(context, PreVoteKind::Remove(from));
     }
     let core = &mut context.core;
-    if matches!(request.asks(), Some(Question::Vote | Question::Inquiry(_))) {
+    if matches!(request.asks(), Some(PreVoteKind::Vote | PreVoteKind::Inquiry(_))) {
         core.mark_reachable(from);
     }
     let promised = core.is_promised(context.now);
@@ -286,7 +288,7 @@ pub(crate) fn is_behind(core: &Core, last: Position) -> bool {
 /// Refuses a pre-vote.
 pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) {
     if context.core.policies.has_streams() {
-        context.core.this_term.refused_pre_vote = Some((from, request));
+        context.core.term_state.refused_pre_vote = Some((from, request));
     }
     answer_pre_vote(context, from, request, false);
 }
@@ -294,7 +296,7 @@ pub(crate) fn refuse_pre_vote(context: &mut Context<'_>, from: Member, request: 
 /// The leader has transferred its role. Its successor's pre-vote may have overtaken that append,
 /// and would not be repeated before the next election timeout (rule R38).
 pub(crate) fn reconsider_pre_vote(role: &mut Role, context: &mut Context<'_>) {
-    let refused = context.core.this_term.refused_pre_vote.take();
+    let refused = context.core.term_state.refused_pre_vote.take();
     if let Some((from, request)) = refused.filter(|(_, it)| !is_behind(context.core, it.last)) {
         on_pre_vote(role, context, from, request);
     }
@@ -304,8 +306,13 @@ fn answer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote, gr
     let term = context.core.term;
     let campaign_term = request.term;
     let cause = request.cause;
-    let reply =
-        PreVoteReply { term, campaign_term, granted, cause, leader: context.core.this_term.leader };
+    let reply = PreVoteReply {
+        term,
+        campaign_term,
+        granted,
+        cause,
+        leader: context.core.term_state.leader,
+    };
     context.send(from, Message::PreVoteReply(reply));
 }
 
@@ -326,13 +333,13 @@ fn has_priority(role: &Role, core: &Core, now: Micros, other: Member, last: Posi
 /// election later, the attempt of `other` counts as a failed election (rule R28).
 fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member) {
     let core = &mut context.core;
-    core.this_term.reachable.get_or_insert_default().insert(other);
+    core.term_state.reachable.get_or_insert_default().insert(other);
     if matches!(role, Role::PreCandidate(_)) {
         context.mark(Mark::PreCandidateYielded);
         *role = Role::Follower;
     }
     // Cancel an inquiry that no other member waits for, or it would start an election here.
-    context.core.this_term.inquiry.take_if(|inquiry| inquiry.answer_to.is_empty());
+    context.core.term_state.inquiry.take_if(|inquiry| inquiry.deferred_pre_votes.is_empty());
     context.core.defer_election(context.now);
 }
 
@@ -362,7 +369,7 @@ pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
 /// pre-votes its term may be higher. Its reply then deposes this leader, and the next leader
 /// notifies it.
 pub(crate) fn note_removed_candidate(role: &mut Role, core: &mut Core, from: Member) {
-    if !core.is_outside(from) {
+    if !core.is_non_member(from) {
         return;
     }
     core.removed_candidate = Some(from);
@@ -377,14 +384,14 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
     if !core.may_answer_candidate(request.last) {
         return Disposition::Stale;
     }
-    let free = core.this_term.voted_for.is_none_or(|candidate| candidate == from);
-    if !free || core.this_term.leader.is_some() || is_behind(core, request.last) {
+    let free = core.term_state.voted_for.is_none_or(|candidate| candidate == from);
+    if !free || core.term_state.leader.is_some() || is_behind(core, request.last) {
         return refuse_vote(context, from, request.cause);
     }
     let term = core.term;
     let heard_commit = core.heard_commit;
-    if core.this_term.voted_for.is_none() {
-        core.this_term.voted_for = Some(from);
+    if core.term_state.voted_for.is_none() {
+        core.term_state.voted_for = Some(from);
         // Only the first request renews the timer, or copies could delay an election (rule R21).
         core.reset_election(context.now);
         context.emit(Event::Voted { candidate: from, term });
@@ -419,7 +426,7 @@ pub(crate) fn on_pre_vote_reply(
         }
     };
     let is_new = !candidacy.granted.contains(from);
-    note_answer(context, candidacy, from, reply.granted, reply.cause);
+    record_vote_reply(context, candidacy, from, reply.granted, reply.cause);
     if !reply.granted {
         // Either a leader is alive, or the voter has a longer log and will start an election.
         context.mark(Mark::PreCandidateWaited);
@@ -438,7 +445,7 @@ pub(crate) fn on_pre_vote_reply(
     if candidacy.granted.len() > context.core.followers_for_quorum() {
         // An append of an old round may have come meanwhile. It ends no candidacy (rule R21), but
         // its leader was given a promise (rule R7).
-        if postpone(context.core, context.now) {
+        if postpone_election(context.core, context.now) {
             *role = Role::Follower;
             return Disposition::Accepted;
         }
@@ -464,20 +471,20 @@ pub(crate) fn on_vote_reply(
         context.mark(Mark::AnswerToOldCampaign);
         return Disposition::Stale;
     };
-    note_answer(context, candidacy, from, reply.granted, reply.cause);
+    record_vote_reply(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
     core.heard_commit = core.heard_commit.max(reply.heard_commit);
     // A stream loses no request, so a former leader that has stayed silent will not vote.
     let is_one_gone = core.policies.has_streams()
         && candidacy.suspect.is_some_and(|leader| core.others().contains(leader));
-    let refused = candidacy.heard.without(candidacy.granted).len() + usize::from(is_one_gone);
+    let refused = candidacy.replied.without(candidacy.granted).len() + usize::from(is_one_gone);
     if candidacy.granted.len() > core.followers_for_quorum() {
         let suspect = candidacy.suspect;
         become_leader(role, context, suspect);
     } else if core.others().len() - refused < core.followers_for_quorum() && core.tuning.pre_vote {
-        try_again_soon(role, context);
+        retry_after_split_vote(role, context);
     } else if !reply.granted && candidacy.retries == 0 {
-        // One of those that were asked is missing now, so the others are asked, too.
+        // One of the asked voters will not grant its vote, so the other voters are asked too.
         core.marks.add(Mark::OthersAskedForVotes);
         candidacy.retry_at = Some(context.now);
     }
@@ -485,7 +492,7 @@ pub(crate) fn on_vote_reply(
 }
 
 /// Notes an answer, and its round trip if it certainly answers the first request.
-fn note_answer(
+fn record_vote_reply(
     context: &mut Context<'_>,
     candidacy: &mut Candidacy,
     from: Member,
@@ -495,7 +502,7 @@ fn note_answer(
     if !context.core.others().contains(from) {
         return;
     }
-    if cause == Cause::Campaign && !candidacy.heard.contains(from) {
+    if cause == Cause::Campaign && !candidacy.replied.contains(from) {
         let core = &mut context.core;
         core.round_trips[from.rank()].sample(candidacy.began_at, context.now, 2);
         // There are no promises before the first leader, so the reply was not delayed.
@@ -505,7 +512,7 @@ fn note_answer(
             core.adopt_round_trip(trip);
         }
     }
-    candidacy.heard.insert(from);
+    candidacy.replied.insert(from);
     context.core.mark_reachable(from);
     candidacy.suspect = candidacy.suspect.filter(|leader| *leader != from);
     if granted {
@@ -515,7 +522,7 @@ fn note_answer(
 
 /// The votes are split, so this candidate cannot win. A quorum had no leader a moment ago, so it
 /// tries again soon, without waiting for an election timeout (rule R25).
-fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
+fn retry_after_split_vote(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     core.marks.add(Mark::SplitVoteGivenUp);
     let timeout = core.usual_timeout().0;
@@ -526,7 +533,7 @@ fn try_again_soon(role: &mut Role, context: &mut Context<'_>) {
 /// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
 /// in this term, for a member that it had promoted (rule R35).
 pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
-    let Core { persistence, term, this_term, .. } = &*context.core;
+    let Core { persistence, term, term_state: this_term, .. } = &*context.core;
     let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, this_term.voted_for));
     if matches!(role, Role::Candidate(_)) && context.core.is_only_voter() && is_stored {
         become_leader(role, context, None);
@@ -540,6 +547,6 @@ fn become_leader(role: &mut Role, context: &mut Context<'_>, suspect: Option<Mem
     assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
-    context.core.this_term.leader = Some(context.core.me);
+    context.core.term_state.leader = Some(context.core.me);
     *role = Role::Leader(Box::new(Leader::open(context, suspect)));
 }

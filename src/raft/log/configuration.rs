@@ -9,8 +9,8 @@ use crate::types::{Member, MemberSet};
 /// The start and end of a configuration entry. Between them are three numbers for each member: its
 /// rank, its role (0 learner, 1 voter, 2 removed) and its first valid incarnation. Like every
 /// command in a datagram, it is JSON.
-const BEGINNING: &[u8] = b"{\"laconic members\":[";
-const END: &[u8] = b"]}";
+const ENTRY_PREFIX: &[u8] = b"{\"laconic members\":[";
+const ENTRY_SUFFIX: &[u8] = b"]}";
 
 /// The members of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -43,12 +43,12 @@ impl Configuration {
         };
         let members = self.voters.iter().chain(self.learner).chain(self.gone.iter());
         let numbers = members.map(number).collect::<Vec<_>>().join(",");
-        [BEGINNING, numbers.as_bytes(), END].concat().into()
+        [ENTRY_PREFIX, numbers.as_bytes(), ENTRY_SUFFIX].concat().into()
     }
 
     /// Decodes a command; `None` if it is not a configuration.
     pub fn decode(command: &[u8]) -> Option<Configuration> {
-        let numbers = command.strip_prefix(BEGINNING)?.strip_suffix(END)?;
+        let numbers = command.strip_prefix(ENTRY_PREFIX)?.strip_suffix(ENTRY_SUFFIX)?;
         let numbers = std::str::from_utf8(numbers).ok()?.split(',');
         let numbers: Vec<u32> = numbers.map(str::parse).collect::<Result<_, _>>().ok()?;
         let mut found = Configuration { voters: MemberSet::EMPTY, ..Configuration::first(0) };

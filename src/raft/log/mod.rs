@@ -41,7 +41,7 @@ impl Log {
     /// `through`.
     pub fn push_row(&mut self, through: Index, entry: Entry) {
         assert_eq!(self.entries.len(), self.cleaned.len(), "a row follows an uncleaned entry");
-        self.note(through, &entry);
+        self.record_configuration(through, &entry);
         self.add(entry);
         self.cleaned.push(through);
     }
@@ -76,7 +76,7 @@ impl Log {
     }
 
     /// The position in `entries` of `index`, which must be at least 1.
-    fn place(&self, index: Index) -> usize {
+    fn offset_of(&self, index: Index) -> usize {
         match index.checked_sub(self.cleaned_through() + 1) {
             Some(further) => self.cleaned.len() + further as usize,
             None => self.cleaned.partition_point(|through| *through < index),
@@ -85,7 +85,7 @@ impl Log {
 
     /// The entry at `index`.
     pub fn entry(&self, index: Index) -> Option<&Entry> {
-        if index == 0 { None } else { self.entries.get(self.place(index)) }
+        if index == 0 { None } else { self.entries.get(self.offset_of(index)) }
     }
 
     /// Whether the log holds `position`.
@@ -101,21 +101,21 @@ impl Log {
         if first <= self.cleaned_through() {
             return (first..=last).filter_map(|index| self.entry(index)).cloned().collect();
         }
-        Arc::from(&self.entries[self.place(first)..=self.place(last)])
+        Arc::from(&self.entries[self.offset_of(first)..=self.offset_of(last)])
     }
 
     /// Upper bound of the encoded bytes of entries `first..=last`.
     pub fn encoded_bytes(&self, first: Index, last: Index) -> u64 {
-        self.through(last) - self.through(first - 1) + self.begun_row(first)
+        self.through(last) - self.through(first - 1) + self.partial_row_bytes(first)
     }
 
     /// The encoded bytes of all entries up to `index`. A cleaned row counts at its first index.
     fn through(&self, index: Index) -> u64 {
-        if index == 0 { 0 } else { self.bytes_through[self.place(index)] }
+        if index == 0 { 0 } else { self.bytes_through[self.offset_of(index)] }
     }
 
     /// The extra bytes for a row that may start before `first`.
-    fn begun_row(&self, first: Index) -> u64 {
+    fn partial_row_bytes(&self, first: Index) -> u64 {
         if first <= self.cleaned_through() { ENTRY_FRAMING_BYTES as u64 } else { 0 }
     }
 
@@ -139,7 +139,8 @@ impl Log {
         if self.encoded_bytes(first, last) <= max_bytes {
             return last;
         }
-        let limit = (self.through(first - 1) + max_bytes).saturating_sub(self.begun_row(first));
+        let limit =
+            (self.through(first - 1) + max_bytes).saturating_sub(self.partial_row_bytes(first));
         self.last_where(last, |index| self.through(index) <= limit).max(first)
     }
 
@@ -155,12 +156,12 @@ impl Log {
 
     /// Adds an entry.
     pub fn push(&mut self, entry: Entry) {
-        self.note(self.last_index() + 1, &entry);
+        self.record_configuration(self.last_index() + 1, &entry);
         self.add(entry);
     }
 
     /// Remembers the entry at `index` if it is a configuration.
-    fn note(&mut self, index: Index, entry: &Entry) {
+    fn record_configuration(&mut self, index: Index, entry: &Entry) {
         let found = Configuration::decode(&entry.command);
         self.configurations.extend(found.map(|found| (index, found)));
     }
@@ -191,7 +192,7 @@ impl Log {
         // The log begins at 1, so dropping from 0 means the same.
         let first = first.max(1);
         assert!(first > self.cleaned_through(), "the committed entry {first} is dropped");
-        let left = self.place(first);
+        let left = self.offset_of(first);
         self.entries.truncate(left);
         self.bytes_through.truncate(left);
         self.configurations.retain(|(index, _)| *index < first);
@@ -206,7 +207,7 @@ impl Log {
         // The current configuration is always kept.
         let in_force = self.configuration(through).map_or(0, |(index, _)| *index);
         self.configurations.retain(|(index, _)| *index >= in_force);
-        let rest = self.entries.split_off(self.place(through) + 1);
+        let rest = self.entries.split_off(self.offset_of(through) + 1);
         let entries = std::mem::take(&mut self.entries);
         let mut ends = std::mem::take(&mut self.cleaned).into_iter();
         let mut last = 0;

@@ -61,11 +61,14 @@ impl Raft {
         self.leadership().map_or(0, |leader| leader.progress[member.rank()].stream.announced)
     }
 
-    /// Whether this member is a voter that has caught up since its start, and whose log is whole.
+    /// Whether this member is a voter that has caught up since its start, and whose log is intact.
     #[doc(hidden)]
-    pub fn is_sound_voter(&self) -> bool {
+    pub fn is_healthy_voter(&self) -> bool {
         let core = &self.core;
-        core.may_lead() && core.loss().is_none() && core.roll_call.is_none() && !core.has_diverged
+        core.may_lead()
+            && core.loss().is_none()
+            && core.vote_restriction.is_none()
+            && !core.has_diverged
     }
 
     /// Commits the synced entries up to `announced`, which the leader of this term has named.
@@ -76,7 +79,7 @@ impl Raft {
 
         // The term shows that the entry is the leader's. Older entries never commit by counting.
         let is_of_term = self.core.log.term_at(held_by_both) == Some(self.core.term);
-        if is_of_term && self.is_sound_voter() {
+        if is_of_term && self.is_healthy_voter() {
             Context { core: &mut self.core, now, out }.commit_through(held_by_both);
         }
     }

@@ -16,7 +16,7 @@ use crate::recovery::lost_entries;
 use crate::replication::flow_control::Successor;
 use crate::replication::leader::Leader;
 use crate::state::Context;
-use crate::state::loss::{Loss, RollCall};
+use crate::state::loss::{Loss, VoteRestriction};
 use crate::step::become_follower;
 use crate::tuning::policy::Policies;
 use crate::types::{Index, Member, MemberSet, Micros, Term};
@@ -28,19 +28,20 @@ impl Raft {
         let core = &mut self.core;
         core.policies = Policies::MANAGED;
         // Only the ranks that members use can answer the check of the disk.
-        core.incarnations.unasked = core.incarnations.silent.without(core.others());
-        core.incarnations.silent = MemberSet(core.incarnations.silent.0 & core.others().0);
+        core.incarnations.unasked = core.incarnations.unconfirmed.without(core.others());
+        core.incarnations.unconfirmed =
+            MemberSet(core.incarnations.unconfirmed.0 & core.others().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
         let earliest = core.silent_until.max(core.promise_until);
         let spread = if core.is_only_voter() { 0 } else { core.election_at.since(earliest).0 / 4 };
         core.election_at = earliest + Micros(spread);
     }
 
-    /// Begins the roll call (rule R79). Call this after [`Raft::manage`], before any step.
+    /// Begins the vote restriction (rule R79). Call this after [`Raft::manage`], before any step.
     #[doc(hidden)]
-    pub fn begin_roll_call(&mut self, now: Micros, is_in_doubt: bool) {
+    pub fn begin_vote_restriction(&mut self, now: Micros, is_in_doubt: bool) {
         let core = &mut self.core;
-        core.roll_call = Some(RollCall {
+        core.vote_restriction = Some(VoteRestriction {
             is_in_doubt,
             longest: Position::default(),
             progress_at: now,
@@ -52,7 +53,7 @@ impl Raft {
     /// Whether this member has caught up with a leader since its start.
     #[doc(hidden)]
     pub const fn has_caught_up(&self) -> bool {
-        self.core.roll_call.is_none()
+        self.core.vote_restriction.is_none()
     }
 
     /// The members whose directories this one has just found outdated.
@@ -86,7 +87,7 @@ impl Raft {
     #[doc(hidden)]
     pub fn continue_recovery(&mut self, now: Micros, out: &mut Vec<Output>) {
         lost_entries::on_log_grown(&mut Context { core: &mut self.core, now, out });
-        self.core.maybe_end_roll_call(matches!(self.role, Role::Leader(_)));
+        self.core.maybe_end_vote_restriction(matches!(self.role, Role::Leader(_)));
     }
 
     /// Drops the commands up to `through`, which the caller has applied. Only committed and synced
@@ -190,7 +191,7 @@ impl Raft {
         match &mut self.role {
             Role::Leader(leader) => leader.progress[member.rank()].stream.on_heard(now),
             Role::Follower | Role::PreCandidate(_)
-                if context.core.this_term.leader == Some(member) =>
+                if context.core.term_state.leader == Some(member) =>
             {
                 self.role = Role::Follower;
                 follower::on_leader_bytes(context);
@@ -256,7 +257,7 @@ impl Raft {
         out: &mut Vec<Output>,
     ) {
         if let Raft { core, role: Role::Follower } = self
-            && core.this_term.leader == Some(member)
+            && core.term_state.leader == Some(member)
         {
             failover::on_refused(&mut Context { core, now, out }, member, leased_until);
         }
@@ -264,7 +265,7 @@ impl Raft {
 
     /// The leader, unless it has failed to answer an inquiry.
     pub fn trusted_leader(&self) -> Option<Member> {
-        self.core.this_term.leader.filter(|_| !self.core.this_term.leader_timed_out)
+        self.core.term_state.leader.filter(|_| !self.core.term_state.leader_timed_out)
     }
 
     /// The healthy voters that were not sent all that this leader has committed.
@@ -302,7 +303,7 @@ impl Raft {
     pub fn synced_through(&self) -> Option<Index> {
         let persistence = self.core.persistence.as_ref()?;
         persistence
-            .has_state(self.core.term, self.core.this_term.voted_for)
+            .has_state(self.core.term, self.core.term_state.voted_for)
             .then(|| persistence.through())
     }
 
@@ -327,7 +328,7 @@ impl Raft {
         promotes: bool,
         out: &mut Vec<Output>,
     ) {
-        self.core.promotes = promotes.then_some((member, since));
+        self.core.promotable_learner = promotes.then_some((member, since));
         self.as_leader(now, out, |leader, context| leader.add_learner(context, member, since));
     }
 

@@ -1,9 +1,9 @@
-//! How a leader adds members (rules R39, R40), removes them (R41), refills a damaged one (R67) and
-//! transfers leadership (R38).
+//! How a leader adds members (rules R39, R40), removes them (R41), resends the log to a damaged one
+//! (R67) and transfers leadership (R38).
 
 use crate::event::Disposition;
 use crate::log::configuration::Configuration;
-use crate::message::question::LossReport;
+use crate::message::pre_vote_kind::LossReport;
 use crate::message::{Cause, Position, Route, Transfer};
 use crate::replication::leader::{AppendPlan, Leader};
 use crate::replication::lease::Lease;
@@ -27,8 +27,8 @@ impl Leader {
             context.mark(Mark::LearnerBegun);
             let counts_from = self.rounds.newest + 1;
             let progress = Progress::new(1, context.now);
-            self.progress[member.rank()] = Progress { counts_from, ..progress };
-            self.configure(context, &next);
+            self.progress[member.rank()] = Progress { first_valid_round: counts_from, ..progress };
+            self.append_configuration(context, &next);
         }
     }
 
@@ -73,7 +73,7 @@ impl Leader {
     }
 
     /// Appends a new configuration to the log.
-    pub fn configure(&mut self, context: &mut Context<'_>, next: &Configuration) {
+    pub fn append_configuration(&mut self, context: &mut Context<'_>, next: &Configuration) {
         if context.core.is_only_voter() {
             // Check-quorum starts when there is a second voter.
             self.lease = Lease::new(context.now);
@@ -87,7 +87,7 @@ impl Leader {
     }
 
     /// `from` accepted `round` up to `through`, but reports that its copy does not count yet.
-    pub fn on_uncounted(
+    pub fn on_non_voter_ack(
         &mut self,
         context: &mut Context<'_>,
         from: Member,
@@ -95,9 +95,9 @@ impl Leader {
         through: Index,
     ) -> Disposition {
         if context.core.log.members().is_none_or(|members| members.learner != Some(from)) {
-            // If it was removed, it knows that now.
+            // A removed member that acknowledges these entries knows of its removal now.
             self.removed_member.take_if(|member| *member == from);
-            self.on_forgotten(context, from);
+            self.on_log_lost(context, from);
             return Disposition::Stale;
         }
         self.progress[from.rank()].stream.on_heard(context.now);
@@ -115,7 +115,7 @@ impl Leader {
         let member = found.learner.or(removed_member).filter(|_| is_settled)?;
         let overdue = self.overdue_at(core, member, false);
         let progress = &self.progress[member.rank()];
-        let has_all = progress.next > self.batched_through && progress.knows(core.commit);
+        let has_all = progress.next > self.batched_through && progress.knows_commit_of(core.commit);
         let stays = found.learner == Some(member) && !core.may_promote(member, found);
         let is_idle = progress.needs_snapshot || (stays && has_all);
         let idle_until = is_idle.then(|| progress.addressed_at + core.tuning.heartbeat_interval());
@@ -143,7 +143,7 @@ impl Leader {
         let index = *index;
         let is_learner = found.learner == Some(member);
         let progress = &mut self.progress[member.rank()];
-        if let Some(awaiting) = &mut progress.awaiting {
+        if let Some(awaiting) = &mut progress.pending_reply {
             awaiting.attempts = awaiting.attempts.saturating_add(1);
             awaiting.since = context.now;
             awaiting.resent = self.rounds.newest + 1;
@@ -151,7 +151,7 @@ impl Leader {
                 return self.resend_to(context, &[member]);
             }
             if !is_learner {
-                progress.awaiting = None;
+                progress.pending_reply = None;
                 self.removed_member = None;
                 return;
             }
@@ -163,8 +163,9 @@ impl Leader {
         }
         // A voter must be able to vote, which requires knowing that its readmission is committed.
         let lag = context.core.tuning.lag_most_entries;
-        let is_ready = progress.knows(index) && progress.matched + lag >= self.batched_through;
-        // Only its answer shows that it has stored that knowledge (rule R40).
+        let is_ready =
+            progress.knows_commit_of(index) && progress.matched + lag >= self.batched_through;
+        // Only the learner's reply shows that it has persisted that commit index (rule R40).
         let is_admitted = progress.stream.known_commit >= index;
         if is_ready && is_admitted && context.core.may_promote(member, found) {
             self.promote(context, &found.taken_in());
@@ -175,7 +176,7 @@ impl Leader {
 
     fn promote(&mut self, context: &mut Context<'_>, next: &Configuration) {
         context.mark(Mark::LearnerTakenIn);
-        self.configure(context, next);
+        self.append_configuration(context, next);
     }
 
     /// Keeps the learner's window full. Under load a distant learner always owes an answer, so it
@@ -190,7 +191,8 @@ impl Leader {
         self.fill_window(context, member);
         let progress = &self.progress[member.rank()];
         let keeps_up = !self.lags(context.core, member) && !progress.stream.is_stalled;
-        // It must have synced its admission, or it could not vote after a restart (rule R40).
+        // The learner must have synced its admission, or it could not vote after a restart (rule
+        // R40).
         let is_admitted = progress.stream.known_commit >= index;
         if keeps_up && is_admitted && context.core.may_promote(member, &members) {
             self.promote(context, &members.taken_in());
@@ -208,7 +210,7 @@ impl Leader {
         let next = members.without(member).filter(|next| is_new && core.is_viable(next));
         if let Some(next) = &next {
             context.mark(Mark::MemberLetGo);
-            self.configure(context, next);
+            self.append_configuration(context, next);
         }
         if next.is_some() || !members.has(member) {
             self.schedule_removal_notice(member);
@@ -224,7 +226,7 @@ impl Leader {
     /// Sends `member` the log up to its removal at `index`. A member that does not reply is
     /// notified when it next asks.
     pub fn send_removal_notice(&mut self, context: &mut Context<'_>, member: Member, index: Index) {
-        if self.progress[member.rank()].knows(index) {
+        if self.progress[member.rank()].knows_commit_of(index) {
             self.removed_member = None;
         } else {
             self.send_append_to(context, member, Cause::CatchUp, true);

@@ -5,7 +5,7 @@
 //! the leader first invalidates its earlier incarnations in the log (rule R39).
 
 use crate::event::{Output, To};
-use crate::message::question::Question;
+use crate::message::pre_vote_kind::PreVoteKind;
 use crate::message::{Cause, Message, Position, PreVote, Why};
 use crate::node::{Raft, Role};
 use crate::state::{Context, Core};
@@ -36,7 +36,7 @@ impl Raft {
             self.remove_member(now, member, self.core.log.last(), out);
         } else {
             let context = &mut Context { core: &mut self.core, now, out };
-            ask_leader(context, Question::Remove(member));
+            request_membership_change(context, PreVoteKind::Remove(member));
         }
     }
 
@@ -51,7 +51,7 @@ impl Raft {
 const REQUESTS_PER_TIMEOUT: u64 = 4;
 
 /// Sends a request to join.
-pub(crate) fn ask(context: &mut Context<'_>) {
+pub(crate) fn send_join_request(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if core.may_lead() {
         core.join_request_at = Micros::NEVER;
@@ -60,21 +60,21 @@ pub(crate) fn ask(context: &mut Context<'_>) {
     core.join_request_at =
         *now + Micros(core.tuning.election_timeout_min_us / REQUESTS_PER_TIMEOUT);
     if core.policies.caller_decides_members() && core.may_vote() {
-        // It may stay a learner for good, so it asks again only after an election timeout.
+        // This member may stay a learner for good, so it asks again only after an election timeout.
         core.join_request_at = Micros::NEVER;
     }
-    let question = Question::Join(core.joined_in);
-    ask_leader(context, question);
+    let question = PreVoteKind::Join(core.joined_in);
+    request_membership_change(context, question);
 }
 
 /// Asks the leader, or everyone if none is known, for a change of members.
-pub(crate) fn ask_leader(context: &mut Context<'_>, question: Question) {
+pub(crate) fn request_membership_change(context: &mut Context<'_>, question: PreVoteKind) {
     let Context { core, now, out } = context;
     let term = core.term + 1;
     let last = core.log.last();
     let cause = Cause::Inquiry;
     let message = Message::PreVote(PreVote { term, last, cause, question: question.encode() });
     let is_heard = *now < core.heard_at + core.leader_trust_period();
-    let to = core.this_term.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
+    let to = core.term_state.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
     out.push(Output::Send { to, message, why: Why::Own(cause) });
 }

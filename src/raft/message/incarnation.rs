@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::types::{Index, Member, MemberSet, Micros, Term};
 
-/// The offset of [`Objection::Used`] in a term field. No real term is this high. The incarnation is
-/// added from bit 30 on, and the mark below that.
-const USED: Term = 1 << 62;
-/// The offset of [`Objection::Held`] in a term field.
-const HELD: Term = 1 << 61;
-const ANNOUNCED: Term = HELD + (1 << 60);
+/// The offset of [`StaleDiskEvidence::Used`] in a term field. No real term is this high. The
+/// incarnation is added from bit 30 on, and the mark below that.
+const USED_TERM_OFFSET: Term = 1 << 62;
+/// The offset of [`StaleDiskEvidence::Held`] in a term field.
+const HELD_TERM_OFFSET: Term = 1 << 61;
+const ANNOUNCED_TERM_OFFSET: Term = HELD_TERM_OFFSET + (1 << 60);
 
 /// One run of a member's process on its disk, from a start to an exit or crash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -24,13 +24,13 @@ pub struct Incarnation {
 
 /// Evidence that a member's disk is outdated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Objection {
+pub enum StaleDiskEvidence {
     /// The member has used this incarnation already. `asked` is the mark in the request, which may
     /// be a late one from an earlier process.
     Used {
         /// The incarnation.
         incarnation: u32,
-        /// The mark.
+        /// The random mark in the request.
         asked: u32,
     },
     /// The member acknowledged the log up to this committed index.
@@ -39,29 +39,31 @@ pub enum Objection {
     Announced(Index),
 }
 
-impl Objection {
+impl StaleDiskEvidence {
     /// Encodes the objection as a term.
     pub const fn to_term(self) -> Term {
         match self {
-            Objection::Used { incarnation, asked } => {
-                USED + ((incarnation as Term) << 30) + asked as Term
+            StaleDiskEvidence::Used { incarnation, asked } => {
+                USED_TERM_OFFSET + ((incarnation as Term) << 30) + asked as Term
             }
-            Objection::Held(index) => HELD + index,
-            Objection::Announced(index) => ANNOUNCED + index,
+            StaleDiskEvidence::Held(index) => HELD_TERM_OFFSET + index,
+            StaleDiskEvidence::Announced(index) => ANNOUNCED_TERM_OFFSET + index,
         }
     }
 
     /// Decodes an objection; `None` if `term` is a real term.
-    pub fn of_term(term: Term) -> Option<Objection> {
-        match term.checked_sub(USED) {
+    pub fn from_term(term: Term) -> Option<StaleDiskEvidence> {
+        match term.checked_sub(USED_TERM_OFFSET) {
             Some(found) => {
                 let asked = (found % (1 << 30)) as u32;
                 u32::try_from(found >> 30)
                     .ok()
-                    .map(|incarnation| Objection::Used { incarnation, asked })
+                    .map(|incarnation| StaleDiskEvidence::Used { incarnation, asked })
             }
-            None if term >= ANNOUNCED => Some(Objection::Announced(term - ANNOUNCED)),
-            None => term.checked_sub(HELD).map(Objection::Held),
+            None if term >= ANNOUNCED_TERM_OFFSET => {
+                Some(StaleDiskEvidence::Announced(term - ANNOUNCED_TERM_OFFSET))
+            }
+            None => term.checked_sub(HELD_TERM_OFFSET).map(StaleDiskEvidence::Held),
         }
     }
 }
@@ -81,14 +83,14 @@ pub struct Incarnations {
     /// By rank, the latest incarnation heard of each member.
     pub known: Arc<[Incarnation]>,
     /// The members that have not confirmed this incarnation yet.
-    pub silent: MemberSet,
+    pub unconfirmed: MemberSet,
     /// The ranks that no voter had at the start. Each is asked when it is first heard.
     pub unasked: MemberSet,
     /// How often the others were asked, and when last.
     pub asked: u8,
     pub asked_at: Micros,
     /// When this member may vote even without all confirmations.
-    votes_from: Micros,
+    may_vote_at: Micros,
     /// The member that found this disk outdated, and the latest incarnation that it knows.
     pub outdated: Option<(Member, u32)>,
 }
@@ -107,19 +109,19 @@ impl Incarnations {
             own,
             process: own,
             known,
-            silent,
+            unconfirmed: silent,
             asked_at,
-            votes_from,
+            may_vote_at: votes_from,
             ..Incarnations::default()
         }
     }
 
     /// Until when this member waits for objections to its disk.
     pub fn unconfirmed_until(&self) -> Micros {
-        if self.silent.is_empty() { Micros(0) } else { self.votes_from }
+        if self.unconfirmed.is_empty() { Micros(0) } else { self.may_vote_at }
     }
 
-    /// The start that this member announces to `member`.
+    /// The incarnation that this member announces to `member`.
     pub fn announced_to(&self, member: Member) -> Incarnation {
         self.announced.get(member.rank()).copied().unwrap_or(self.own)
     }

@@ -1,7 +1,7 @@
 //! The messages between replicas, and the causes for which they are sent.
 
 pub(crate) mod incarnation;
-pub(crate) mod question;
+pub(crate) mod pre_vote_kind;
 pub(crate) mod route;
 
 use std::fmt;
@@ -11,7 +11,10 @@ use serde::{Serialize, Serializer};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 use crate::types::{Entry, Index, Member, MemberSet, Micros, Round, Term};
-pub use question::Question;
+pub use pre_vote_kind::PreVoteKind;
+// The released name.
+#[doc(hidden)]
+pub use pre_vote_kind::PreVoteKind as Question;
 pub use route::{MAX_HOPS, Route};
 
 /// The reason for a message. Replies and relays inherit the cause of the original message.
@@ -354,24 +357,24 @@ pub struct PreVote {
     /// [`Cause::Campaign`], [`Cause::Retry`] or, from a follower to its silent leader,
     /// [`Cause::Inquiry`].
     pub cause: Cause,
-    /// The encoded [`Question`]. The leader's reply repeats it (rule R28).
+    /// The encoded [`PreVoteKind`]. The leader's reply repeats it (rule R28).
     pub question: u64,
 }
 
 impl PreVote {
     /// What the sender asks for; `None` if this version does not know it.
-    pub fn asks(&self) -> Option<Question> {
-        Question::decode(self.question)
+    pub fn asks(&self) -> Option<PreVoteKind> {
+        PreVoteKind::decode(self.question)
     }
 
     /// If the sender asks to join: the incarnation in which it got its new disk.
     pub fn takes_in(&self) -> Option<u32> {
-        if let Question::Join(incarnation) = self.asks()? { Some(incarnation) } else { None }
+        if let PreVoteKind::Join(incarnation) = self.asks()? { Some(incarnation) } else { None }
     }
 
     /// If the sender asks to remove a member: that member.
     pub fn takes_out(&self) -> Option<Member> {
-        if let Question::Remove(member) = self.asks()? { Some(member) } else { None }
+        if let PreVoteKind::Remove(member) = self.asks()? { Some(member) } else { None }
     }
 }
 

@@ -64,7 +64,7 @@ impl Route {
         (u64::BITS - self.0.leading_zeros()).div_ceil(HOP_BITS as u32) as usize
     }
 
-    /// Whether it has no hops, as in a datagram to everyone.
+    /// Whether the route has no hops, as in a datagram to everyone.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }

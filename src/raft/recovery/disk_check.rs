@@ -6,12 +6,12 @@
 //! peer rises only after that peer has confirmed the last one. So a directory that a peer would
 //! refuse stays refused, however often the member starts, and whoever else accepts it.
 //!
-//! The announcements are stored in the list of the others' incarnations. This member's own place
-//! has its first one. Behind the last rank follow the later ones, by the rank of their receiver.
+//! The announcements are stored in the list of the others' incarnations. This member's own slot has
+//! its first one. Behind the last rank follow the later ones, by the rank of their receiver.
 
 use crate::event::{Output, To};
-use crate::message::incarnation::{Incarnation, Incarnations, Objection};
-use crate::message::question::Question;
+use crate::message::incarnation::{Incarnation, Incarnations, StaleDiskEvidence};
+use crate::message::pre_vote_kind::PreVoteKind;
 use crate::message::{Cause, Message, Position, PreVote, Why};
 use crate::node::Role;
 use crate::state::loss::Loss;
@@ -28,7 +28,7 @@ const CONFIRMED: u32 = u32::MAX;
 impl Core {
     /// When to ask the others again.
     pub fn disk_check_at(&self) -> Micros {
-        let Incarnations { silent, asked, asked_at, .. } = &self.incarnations;
+        let Incarnations { unconfirmed: silent, asked, asked_at, .. } = &self.incarnations;
         let between = self.tuning.election_timeout_min_us / u64::from(REQUESTS_PER_TIMEOUT);
         if silent.is_empty() || *asked >= REQUESTS_PER_TIMEOUT {
             Micros::NEVER
@@ -39,8 +39,8 @@ impl Core {
         }
     }
 
-    /// The place of the announcement to `member` in the stored list.
-    const fn place_for(&self, member: Member) -> Member {
+    /// The index of the announcement to `member` in the stored list.
+    const fn slot_for(&self, member: Member) -> Member {
         Member(self.count as u8 + member.0)
     }
 
@@ -48,7 +48,7 @@ impl Core {
     pub fn choose_announcements(&mut self) {
         let Incarnation { mark, .. } = self.incarnations.process;
         let first = self.incarnations.of(self.me);
-        // A list that stays empty shows a repair that this member has always been alone.
+        // An empty list tells a later repair that this member has always been alone.
         let is_lone_founder = self.joined_in == 0 && self.others().is_empty();
         if is_lone_founder && self.incarnations.known.is_empty() {
             self.incarnations.own = Incarnation { number: 1, mark };
@@ -63,7 +63,7 @@ impl Core {
         }
         self.incarnations.own = first;
         for member in (0..self.count as u8).map(Member) {
-            let place = self.place_for(member);
+            let place = self.slot_for(member);
             let announced = match self.incarnations.of(place) {
                 Incarnation { number: 0, .. } => first,
                 Incarnation { number, mark: CONFIRMED } => {
@@ -94,7 +94,7 @@ impl Core {
             self.incarnations.announced[member.rank()] = announced;
         }
         let confirmed = Incarnation { mark: CONFIRMED, ..announced };
-        self.store_announcement(self.place_for(member), confirmed);
+        self.store_announcement(self.slot_for(member), confirmed);
         is_repeated
     }
 
@@ -106,23 +106,29 @@ impl Core {
     }
 }
 
-/// Asks all that have not answered.
+/// Sends this member's incarnation to each peer that has not confirmed it.
 pub(crate) fn ask(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
-    let Incarnations { silent, asked, asked_at, .. } = &mut core.incarnations;
+    let Incarnations { unconfirmed: silent, asked, asked_at, .. } = &mut core.incarnations;
     *asked += 1;
     *asked_at = *now;
     let silent = *silent;
     if silent == core.peers() && core.incarnations.announced.is_empty() {
         let why = Why::Own(Cause::Inquiry);
-        out.push(Output::Send { to: To::Everyone, message: question(core, core.me), why });
+        out.push(Output::Send {
+            to: To::Everyone,
+            message: start_announcement(core, core.me),
+            why,
+        });
     } else {
-        silent.iter().for_each(|member| context.send(member, question(context.core, member)));
+        silent
+            .iter()
+            .for_each(|member| context.send(member, start_announcement(context.core, member)));
     }
 }
 
 /// Announces this member's start to `member`, and the end of its log.
-pub(crate) fn question(core: &Core, member: Member) -> Message {
+pub(crate) fn start_announcement(core: &Core, member: Member) -> Message {
     let term = core.term + 1;
     let last = core.log.last();
     let cause = Cause::Inquiry;
@@ -130,7 +136,7 @@ pub(crate) fn question(core: &Core, member: Member) -> Message {
         term,
         last,
         cause,
-        question: Question::Started(core.incarnations.announced_to(member)).encode(),
+        question: PreVoteKind::Started(core.incarnations.announced_to(member)).encode(),
     })
 }
 
@@ -140,60 +146,60 @@ pub(crate) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
     let Context { core, now, .. } = context;
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
-        core.incarnations.silent.insert(from);
+        core.incarnations.unconfirmed.insert(from);
         core.store_first_announcement();
         core.incarnations.asked_at = *now;
-        let question = question(core, from);
+        let question = start_announcement(core, from);
         return context.send(from, question);
     }
-    if !core.incarnations.silent.contains(from) {
+    if !core.incarnations.unconfirmed.contains(from) {
         return;
     }
     let answers = match message {
         Message::PreVoteReply(reply) => reply.cause == Cause::Inquiry,
         Message::Append(append) => {
-            append.question == Question::Started(core.incarnations.announced_to(from)).encode()
+            append.question == PreVoteKind::Started(core.incarnations.announced_to(from)).encode()
         }
         _ => false,
     };
     if answers {
-        core.incarnations.silent.remove(from);
-        if let Some(call) = &mut core.roll_call {
+        core.incarnations.unconfirmed.remove(from);
+        if let Some(call) = &mut core.vote_restriction {
             call.progress_at = *now;
             call.answered_at = *now;
         }
         if core.on_confirmed(from) {
-            context.send(from, question(context.core, from));
+            context.send(from, start_announcement(context.core, from));
         }
     } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
         core.incarnations.asked_at = *now;
-        let question = question(core, from);
+        let question = start_announcement(core, from);
         context.send(from, question);
     }
 }
 
 /// Handles an objection to this member's disk from a member in `term`. A joining member expects to
 /// lack the log until it is readmitted (rule R39).
-pub(crate) fn on_objection(
+pub(crate) fn on_stale_disk_evidence(
     role: &mut Role,
     context: &mut Context<'_>,
     from: Member,
     term: Term,
-    objection: Objection,
+    evidence: StaleDiskEvidence,
 ) {
     let core = &mut context.core;
     let Incarnation { number: own, mark } = core.incarnations.announced_to(from);
-    let known = match objection {
-        Objection::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
-        Objection::Held(index) if core.policies.has_snapshots() => {
+    let known = match evidence {
+        StaleDiskEvidence::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
+        StaleDiskEvidence::Held(index) if core.policies.has_snapshots() => {
             return recover_if_lost(role, core, term, index);
         }
-        Objection::Announced(index) if core.policies.has_snapshots() => {
+        StaleDiskEvidence::Announced(index) if core.policies.has_snapshots() => {
             return core.wait_for_announced(context.now, Position { term, index });
         }
-        Objection::Announced(_) => None,
-        Objection::Held(index) if core.log.last_index() >= index => None,
-        Objection::Held(_) => core.may_vote().then_some(own),
+        StaleDiskEvidence::Announced(_) => None,
+        StaleDiskEvidence::Held(index) if core.log.last_index() >= index => None,
+        StaleDiskEvidence::Held(_) => core.may_vote().then_some(own),
     };
     if let Some(incarnation) = known.filter(|_| own > 0) {
         core.incarnations.outdated.get_or_insert((from, incarnation));
@@ -206,7 +212,7 @@ fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
     // The objection may answer a question from before those acknowledgements.
     let has_same_log =
-        last.term == term || (core.term == term && core.this_term.promised_round > 0);
+        last.term == term || (core.term == term && core.term_state.promised_round > 0);
     let is_late = term < core.term || (has_same_log && last.index >= held);
     if is_late || !core.may_vote() || core.loss().is_some() || matches!(role, Role::Leader(_)) {
         return;

@@ -9,9 +9,9 @@
 //! gap before the entries that are still readable.
 
 use crate::event::{Disposition, Event};
-use crate::message::question::LossReport;
+use crate::message::pre_vote_kind::LossReport;
 use crate::message::{Append, Cause, Message, Position, PreVote};
-use crate::state::loss::{Fragment, Integrity, Loss};
+use crate::state::loss::{Fragment, LogIntegrity, Loss};
 use crate::state::{Context, Core};
 use crate::types::{Index, Micros};
 
@@ -22,14 +22,14 @@ impl Core {
     /// What the log has lost, until it has recovered.
     pub const fn loss(&self) -> Option<&Loss> {
         match &self.integrity {
-            Integrity::Lost { loss, .. } => Some(loss),
-            Integrity::Whole => None,
+            LogIntegrity::Lost { loss, .. } => Some(loss),
+            LogIntegrity::Intact => None,
         }
     }
 
     /// Begins the recovery from `loss`.
     pub fn begin_recovery(&mut self, loss: Loss) {
-        self.integrity = Integrity::Lost { loss, answered_in: 0, reports_from: Micros(0) };
+        self.integrity = LogIntegrity::Lost { loss, answered_in: 0, reports_from: Micros(0) };
     }
 
     /// Whether this member may answer a candidate whose log ends at `last`. A candidate that may
@@ -43,7 +43,7 @@ impl Core {
     pub fn is_counted(&self) -> bool {
         let is_answered = matches!(
             self.integrity,
-            Integrity::Lost { answered_in, .. } if answered_in == self.term
+            LogIntegrity::Lost { answered_in, .. } if answered_in == self.term
         );
         is_answered || self.may_vote()
     }
@@ -60,7 +60,9 @@ pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
     let report = LossReport::new(core.joined_in, core.incarnations.process);
     let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_PER_TIMEOUT);
-    let Integrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else { return };
+    let LogIntegrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else {
+        return;
+    };
     if append.question == report.encode_answer() {
         *answered_in = append.term;
         loss.through = loss.through.min(append.previous);
@@ -76,7 +78,7 @@ pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
 
 /// Notes whether the leader's log, which an append has shown up to `through`, has all that is
 /// committed here (rule R81).
-pub(crate) fn on_compared(core: &mut Core, through: Index, disposition: Disposition) {
+pub(crate) fn check_divergence(core: &mut Core, through: Index, disposition: Disposition) {
     match disposition {
         Disposition::Implausible => core.has_diverged = core.policies.has_snapshots(),
         Disposition::Accepted if through >= core.commit => core.has_diverged = false,
@@ -86,25 +88,25 @@ pub(crate) fn on_compared(core: &mut Core, through: Index, disposition: Disposit
 
 /// Appends the fragments that the log has reached, and ends the recovery if nothing is missing.
 pub(crate) fn on_log_grown(context: &mut Context<'_>) {
-    let Integrity::Lost { loss, .. } = &mut context.core.integrity else { return };
+    let LogIntegrity::Lost { loss, .. } = &mut context.core.integrity else { return };
     let through = loss.through;
     let mut fragments = std::mem::take(&mut loss.fragments);
     fragments.retain(|fragment| {
-        append_rest(context, fragment);
+        append_fragment(context, fragment);
         fragment.last_index() > context.core.log.last_index()
     });
     let core = &mut context.core;
     if core.log.last() >= through {
-        core.integrity = Integrity::Whole;
+        core.integrity = LogIntegrity::Intact;
         core.mark_dirty();
-    } else if let Integrity::Lost { loss, .. } = &mut core.integrity {
+    } else if let LogIntegrity::Lost { loss, .. } = &mut core.integrity {
         loss.fragments = fragments;
     }
 }
 
 /// Appends what `fragment` has beyond the log, if it continues the log. An undamaged member would
 /// still have these entries too.
-fn append_rest(context: &mut Context<'_>, fragment: &Fragment) {
+fn append_fragment(context: &mut Context<'_>, fragment: &Fragment) {
     let core = &mut context.core;
     let Some(rest) = fragment.continuing(&core.log, core.commit) else { return };
     let Some(newest) = rest.last() else { return };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::election::voting;
 use crate::event::Output;
-use crate::message::incarnation::{Incarnation, Incarnations, Objection};
+use crate::message::incarnation::{Incarnation, Incarnations, StaleDiskEvidence};
 use crate::message::{Cause, Message, PreVote, PreVoteReply};
 use crate::node::{Raft, Role};
 use crate::state::Context;
@@ -35,7 +35,7 @@ impl Raft {
         let Stored { term, voted_for, longest_promise, commit, log, joined_in, begun_with } =
             stored;
         core.term = term;
-        core.this_term.voted_for = voted_for;
+        core.term_state.voted_for = voted_for;
         core.log = log;
         core.commit = commit.min(core.log.last_index());
         core.heard_commit = core.commit;
@@ -64,10 +64,11 @@ impl Raft {
     /// disk.
     pub fn is_stored(&self) -> bool {
         let term = self.core.term;
-        let voted_for = self.core.this_term.voted_for;
+        let voted_for = self.core.term_state.voted_for;
         let last = self.needed_through();
-        let waits =
-            |one: &Persistence| one.is_write_in_flight() || one.lacks(term, voted_for, last);
+        let waits = |one: &Persistence| {
+            one.is_write_in_flight() || one.differs_from_last_write(term, voted_for, last)
+        };
         !self.core.persistence.as_ref().is_some_and(waits)
     }
 
@@ -86,11 +87,11 @@ impl Raft {
         let last = self.needed_through();
         let core = &mut self.core;
         let term = core.term;
-        let voted_for = core.this_term.voted_for;
+        let voted_for = core.term_state.voted_for;
         let commit = core.commit;
         let persistence =
             core.persistence.as_mut().filter(|persistence| !persistence.is_write_in_flight())?;
-        if !persistence.lacks(term, voted_for, last) {
+        if !persistence.differs_from_last_write(term, voted_for, last) {
             return None;
         }
         let (first, longest_promise) = persistence.take(term, voted_for, last);
@@ -171,11 +172,14 @@ impl Raft {
 
         let known = core.incarnations.of(member);
         let since = core.log.members().map_or(0, |members| members.since(member));
-        let objection = if incarnation == known {
+        let evidence = if incarnation == known {
             // The request is a repeat or a duplicate.
             None
         } else if incarnation.number <= known.number || incarnation.number < since {
-            Some(Objection::Used { incarnation: known.number.max(since), asked: incarnation.mark })
+            Some(StaleDiskEvidence::Used {
+                incarnation: known.number.max(since),
+                asked: incarnation.mark,
+            })
         } else {
             core.incarnations.note(member, incarnation);
             // A new cluster has nothing to lose yet. First incarnations are synced with the first
@@ -184,7 +188,7 @@ impl Raft {
             core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty |= !is_first);
             None
         };
-        if objection.is_some() && core.policies.has_snapshots() {
+        if evidence.is_some() && core.policies.has_snapshots() {
             core.incarnations.refuse(member, now, core.tuning.election_timeout_min());
         } else {
             core.incarnations.accept(member);
@@ -196,13 +200,14 @@ impl Raft {
             // Lost copies must stop counting, even if the objection never arrives.
             leader.forget_log_of(member);
         }
-        let objection = objection.or(lacks_held.then_some(Objection::Held(held)));
-        let objection = objection.or(lacks_announced.then_some(Objection::Announced(announced)));
-        if let Some(objection) = objection {
+        let evidence = evidence.or(lacks_held.then_some(StaleDiskEvidence::Held(held)));
+        let evidence =
+            evidence.or(lacks_announced.then_some(StaleDiskEvidence::Announced(announced)));
+        if let Some(evidence) = evidence {
             core.marks.add(Mark::OldDiskObjectedTo);
             let term = core.term;
-            let leader = core.this_term.leader;
-            let campaign_term = objection.to_term();
+            let leader = core.term_state.leader;
+            let campaign_term = evidence.to_term();
             let granted = false;
             let cause = Cause::Inquiry;
             let reply = PreVoteReply { term, campaign_term, granted, cause, leader };
@@ -211,13 +216,13 @@ impl Raft {
     }
 
     /// Whether this member must not vote or start an election at `now`.
-    pub(crate) fn is_bound(&self, now: Micros) -> bool {
+    pub(crate) fn must_not_vote(&self, now: Micros) -> bool {
         self.core.is_promised(now) || !self.core.may_vote()
     }
 
     /// Whether some member has not confirmed this member's disk yet.
-    pub(crate) fn is_checking_its_disk(&self) -> bool {
-        !self.core.incarnations.silent.is_empty()
+    pub(crate) fn is_disk_unconfirmed(&self) -> bool {
+        !self.core.incarnations.unconfirmed.is_empty()
     }
 
     /// The member that found this disk outdated, and the latest incarnation that it knows. The disk

@@ -9,12 +9,12 @@ use crate::message::{Append, Cause, Message, Route, Why};
 use crate::state::estimate::MAX_REPORTED_LOSS;
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
-use crate::tuning::{FanOut, ResendFrom, SHORTEST_RESEND};
+use crate::tuning::{FanOut, MIN_RESEND_TIMEOUT, ResendFrom};
 use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// The minimum chance that a chain gets through, in parts per million. Below it, direct sends cost
 /// no more messages and are faster.
-const MIN_CHANCE_OF_A_CHAIN: u64 = 100_000;
+const MIN_CHAIN_DELIVERY_PPM: u64 = 100_000;
 
 impl Leader {
     /// Appends a command to the log. It is sent with the next batch.
@@ -28,7 +28,7 @@ impl Leader {
             self.flush_at = Some(overdue.unwrap_or(due));
         }
 
-        self.waits_since.get_or_insert(context.now);
+        self.waiting_since.get_or_insert(context.now);
         self.proposed_at = context.now;
         index
     }
@@ -61,7 +61,8 @@ impl Leader {
             }
         }
 
-        // Blocked or done. An answer, or the next proposal, sets the time again.
+        // The pipeline is full, or all entries are sent. An answer, or the next proposal, sets the
+        // time again.
         self.flush_at = None;
         self.lingering.clear();
     }
@@ -79,19 +80,19 @@ impl Leader {
         let mut quorum = self.choose_receivers(core, responsive, end, wanted);
         if core.policies.has_streams() && quorum.len() < wanted {
             // On a stream the batch can follow the backlog at once.
-            self.make_room(context, &quorum);
+            self.send_backlogs_first(context, &quorum);
             quorum = self.choose_receivers(context.core, responsive, end, wanted);
         }
 
         if quorum.len() < context.core.followers_for_quorum() {
             context.mark(Mark::BatchWithoutQuorum);
-            self.make_room(context, &quorum);
+            self.send_backlogs_first(context, &quorum);
             return false;
         }
 
         self.mark_slow(context, responsive, &quorum);
         self.send_batch(context, end, &quorum);
-        self.expect_answers(context, responsive, round, quorum.into_iter().collect());
+        self.expect_replies(context, responsive, round, quorum.into_iter().collect());
         true
     }
 
@@ -183,7 +184,7 @@ impl Leader {
             0 => core.followers_for_quorum(),
             length => length.min(core.followers_for_quorum()),
         };
-        if self.loss.delivery_ppm(length + 1) < MIN_CHANCE_OF_A_CHAIN { 1 } else { length }
+        if self.loss.delivery_ppm(length + 1) < MIN_CHAIN_DELIVERY_PPM { 1 } else { length }
     }
 
     /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
@@ -197,12 +198,12 @@ impl Leader {
     /// Sends one append, in a round of its own (rule R9), and notes what each hop was sent.
     pub fn send_append(&mut self, context: &mut Context<'_>, what: AppendPlan) {
         let AppendPlan { route, first, last, cause, wants_answer, question } =
-            self.without_repeats(context.core, what);
+            self.without_sent_entries(context.core, what);
         let Context { core, now, out } = context;
 
         // A member with its own uncommitted removal cannot lead, and refuses shorter logs. If the
         // leader then lost that entry in a crash, two members could never elect another.
-        let is_outside = route.first().is_some_and(|to| core.is_outside(to));
+        let is_outside = route.first().is_some_and(|to| core.is_non_member(to));
         let gets_only_committed = is_outside && core.policies.caller_decides_members();
         let last = if gets_only_committed { last.min(core.commit) } else { last };
 
@@ -238,7 +239,7 @@ impl Leader {
             let is_along = route.is_empty() && first <= last && progress.suspect;
             let awaited = wants_answer && !is_along;
             let place = route.iter().position(|hop| hop == member).unwrap_or(0);
-            progress.sent(RoundPosition { round, hops, place }, first, awaited, *now);
+            progress.sent(RoundPosition { round, hops, hop_index: place }, first, awaited, *now);
             progress.sent_commit = core.commit;
             progress.advise_timeout(round, timeout_by);
 
@@ -302,13 +303,14 @@ impl Leader {
             }
         }
 
-        let is_told = longest > SHORTEST_RESEND && core.tuning.resend_from == ResendFrom::RoundTrip;
+        let is_told =
+            longest > MIN_RESEND_TIMEOUT && core.tuning.resend_from == ResendFrom::RoundTrip;
         if is_told { longest } else { Micros(0) }
     }
 
     /// Notes that `asked` must reply to the rounds from `first` on. A quorum owes a reply only if f
     /// of them are `responsive`, because the silence of slow followers proves nothing (rule R23).
-    pub fn expect_answers(
+    pub fn expect_replies(
         &mut self,
         context: &Context<'_>,
         responsive: MemberSet,
@@ -352,14 +354,14 @@ impl Leader {
 
     /// Sends their backlog to healthy followers that lack so much that the batch does not fit. The
     /// backlog goes first, without the batch.
-    fn make_room(&mut self, context: &mut Context<'_>, fitting: &[Member]) {
+    fn send_backlogs_first(&mut self, context: &mut Context<'_>, fitting: &[Member]) {
         let healthy = self.healthy(context.core);
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {
             let progress = &self.progress[member.rank()];
             let may_send = if context.core.policies.has_streams() {
                 self.has_window_space(context.core, member)
             } else {
-                progress.awaiting.is_none()
+                progress.pending_reply.is_none()
             };
 
             if may_send && progress.next <= self.batched_through {
@@ -381,7 +383,7 @@ impl Leader {
 
         for member in self.healthy(context.core).iter() {
             let progress = &self.progress[member.rank()];
-            if progress.awaiting.is_none() && self.lags(context.core, member) {
+            if progress.pending_reply.is_none() && self.lags(context.core, member) {
                 context.mark(Mark::LaggardSentEntries);
                 self.send_append_to(context, member, Cause::CatchUp, true);
             }
@@ -406,8 +408,8 @@ impl Leader {
         let first = progress.next;
         let route = Route::direct(member);
         let cause = Cause::Commit;
-        let wants_answer =
-            progress.awaiting.is_none() && progress.stream.is_window_filling(&context.core.tuning);
+        let wants_answer = progress.pending_reply.is_none()
+            && progress.stream.is_window_filling(&context.core.tuning);
         self.send_append(
             context,
             AppendPlan { route, first, last, cause, wants_answer, question: 0 },
@@ -427,7 +429,7 @@ impl Leader {
         }
     }
 
-    /// Notes it if a slow follower was left out of a quorum. Once is enough.
+    /// Sets the coverage mark for a slow follower that was left out of a quorum.
     fn mark_slow(&self, context: &mut Context<'_>, responsive: MemberSet, quorum: &[Member]) {
         if !context.core.marks.contains(Mark::SlowLeftOut) {
             let slow = self.healthy(context.core).without(responsive);

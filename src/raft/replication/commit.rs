@@ -27,7 +27,7 @@ impl Leader {
         let is_stream = context.core.policies.has_streams() && reply.members.len() <= 1;
         let round = match self.rounds.get(reply.round) {
             Some(round) => Some(*round),
-            None if is_stream => self.rounds.forgotten(reply.round, from),
+            None if is_stream => self.rounds.placeholder_for_old_round(reply.round, from),
             None => None,
         };
         let Some(round) = round else { return Disposition::Stale };
@@ -51,9 +51,10 @@ impl Leader {
             }
         }
 
-        // Such a reply comes from a member that has the entries, but does not count (rule R39).
+        // Such a reply comes from a learner, which has the entries but does not count towards a
+        // quorum (rule R39).
         if reply.members.is_empty() && reply.refusal.is_none() {
-            return self.on_uncounted(context, from, &round, reply.through);
+            return self.on_non_voter_ack(context, from, &round, reply.through);
         }
 
         self.progress[from.rank()].stream.on_heard(context.now);
@@ -63,7 +64,7 @@ impl Leader {
             // Each member is credited only with the round that it has accepted (rule R32).
             let Repeated { members, through, .. } = repeated;
             moved |= self.accept(context, &original, members, through);
-            self.settle_repeated(&round, reply.through);
+            self.apply_repeated_ack(&round, reply.through);
         }
         let refused =
             reply.refusal.is_some_and(|refusal| self.on_refusal(context, from, &round, refusal));
@@ -111,7 +112,7 @@ impl Leader {
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
             // A round from before the member lost its disk never counts (rule R39).
-            if round.number < progress.counts_from {
+            if round.number < progress.first_valid_round {
                 continue;
             }
 
@@ -126,13 +127,13 @@ impl Leader {
             }
 
             let sent = progress.next;
-            let was_asked = progress.awaiting.is_some();
+            let was_asked = progress.pending_reply.is_some();
             moved |= progress.accept(round, through, context.now);
             progress.stream.on_accepted(round.number, through);
             if context.core.policies.has_streams() {
                 // What is not acknowledged yet is still on its way, or waits for a sync.
                 progress.next = progress.next.max(sent);
-                let is_last = was_asked && progress.awaiting.is_none();
+                let is_last = was_asked && progress.pending_reply.is_none();
                 progress.stream.on_acknowledged(progress.matched, is_last);
             }
 
@@ -142,7 +143,7 @@ impl Leader {
         }
 
         if expected > 0 {
-            // One message to each member, and the answer.
+            // A reply proves that one message to each hop has arrived, and the reply itself too.
             self.loss.arrived(expected + 1);
         }
         moved
@@ -160,11 +161,11 @@ impl Leader {
         let core = &context.core;
         let round = core.reached_by_quorum(|m| self.progress[m.rank()].answered_round);
         let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].answered_at.0);
-        let matched = self.held_by_quorum(core);
+        let matched = self.quorum_match_index(core);
         let lease = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
 
         if self.lease.renew(round, Micros(began_at), context.now) {
-            self.waits_since = None;
+            self.waiting_since = None;
             self.contact_wanted = false;
             self.quorum_check = QuorumCheck::default();
         }
@@ -172,12 +173,12 @@ impl Leader {
 
         self.maybe_commit(context, matched);
         self.release_reads(context);
-        self.note_waiting(context.core, context.now);
+        self.update_waiting_since(context.core, context.now);
     }
 
     /// The last index that a quorum holds. Until the leader's own copy is synced, one more follower
     /// is needed (rule R35).
-    fn held_by_quorum(&self, core: &Core) -> Index {
+    fn quorum_match_index(&self, core: &Core) -> Index {
         let needed = core.followers_for_quorum();
         let held_by = |others| core.kth_largest(others, |m| self.progress[m.rank()].matched);
         let matched = held_by(needed);
@@ -217,9 +218,9 @@ impl Leader {
 
     /// A resent chain was acknowledged before it reached all hops. The hops that hold the entries
     /// owe no reply (rule R32).
-    fn settle_repeated(&mut self, round: &SentRound, through: Index) {
+    fn apply_repeated_ack(&mut self, round: &SentRound, through: Index) {
         for member in round.members.iter() {
-            self.progress[member.rank()].settle_held(round.number, through);
+            self.progress[member.rank()].clear_pending_if_matched(round.number, through);
         }
     }
 
@@ -236,11 +237,11 @@ impl Leader {
         if round.number < progress.settled_round || refusal.refused <= progress.matched {
             context.mark(Mark::OldRefusalIgnored);
             let is_repeated =
-                progress.awaiting.is_some_and(|one| one.attempts >= TIMEOUTS_UNTIL_LOG_LOST);
+                progress.pending_reply.is_some_and(|one| one.attempts >= TIMEOUTS_UNTIL_LOG_LOST);
             if is_repeated && round.number > progress.answered_round {
                 // The follower acknowledged these entries before, so it has lost its disk (rule
                 // R39).
-                self.on_forgotten(context, from);
+                self.on_log_lost(context, from);
             }
             return false;
         }
@@ -262,7 +263,7 @@ impl Leader {
         if progress.needs_snapshot {
             progress.probing = true;
         } else if progress.probing {
-            // It is not known yet where the logs agree, so no entries are sent.
+            // The leader does not know yet where the logs match, so no entries are sent.
             context.mark(Mark::HintShowedNone);
             self.probe(context, from, Cause::Probe);
         } else {
@@ -282,7 +283,7 @@ impl Leader {
 
         self.reads.push_back((ticket, self.rounds.newest + 1));
         self.confirm_wanted = true;
-        self.waits_since.get_or_insert(context.now);
+        self.waiting_since.get_or_insert(context.now);
     }
 
     /// Whether waiting reads or clients need a confirmation round now. They first wait for the
@@ -321,7 +322,7 @@ impl Leader {
             self.quorum_check.wanted = false;
 
             for member in context.core.others().iter() {
-                if self.contact_wanted || self.progress[member.rank()].awaiting.is_none() {
+                if self.contact_wanted || self.progress[member.rank()].pending_reply.is_none() {
                     self.probe(context, member, Cause::Confirm);
                 }
             }
@@ -331,7 +332,7 @@ impl Leader {
         for member in &asked {
             self.confirm_with(context, *member);
         }
-        self.expect_answers(context, responsive, round, asked.into_iter().collect());
+        self.expect_replies(context, responsive, round, asked.into_iter().collect());
     }
 
     /// Releases the reads for which a lease or a round proves leadership now (rule R10).

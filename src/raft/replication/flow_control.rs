@@ -26,12 +26,12 @@ pub enum Successor {
 
 /// The entries that one follower was sent and has not acknowledged.
 #[derive(Clone, Debug, Default)]
-pub struct Stream {
+pub struct InflightWindow {
     /// The last index and the size of each unacknowledged append, oldest first.
     appends: VecDeque<(Index, u64)>,
     bytes: u64,
     /// The last index of the newest append that wants an answer.
-    pub asked_through: Index,
+    pub ack_requested_through: Index,
     /// Whether the follower answers, but its disk does not keep up (rule R47).
     pub is_stalled: bool,
     /// Whether the connection has closed since the follower was last heard.
@@ -46,7 +46,7 @@ pub struct Stream {
     pub announced: Index,
 }
 
-impl Stream {
+impl InflightWindow {
     /// The follower has accepted `round`, and has thereby checked its log up to `through`.
     pub fn on_accepted(&mut self, round: Round, through: Index) {
         if let Some((_, commit)) = self.unconfirmed_commit.take_if(|(sent_in, _)| *sent_in <= round)
@@ -72,7 +72,7 @@ impl Stream {
             self.bytes += bytes;
         }
         if wants_answer {
-            self.asked_through = last;
+            self.ack_requested_through = last;
         }
     }
 
@@ -87,14 +87,14 @@ impl Stream {
         }
         // An answer that stops short of what was asked is only a sign of life (rule R47).
         if is_last {
-            self.is_stalled = matched < self.asked_through;
+            self.is_stalled = matched < self.ack_requested_through;
         }
     }
 
     /// The follower has refused an append, so it also refuses all that are behind that one.
     pub fn restart(&mut self) {
-        let Stream { heard_at, is_closed, announced, .. } = *self;
-        *self = Stream { heard_at, is_closed, announced, ..Stream::default() };
+        let InflightWindow { heard_at, is_closed, announced, .. } = *self;
+        *self = InflightWindow { heard_at, is_closed, announced, ..InflightWindow::default() };
     }
 
     /// Notes a sign of life.

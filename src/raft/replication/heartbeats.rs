@@ -5,7 +5,7 @@ use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS, QuorumCheck};
 use crate::message::{Cause, Hint, PreVote, Route};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
-use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NOT_WATCHING};
+use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NON_WATCHER_TIMEOUT};
 use crate::types::{Index, Member, MemberSet, Micros};
 
 /// A suspect that is needed for a quorum is asked again after the resend timeout, doubled this many
@@ -28,7 +28,7 @@ impl Leader {
         // A healthy follower that watches this leader must hear from it within its timeout.
         let progress = &self.progress[member.rank()];
         let advised = progress.advised_timeout;
-        if advised < NOT_WATCHING && progress.is_healthy() {
+        if advised < NON_WATCHER_TIMEOUT && progress.is_healthy() {
             let advised =
                 if advised == Micros(0) { core.tuning.election_timeout_min() } else { advised };
             let usual_at = progress.addressed_at + core.tuning.heartbeat_within(advised);
@@ -40,7 +40,7 @@ impl Leader {
         } else {
             self.needs_any_reply(core)
         };
-        if is_needed && progress.awaiting.is_some() {
+        if is_needed && progress.pending_reply.is_some() {
             // The follower is asked already, and `overdue_at` says when to ask again.
             return Micros::NEVER;
         }
@@ -84,7 +84,7 @@ impl Leader {
         let due = due.without(watchers);
 
         let round = self.rounds.newest + 1;
-        let answering = self.choose_answering(context.core, now, due);
+        let answering = self.choose_repliers(context.core, now, due);
         for member in due.iter() {
             let progress = &self.progress[member.rank()];
             if progress.suspect || progress.probing {
@@ -98,12 +98,12 @@ impl Leader {
         }
 
         let responsive = self.responsive(context.core);
-        self.expect_answers(context, responsive, round, answering);
+        self.expect_replies(context, responsive, round, answering);
     }
 
     /// Chooses which heartbeats ask for a reply. Enough followers to renew the lease are asked in
     /// rotation, responsive ones first. New and slow followers are asked too, to measure them.
-    fn choose_answering(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
+    fn choose_repliers(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
         let half = Micros(core.tuning.heartbeat_interval_us / 2);
         let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
         let responsive = self.responsive(core);
@@ -146,7 +146,7 @@ impl Leader {
             // A removed member must ask again if it misses the notice.
             core.tuning.election_timeout_min()
         } else if core.tuning.quiet || (!self.watches(core, member) && self.is_watched()) {
-            NOT_WATCHING
+            NON_WATCHER_TIMEOUT
         } else if cause == Cause::Replicate {
             core.tuning.election_timeout_under_load()
         } else {
@@ -190,7 +190,7 @@ impl Leader {
         );
 
         let responsive = self.responsive(context.core);
-        self.expect_answers(context, responsive, round, watchers);
+        self.expect_replies(context, responsive, round, watchers);
         watchers
     }
 
@@ -224,8 +224,8 @@ impl Leader {
     pub fn is_watched(&self) -> bool {
         self.watchers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
-            let is_late = progress.awaiting.is_some_and(|awaiting| awaiting.attempts > 0);
-            progress.is_healthy() && progress.knows_to_watch() && !is_late
+            let is_late = progress.pending_reply.is_some_and(|awaiting| awaiting.attempts > 0);
+            progress.is_healthy() && progress.is_confirmed_watcher() && !is_late
         })
     }
 
@@ -237,7 +237,7 @@ impl Leader {
         spare
     }
 
-    /// The watchers as a set.
+    /// The followers that get an idle leader's heartbeats, as a set.
     pub fn watch_set(&self) -> MemberSet {
         self.watchers.iter().copied().collect()
     }
@@ -319,7 +319,7 @@ impl Leader {
         }
 
         let since = if core.tuning.is_sparse() {
-            self.waits_since
+            self.waiting_since
         } else {
             Some(self.quorum_heard_at(core))
         };
@@ -350,7 +350,7 @@ impl Leader {
 
         let timeout = core.tuning.election_timeout_min();
         if core.tuning.is_sparse() {
-            let Some(since) = self.waits_since else { return Micros::NEVER };
+            let Some(since) = self.waiting_since else { return Micros::NEVER };
             (since + timeout).min(lost_at - Micros(timeout.0 / 2))
         } else {
             // Here the time counts from the last lease, as in `quorum_lost_at`, without inquiries.

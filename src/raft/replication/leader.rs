@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::lease::Lease;
 use super::linger::Lingering;
-use super::progress::{Progress, Rounds};
+use super::progress::{Progress, RoundHistory};
 use crate::event::{Event, Ticket};
 use crate::message::{Cause, Route};
 use crate::state::estimate::Loss;
@@ -36,7 +36,7 @@ pub(crate) struct Leader {
     /// One for each member, by rank. The leader's own is never used.
     pub progress: Vec<Progress>,
     /// When each round began. An answer confirms leadership only from then on (rule R9).
-    pub rounds: Rounds,
+    pub rounds: RoundHistory,
     /// The quorum's latest reply, and since when the next one is pending.
     pub lease: Lease,
     /// Index of the no-op entry that starts the term (§8). Nothing is read before it is committed.
@@ -48,7 +48,7 @@ pub(crate) struct Leader {
     /// When the next batch goes out, even if it is not full. `None`: nothing waits, or it is
     /// blocked until an answer comes.
     pub flush_at: Option<Micros>,
-    /// The entries that wait for that batch.
+    /// The entries that wait for the next batch.
     pub lingering: Lingering,
     /// Reads, each with the first round that proves leadership for it.
     pub reads: VecDeque<(Ticket, Round)>,
@@ -69,9 +69,9 @@ pub(crate) struct Leader {
     pub quorum_check: QuorumCheck,
     /// When the last entry was proposed.
     pub proposed_at: Micros,
-    /// Since when something waits for a quorum's answer, or since its latest answer if that is
-    /// later; `None`: nothing waits (rule R30).
-    pub waits_since: Option<Micros>,
+    /// Since when an entry or a read waits for a quorum's answer, or since its latest answer if
+    /// that is later; `None`: nothing waits (rule R30).
+    pub waiting_since: Option<Micros>,
     /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
     pub watchers: VecDeque<Member>,
     /// Heartbeats sent since the watchers last rotated.
@@ -88,13 +88,13 @@ pub(crate) struct Leader {
 
 /// What one append carries, and where it goes.
 pub(crate) struct AppendPlan {
-    /// The members it visits; empty: everyone.
+    /// The members that the append visits; empty: everyone.
     pub route: Route,
     /// First entry; `last` + 1 if it carries none.
     pub first: Index,
     /// Last entry wanted. The limit of bytes may cut it short.
     pub last: Index,
-    /// Why it is sent.
+    /// Why the append is sent.
     pub cause: Cause,
     /// Whether the last hop answers.
     pub wants_answer: bool,
@@ -120,7 +120,7 @@ impl Leader {
             loss: Unhashed { value: reported_loss.map(Loss::reported).unwrap_or_default() },
             tick_at: now + core.tuning.heartbeat_interval(),
             proposed_at: now,
-            waits_since: Some(now),
+            waiting_since: Some(now),
             watchers: core.others().iter().take(core.followers_for_quorum()).collect(),
             removed_member: core.removed_candidate.or(core.last_removed()),
             ..Leader::default()
@@ -136,7 +136,8 @@ impl Leader {
             leader.suspect(context, member);
             leader.suspected_at = Unhashed::default();
             if context.core.policies.has_streams() {
-                // It may only have handed over, and its clients wait until it knows its successor.
+                // The previous leader may only have transferred leadership, and its clients wait
+                // until it knows its successor.
                 leader.probe(context, member, Cause::Probe);
             }
         }
@@ -173,7 +174,7 @@ impl Leader {
         self.maybe_heartbeat(context);
         self.maybe_catch_up(context);
         self.update_non_voter(context);
-        self.note_waiting(context.core, context.now);
+        self.update_waiting_since(context.core, context.now);
     }
 
     /// When to wake this leader.
@@ -181,7 +182,7 @@ impl Leader {
         if self.is_confirm_due(core) || self.commit_unannounced {
             return Micros(0);
         }
-        let awaits = self.progress.iter().any(|progress| progress.awaiting.is_some());
+        let awaits = self.progress.iter().any(|progress| progress.pending_reply.is_some());
         let needs_any_reply = awaits && self.needs_any_reply(core);
         let lost_at = self.quorum_lost_at(core);
         let mut deadline = self.flush_at.unwrap_or(Micros::NEVER).min(lost_at);
@@ -195,10 +196,11 @@ impl Leader {
         deadline
     }
 
-    /// Notes whether something waits for a quorum's answer, from `now` on if nothing did before.
-    pub fn note_waiting(&mut self, core: &Core, now: Micros) {
+    /// Notes whether an entry or a read waits for a quorum's answer, from `now` on if nothing did
+    /// before.
+    pub fn update_waiting_since(&mut self, core: &Core, now: Micros) {
         let waits = self.has_work(core) || self.contact_wanted || self.lease.is_reply_pending();
-        self.waits_since = waits.then(|| self.waits_since.unwrap_or(now));
+        self.waiting_since = waits.then(|| self.waiting_since.unwrap_or(now));
     }
 
     /// Whether an entry or a read waits.
@@ -242,7 +244,7 @@ impl Leader {
     pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
         let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !responsive.contains(member));
-        (fitness, stream.asked_through, *addressed_at, member)
+        (fitness, stream.ack_requested_through, *addressed_at, member)
     }
 
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then

@@ -45,9 +45,9 @@ impl Tuning {
 /// The entries that wait for the next batch.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct Lingering {
-    /// When the first of them came.
+    /// When the first entry arrived.
     first_at: Micros,
-    /// How many there are.
+    /// The number of waiting entries.
     count: u64,
     /// The sum of the times at which they came, in microseconds.
     came_at_sum: u64,

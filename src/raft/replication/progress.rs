@@ -1,9 +1,9 @@
 //! A leader's view of one follower, and of its own recent rounds.
 
-use super::flow_control::Stream;
+use super::flow_control::InflightWindow;
 use crate::state::estimate::Loss;
 use crate::state::unhashed::Unhashed;
-use crate::tuning::NOT_WATCHING;
+use crate::tuning::NON_WATCHER_TIMEOUT;
 use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// An answer that the leader waits for.
@@ -14,7 +14,7 @@ pub struct PendingReply {
     /// How many members that round visits one after the other. The last of them answers.
     pub hops: usize,
     /// How many members of that round come before this one.
-    pub place: usize,
+    pub hop_index: usize,
     /// When the wait began, or was started again.
     pub since: Micros,
     /// Consecutive timeouts. Only a reply to the latest resend or a later round resets the count.
@@ -34,10 +34,10 @@ pub struct PendingReply {
 pub struct RoundPosition {
     /// The round.
     pub round: Round,
-    /// How many members it visits one after the other; 1 if it goes to each directly.
+    /// How many members the round visits one after the other; 1 if it goes to each directly.
     pub hops: usize,
     /// How many of them come before this one.
-    pub place: usize,
+    pub hop_index: usize,
 }
 
 /// A follower as its leader sees it.
@@ -55,13 +55,13 @@ pub struct Progress {
     pub heard_round: Round,
     /// Replies to earlier rounds are from before the follower lost its disk (rule R39). They do not
     /// count, even inside the acknowledgement of a chain.
-    pub counts_from: Round,
+    pub first_valid_round: Round,
     /// Newest round that the follower accepted.
     pub answered_round: Round,
     /// When that round began, by the leader's clock (rule R9).
     pub answered_at: Micros,
-    /// Until when it has promised not to elect another, by the leader's clock and less the margin
-    /// (rule R31).
+    /// Until when the follower has promised not to elect another, by the leader's clock and less
+    /// the margin (rule R31).
     pub lease_until: Micros,
     /// When the newest append that the follower should have got was sent. The rotation (rule R17)
     /// is ordered by it, and the next heartbeat follows from it.
@@ -69,7 +69,8 @@ pub struct Progress {
     /// Whether the follower did not answer direct messages. It is out of quorums until it answers
     /// (rule R16).
     pub suspect: bool,
-    /// Whether it is unknown where the follower's log agrees. It gets no entries then.
+    /// Whether the leader is still searching for the follower's match index. The follower gets no
+    /// entries meanwhile.
     pub probing: bool,
     /// Whether the follower lacks entries that the leader has dropped (rule R45).
     pub needs_snapshot: bool,
@@ -83,26 +84,26 @@ pub struct Progress {
     /// Commit index of the newest append that the follower should have got.
     pub sent_commit: Index,
     /// The answer that the leader waits for, if any.
-    pub awaiting: Option<PendingReply>,
+    pub pending_reply: Option<PendingReply>,
     /// Estimated loss on the way there and back, for status and metrics.
     pub loss: Unhashed<Loss>,
     /// What is on its way to the follower. Only a managed leader has a window, and the model
     /// checker's logs never fill it.
-    pub stream: Unhashed<Stream>,
+    pub stream: Unhashed<InflightWindow>,
 }
 
 impl Progress {
     /// Notes that `round` advises this election timeout.
     pub fn advise_timeout(&mut self, round: Round, timeout: Micros) {
-        if self.advised_timeout >= NOT_WATCHING && timeout < NOT_WATCHING {
+        if self.advised_timeout >= NON_WATCHER_TIMEOUT && timeout < NON_WATCHER_TIMEOUT {
             self.watch_round = round;
         }
         self.advised_timeout = timeout;
     }
 
     /// Whether the follower has confirmed that it is a watcher.
-    pub fn knows_to_watch(&self) -> bool {
-        self.advised_timeout < NOT_WATCHING && self.answered_round >= self.watch_round
+    pub fn is_confirmed_watcher(&self) -> bool {
+        self.advised_timeout < NON_WATCHER_TIMEOUT && self.answered_round >= self.watch_round
     }
 
     /// For a follower that a new leader knows nothing about; `next` is a guess.
@@ -117,9 +118,9 @@ impl Progress {
         self.next = next;
         self.probing = true;
         self.needs_snapshot = false;
-        self.counts_from = round;
+        self.first_valid_round = round;
         self.settled_round = round;
-        self.awaiting = None;
+        self.pending_reply = None;
         self.stream.restart();
         self.stream.announced = 0;
     }
@@ -130,7 +131,7 @@ impl Progress {
     }
 
     /// Whether the follower holds the entry at `index` and was sent its commit.
-    pub fn knows(&self, index: Index) -> bool {
+    pub fn knows_commit_of(&self, index: Index) -> bool {
         self.is_healthy() && self.matched.min(self.sent_commit) >= index
     }
 
@@ -147,11 +148,11 @@ impl Progress {
         self.needs_snapshot = false;
         let rose = through > self.matched;
         self.matched = self.matched.max(through);
-        let awaited = self.awaiting.is_some();
-        self.settle(round.number, now);
+        let awaited = self.pending_reply.is_some();
+        self.clear_pending_reply(round.number, now);
         // All appends are answered now. Entries that the size limit cut off are therefore not in
         // flight.
-        let all_settled = awaited && self.awaiting.is_none();
+        let all_settled = awaited && self.pending_reply.is_none();
         self.next = if all_settled { 0 } else { self.next }.max(self.matched + 1);
         rose
     }
@@ -160,7 +161,7 @@ impl Progress {
     /// `guess`. The next append starts there.
     pub fn refuse(&mut self, round: Round, agreement: Option<Index>, guess: Index, now: Micros) {
         self.answered = true;
-        self.settle(round, now);
+        self.clear_pending_reply(round, now);
         self.probing = agreement.is_none();
         self.next = agreement.unwrap_or(guess).max(self.matched) + 1;
         if self.next == self.matched + 1 && self.matched > 0 {
@@ -170,13 +171,13 @@ impl Progress {
 
     /// Notes a reply to `round`: the follower is alive, and earlier rounds need no reply. A
     /// duplicate of an old reply is ignored.
-    fn settle(&mut self, round: Round, now: Micros) {
+    fn clear_pending_reply(&mut self, round: Round, now: Micros) {
         if round <= self.heard_round {
             return;
         }
         self.heard_round = round;
         self.suspect = false;
-        if let Some(awaiting) = &mut self.awaiting {
+        if let Some(awaiting) = &mut self.pending_reply {
             if round >= awaiting.resent {
                 awaiting.attempts = 0;
                 awaiting.chains = 0;
@@ -184,35 +185,41 @@ impl Progress {
             awaiting.since = now;
             awaiting.first = awaiting.first.max(self.matched + 1);
             if round >= awaiting.round {
-                self.awaiting = None;
+                self.pending_reply = None;
             }
         }
     }
 
     /// The follower owes no answer to `round` or to an earlier one if it holds all up to `through`.
-    pub fn settle_held(&mut self, round: Round, through: Index) {
+    pub fn clear_pending_if_matched(&mut self, round: Round, through: Index) {
         let is_held = self.matched >= through;
-        self.awaiting = self.awaiting.filter(|awaiting| awaiting.round > round || !is_held);
+        self.pending_reply =
+            self.pending_reply.filter(|awaiting| awaiting.round > round || !is_held);
     }
 
     /// Notes that an append was sent on `position` of a round. `first` is its first entry.
     pub fn sent(&mut self, position: RoundPosition, first: Index, wants_answer: bool, now: Micros) {
-        let RoundPosition { round, hops, place } = position;
+        let RoundPosition { round, hops, hop_index: place } = position;
         self.addressed_at = now;
         if !wants_answer {
             return;
         }
-        match &mut self.awaiting {
+        match &mut self.pending_reply {
             Some(awaiting) => {
                 awaiting.round = round;
                 awaiting.hops = hops;
-                awaiting.place = place;
+                awaiting.hop_index = place;
                 awaiting.first = awaiting.first.min(first);
             }
             None => {
-                let awaiting =
-                    PendingReply { round, hops, place, since: now, ..PendingReply::default() };
-                self.awaiting = Some(PendingReply { first, ..awaiting });
+                let awaiting = PendingReply {
+                    round,
+                    hops,
+                    hop_index: place,
+                    since: now,
+                    ..PendingReply::default()
+                };
+                self.pending_reply = Some(PendingReply { first, ..awaiting });
             }
         }
     }
@@ -223,19 +230,20 @@ impl Progress {
 pub struct SentRound {
     /// The round's number.
     pub number: Round,
-    /// When it began, by the leader's clock (rule R9).
+    /// When the round began, by the leader's clock (rule R9).
     pub at: Micros,
     /// How long the promise that it asks for serves as a lease (rule R31).
     pub lease: Micros,
-    /// The members it was sent to (rule R13).
+    /// The members that the round was sent to (rule R13).
     pub members: MemberSet,
-    /// How many of them it visits one after the other; 1 if it goes to each directly.
+    /// How many of those members the round visits one after the other; 1 if it goes to each
+    /// directly.
     pub hops: usize,
 }
 
 /// The latest rounds of a leader.
 #[derive(Clone, Debug, Default, Hash)]
-pub struct Rounds {
+pub struct RoundHistory {
     /// Grows to its length as rounds begin, so that a young leader is small to copy.
     ring: Vec<SentRound>,
     /// Number of the newest round; 0 before the first.
@@ -245,7 +253,7 @@ pub struct Rounds {
 /// How many rounds are remembered. Answers to older ones are stale, except on a stream.
 const ROUNDS_KEPT: usize = 1024;
 
-impl Rounds {
+impl RoundHistory {
     /// Starts a round to `members`, of which `hops` form a chain. Its promise gives a lease of
     /// length `lease`.
     pub fn begin(&mut self, at: Micros, lease: Micros, members: MemberSet, hops: usize) -> Round {
@@ -267,7 +275,7 @@ impl Rounds {
 
     /// A stand-in for a direct round to `member` that is too old to be remembered. It is dated like
     /// the oldest remembered round, and gives no lease.
-    pub fn forgotten(&self, number: Round, member: Member) -> Option<SentRound> {
+    pub fn placeholder_for_old_round(&self, number: Round, member: Member) -> Option<SentRound> {
         let oldest = self.ring.get(self.newest as usize % ROUNDS_KEPT)?;
         let at = oldest.at;
         let lease = Micros(0);
@@ -288,10 +296,10 @@ mod tests {
         let knows = |progress: &mut Progress, round, timeout, answered| {
             progress.advise_timeout(round, timeout);
             progress.answered_round = answered;
-            progress.knows_to_watch()
+            progress.is_confirmed_watcher()
         };
         assert!(knows(&mut progress, 1, short, 0), "nobody has told it otherwise");
-        assert!(!knows(&mut progress, 2, NOT_WATCHING, 2));
+        assert!(!knows(&mut progress, 2, NON_WATCHER_TIMEOUT, 2));
         assert!(!knows(&mut progress, 3, short, 2));
         assert!(!knows(&mut progress, 4, short, 2));
         assert!(knows(&mut progress, 5, short, 3), "3 was the first that found so");
@@ -300,7 +308,7 @@ mod tests {
     /// A follower that holds all up to `matched`, and owes an answer to round 7 from entry 1 on.
     fn awaited(matched: Index) -> Progress {
         let mut progress = Progress::new(1, Micros(0));
-        progress.sent(RoundPosition { round: 7, hops: 1, place: 0 }, 1, true, Micros(10));
+        progress.sent(RoundPosition { round: 7, hops: 1, hop_index: 0 }, 1, true, Micros(10));
         progress.matched = matched;
         progress
     }
@@ -322,10 +330,10 @@ mod tests {
     fn an_answer_to_an_earlier_round_moves_what_is_waited_for_past_what_is_held() {
         let mut progress = awaited(4);
         progress.refuse(6, Some(4), 4, Micros(20));
-        let awaiting = progress.awaiting.expect("round 7 is not answered");
+        let awaiting = progress.pending_reply.expect("round 7 is not answered");
         assert_eq!((awaiting.first, awaiting.since), (5, Micros(20)));
         progress.refuse(7, Some(4), 4, Micros(30));
-        assert!(progress.awaiting.is_none());
+        assert!(progress.pending_reply.is_none());
     }
 
     #[test]
@@ -342,8 +350,8 @@ mod tests {
     fn a_held_entry_is_owed_no_answer_but_later_rounds_are() {
         let owes = |round, through| {
             let mut progress = awaited(4);
-            progress.settle_held(round, through);
-            progress.awaiting.is_some()
+            progress.clear_pending_if_matched(round, through);
+            progress.pending_reply.is_some()
         };
         assert_eq!([owes(6, 4), owes(7, 4), owes(8, 4)], [true, false, false]);
         assert_eq!([owes(6, 5), owes(7, 5), owes(8, 5)], [true; 3]);

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS};
 use crate::event::Event;
 use crate::message::{Cause, Route};
-use crate::state::estimate::{CHANCE_OF_SILENCE_BY_LOSS, silences_by_loss};
+use crate::state::estimate::{MIN_LOSS_PROBABILITY_PPM, timeouts_explained_by_loss};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
@@ -17,31 +17,32 @@ const FALSE_SUSPICION_CHANCE: u64 = 50_000;
 
 /// A chain is resent as a chain while loss explains its failures with more than this probability,
 /// in parts per million.
-const CHANCE_OF_CHAINS_BROKEN_BY_LOSS: u64 = 25_000;
+const MIN_CHAIN_LOSS_PPM: u64 = 25_000;
 
 /// For this many resend timeouts after a suspicion, the next follower is suspected sooner. A
 /// partition usually silences several.
 const CORRELATED_SUSPICION_WINDOW: u64 = 64;
 
-/// What is left to do after a member's timeout.
+/// What the leader must still do after a follower's reply has timed out.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum RetryAction {
     Nothing,
     /// One more follower for the batch that waits.
     Substitute,
-    /// The chain that it was in, again.
+    /// Resend along the chain that the silent member was in.
     Chain,
 }
 
 impl Leader {
     /// When the reply of `member` is overdue. The timeout doubles with each attempt, up to the
-    /// probe interval. A starved leader, or one on a lossy network, does not back off at first: a
-    /// few timeouts suggest loss, and only many suggest a partition.
+    /// probe interval. A leader with too few healthy followers, or one on a lossy network, does not
+    /// back off at first: a few timeouts suggest loss, and only many suggest a partition.
     pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
-        let awaiting = self.progress[member.rank()].awaiting?;
+        let awaiting = self.progress[member.rank()].pending_reply?;
         let timeout = core.resend_timeout(member, awaiting.hops).0;
         let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
-        let steady = if needs_any_reply || is_patient { self.silences_by_loss(2) } else { 0 };
+        let steady =
+            if needs_any_reply || is_patient { self.timeouts_explained_by_loss(2) } else { 0 };
         let doublings = awaiting.attempts.saturating_sub(steady);
         let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
         let most = self.probe_interval(core, member);
@@ -52,8 +53,11 @@ impl Leader {
     /// How many consecutive failures of an exchange of `messages` loss can explain. More suggest a
     /// partition or a crash. This uses the long-term loss, because the failures themselves raise
     /// the short-term estimate.
-    pub fn silences_by_loss(&self, messages: usize) -> u8 {
-        silences_by_loss(self.loss.long_term_delivery_ppm(messages), CHANCE_OF_SILENCE_BY_LOSS)
+    pub fn timeouts_explained_by_loss(&self, messages: usize) -> u8 {
+        timeouts_explained_by_loss(
+            self.loss.long_term_delivery_ppm(messages),
+            MIN_LOSS_PROBABILITY_PPM,
+        )
     }
 
     /// The longest time between two messages to `member`. It exceeds the heartbeat interval only
@@ -82,9 +86,9 @@ impl Leader {
         let mut broken: Vec<Member> = Vec::new();
         for member in self.take_overdue(context) {
             match self.on_overdue(context, member) {
-                Wanted::Nothing => {}
-                Wanted::Substitute => substitute_wanted = true,
-                Wanted::Chain => broken.push(member),
+                RetryAction::Nothing => {}
+                RetryAction::Substitute => substitute_wanted = true,
+                RetryAction::Chain => broken.push(member),
             }
         }
         self.resend_chains(context, broken);
@@ -94,8 +98,9 @@ impl Leader {
         self.maybe_add_receivers(context);
     }
 
-    /// The followers to ask again now. A starved leader asks only as many suspects as its quorum
-    /// lacks, in rotation. The others count an attempt and wait for their turn.
+    /// The followers to ask again now. A leader with too few healthy followers asks only as many
+    /// suspects as its quorum lacks, in rotation. The others count an attempt and wait for their
+    /// turn.
     fn take_overdue(&mut self, context: &mut Context<'_>) -> Vec<Member> {
         let core = &*context.core;
         let needs_any_reply = self.needs_any_reply(core);
@@ -109,14 +114,14 @@ impl Leader {
             if overdue.iter().any(is_suspect) {
                 overdue.retain(|member| !is_suspect(member));
                 let is_asked = |member: &Member| {
-                    is_suspect(member) && self.progress[member.rank()].awaiting.is_some()
+                    is_suspect(member) && self.progress[member.rank()].pending_reply.is_some()
                 };
                 let mut suspects: Vec<Member> = core.others().iter().filter(is_asked).collect();
                 suspects.sort_by_key(|member| self.progress[member.rank()].addressed_at);
                 let waiting = suspects.split_off(lacking.min(suspects.len()));
                 context.mark_if(!waiting.is_empty(), Mark::SuspectsAskedInTurn);
                 for member in waiting {
-                    if let Some(awaiting) = &mut self.progress[member.rank()].awaiting {
+                    if let Some(awaiting) = &mut self.progress[member.rank()].pending_reply {
                         awaiting.attempts = awaiting.attempts.saturating_add(1);
                         awaiting.since = context.now;
                     }
@@ -128,18 +133,18 @@ impl Leader {
     }
 
     /// Handles one timeout of one member. Returns what is left to do about it.
-    fn on_overdue(&mut self, context: &mut Context<'_>, member: Member) -> Wanted {
-        let needed = self.needs_answers(context.core, context.now);
+    fn on_overdue(&mut self, context: &mut Context<'_>, member: Member) -> RetryAction {
+        let needed = self.needs_replies(context.core, context.now);
         let oldest = context.core.commit + 1;
         let progress = &mut self.progress[member.rank()];
-        let Some(awaiting) = &mut progress.awaiting else {
-            return Wanted::Nothing;
+        let Some(awaiting) = &mut progress.pending_reply else {
+            return RetryAction::Nothing;
         };
         awaiting.attempts = awaiting.attempts.saturating_add(1);
         awaiting.since = context.now;
         awaiting.resent = self.rounds.newest + 1;
         let attempt = awaiting.attempts;
-        let place = awaiting.place;
+        let place = awaiting.hop_index;
         let in_chain = awaiting.hops > 1;
         awaiting.chains = awaiting.chains.saturating_add(in_chain.into());
         let chains = awaiting.chains;
@@ -158,31 +163,31 @@ impl Leader {
         let is_lossy = self.is_lossy(context.core);
         if !is_suspect && is_lossy && in_chain && attempt < self.chain_attempts(context.core) {
             context.mark(Mark::ChainSentAgain);
-            return Wanted::Chain;
+            return RetryAction::Chain;
         }
         if !is_suspect && !self.seems_crashed(context, attempt, chains) {
             self.resend_to(context, &[member]);
             // Where messages are often lost, silence does not show that a member is dead.
             let is_first = attempt == 1 && (waits || needed) && !is_lossy;
-            return if is_first { Wanted::Substitute } else { Wanted::Nothing };
+            return if is_first { RetryAction::Substitute } else { RetryAction::Nothing };
         }
         self.suspect(context, member);
         let progress = &mut self.progress[member.rank()];
         if !needed {
             // Nothing waits for this answer. The next heartbeat asks again.
             context.mark(Mark::SilenceAccepted);
-            progress.awaiting = None;
+            progress.pending_reply = None;
         } else if !progress.probing && self.needs_any_reply(context.core) {
             context.mark(Mark::OldestResent);
             self.resend_oldest(context, member);
         } else if is_suspect {
             self.probe(context, member, Cause::Probe);
         }
-        Wanted::Nothing
+        RetryAction::Nothing
     }
 
     /// Whether progress depends on a reply. Silent followers are then asked again.
-    pub fn needs_answers(&self, core: &Core, now: Micros) -> bool {
+    pub fn needs_replies(&self, core: &Core, now: Micros) -> bool {
         let stale = self.lease.renewed_at() + core.tuning.heartbeat_interval();
         self.has_work(core) || self.contact_wanted || now > stale
     }
@@ -192,8 +197,8 @@ impl Leader {
     /// R32).
     fn resend_chains(&mut self, context: &mut Context<'_>, mut broken: Vec<Member>) {
         let position = |leader: &Leader, member: &Member| {
-            let awaiting = leader.progress[member.rank()].awaiting;
-            awaiting.map_or((0, 0), |awaiting| (awaiting.round, awaiting.place))
+            let awaiting = leader.progress[member.rank()].pending_reply;
+            awaiting.map_or((0, 0), |awaiting| (awaiting.round, awaiting.hop_index))
         };
         broken.sort_by_key(|member| Reverse(position(self, member)));
         let mut rest = broken.as_slice();
@@ -210,13 +215,13 @@ impl Leader {
     pub fn resend_to(&mut self, context: &mut Context<'_>, hops: &[Member]) {
         let progress = |hop: &Member| &self.progress[hop.rank()];
         let next = |hop: &Member| progress(hop).next;
-        let unanswered = |hop: &Member| progress(hop).awaiting.map(|awaiting| awaiting.first);
+        let unanswered = |hop: &Member| progress(hop).pending_reply.map(|awaiting| awaiting.first);
         let last = hops.iter().map(next).max().unwrap_or(1) - 1;
         let first = hops.iter().filter_map(unanswered).min().unwrap_or(last + 1);
         let route = Route::through(hops).unwrap_or_default();
         let cause = Cause::Resend;
         for hop in hops {
-            if let Some(awaiting) = &mut self.progress[hop.rank()].awaiting {
+            if let Some(awaiting) = &mut self.progress[hop.rank()].pending_reply {
                 awaiting.resent = self.rounds.newest + 1;
             }
         }
@@ -245,7 +250,7 @@ impl Leader {
     /// failures.
     fn chain_attempts(&self, core: &Core) -> u8 {
         let delivery_ppm = self.loss.long_term_delivery_ppm(self.chain_length(core) + 1);
-        silences_by_loss(delivery_ppm, CHANCE_OF_CHAINS_BROKEN_BY_LOSS)
+        timeouts_explained_by_loss(delivery_ppm, MIN_CHAIN_LOSS_PPM)
     }
 
     /// Whether `timeouts` consecutive timeouts show a crash. At least one direct message must have
@@ -290,8 +295,8 @@ impl Leader {
     }
 
     /// `member` has lost its log. It stays out of quorums until it is readmitted (rule R39).
-    pub fn on_forgotten(&mut self, context: &mut Context<'_>, member: Member) {
-        self.progress[member.rank()].awaiting = None;
+    pub fn on_log_lost(&mut self, context: &mut Context<'_>, member: Member) {
+        self.progress[member.rank()].pending_reply = None;
         self.suspect(context, member);
     }
 
@@ -300,7 +305,7 @@ impl Leader {
     pub fn ask_other_suspects(&mut self, context: &mut Context<'_>) {
         for member in context.core.others().iter() {
             let progress = &self.progress[member.rank()];
-            if progress.suspect && progress.awaiting.is_none() {
+            if progress.suspect && progress.pending_reply.is_none() {
                 context.mark(Mark::OtherSuspectsAsked);
                 self.probe(context, member, Cause::Probe);
             }
@@ -313,7 +318,7 @@ impl Leader {
         let spare = self
             .healthy(context.core)
             .iter()
-            .filter(|member| self.progress[member.rank()].awaiting.is_none())
+            .filter(|member| self.progress[member.rank()].pending_reply.is_none())
             .min_by_key(|member| self.rotation_key(responsive, *member));
         if let Some(member) = spare {
             context.mark(Mark::SubstituteSent);
@@ -340,7 +345,8 @@ impl Leader {
         if missing == 0 {
             return;
         }
-        let lacks = |member: &Member| !holds(member) && self.is_worth_asking(core, *member, oldest);
+        let lacks =
+            |member: &Member| !holds(member) && self.could_help_commit(core, *member, oldest);
         let mut spare: Vec<Member> = self.healthy(core).iter().filter(lacks).collect();
         let responsive = self.responsive(core);
         spare.sort_by_key(|member| self.rotation_key(responsive, *member));

@@ -21,7 +21,7 @@ impl Leader {
     /// Limits an append to the entries that its receiver was not sent yet, and to none if its
     /// window is full. If an earlier append was lost, the receiver refuses this one and says where
     /// its log ends.
-    pub fn without_repeats(&self, core: &Core, mut what: AppendPlan) -> AppendPlan {
+    pub fn without_sent_entries(&self, core: &Core, mut what: AppendPlan) -> AppendPlan {
         let is_stream = core.policies.has_streams() && what.route.len() == 1;
         let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
         let progress = &self.progress[member.rank()];
@@ -51,7 +51,7 @@ impl Leader {
             self.send_append_to(context, member, Cause::CatchUp, true);
         }
         let progress = &self.progress[member.rank()];
-        let is_reply_due = progress.awaiting.is_some() || progress.stream.is_stalled;
+        let is_reply_due = progress.pending_reply.is_some() || progress.stream.is_stalled;
         let is_full = !self.has_window_space(context.core, member);
         // Only an acknowledgement opens the window, so one must be on its way.
         if is_full && !is_reply_due && !progress.suspect {
@@ -66,7 +66,7 @@ impl Leader {
         let progress = &self.progress[member.rank()];
         let last = progress.matched;
         let sent_commit = progress.sent_commit;
-        let is_idle = progress.awaiting.is_none() && !progress.stream.is_stalled;
+        let is_idle = progress.pending_reply.is_none() && !progress.stream.is_stalled;
         let knows_last = last >= core.snapshot_through();
         if !(core.policies.has_streams() && is_idle && knows_last) {
             return self.send_append_to(context, member, Cause::Confirm, true);
@@ -90,7 +90,7 @@ impl Leader {
     /// Whether `member` will acknowledge the entry at `index` without being asked again.
     pub fn will_acknowledge(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
-        let is_asked = progress.awaiting.is_some() && !progress.stream.is_stalled;
+        let is_asked = progress.pending_reply.is_some() && !progress.stream.is_stalled;
         let was_sent = progress.next > index;
         // On a stream, a commit notice carries entries without asking for an answer.
         let is_reply_due = is_asked || !core.policies.has_streams();
@@ -98,10 +98,10 @@ impl Leader {
     }
 
     /// Whether another append to `member` could help to commit the entry at `index`.
-    pub fn is_worth_asking(&self, core: &Core, member: Member, index: Index) -> bool {
+    pub fn could_help_commit(&self, core: &Core, member: Member, index: Index) -> bool {
         let progress = &self.progress[member.rank()];
         let can_send = progress.next <= index && self.has_window_space(core, member);
-        let can_ask = progress.awaiting.is_none();
+        let can_ask = progress.pending_reply.is_none();
         // Without streams, any append may have been lost.
         !core.policies.has_streams() || can_send || can_ask
     }
@@ -132,7 +132,7 @@ impl Leader {
             return None;
         }
 
-        let is_reply_due = |member: Member| self.progress[member.rank()].awaiting.is_some();
+        let is_reply_due = |member: Member| self.progress[member.rank()].pending_reply.is_some();
         let is_asked_already = self.healthy(core).iter().any(is_reply_due);
         (!is_asked_already).then_some(due_at)
     }
@@ -152,7 +152,7 @@ impl Leader {
             }
             let has_all = progress.is_healthy() && progress.matched == last;
             best = best.max(if has_all { Successor::Ready } else { Successor::CatchingUp });
-            let can_ask = progress.is_healthy() && progress.awaiting.is_none();
+            let can_ask = progress.is_healthy() && progress.pending_reply.is_none();
             if can_ask && progress.matched < self.batched_through {
                 self.send_append_to(context, member, Cause::CatchUp, true);
             }

@@ -90,19 +90,19 @@ impl RoundTrip {
 }
 
 /// The window of the short-term loss estimate, in messages.
-const SHORT_MEMORY: u64 = 64;
+const SHORT_WINDOW: u64 = 64;
 
 /// The window of the long-term loss estimate, in messages.
-const LONG_MEMORY: u64 = 1_024;
+const LONG_WINDOW: u64 = 1_024;
 
 /// The weight of the previous leader's loss estimate, in messages.
 const REPORTED_LOSS_WEIGHT: u64 = 200;
 
 /// The most consecutive timeouts that loss can explain.
-const MAX_SILENCES_BY_LOSS: u8 = 10;
+const MAX_TIMEOUTS_BY_LOSS: u8 = 10;
 
-/// Loss explains a silence while its probability is above this, in parts per million.
-pub const CHANCE_OF_SILENCE_BY_LOSS: u64 = 10_000;
+/// Loss explains a series of timeouts while its probability is above this, in parts per million.
+pub const MIN_LOSS_PROBABILITY_PPM: u64 = 10_000;
 
 /// The largest loss that a leader tells its followers, in parts per million (rule R29).
 pub const MAX_REPORTED_LOSS: u64 = 500_000;
@@ -115,51 +115,56 @@ pub struct Loss {
     /// The long-term average.
     long_term_ppm: u64,
     /// The number of observed messages, up to the long window.
-    known: u64,
+    sample_count: u64,
 }
 
 impl Loss {
     /// An estimate inherited from the previous leader.
     pub const fn reported(parts_per_million: u64) -> Loss {
-        Loss { parts_per_million, long_term_ppm: parts_per_million, known: REPORTED_LOSS_WEIGHT }
+        Loss {
+            parts_per_million,
+            long_term_ppm: parts_per_million,
+            sample_count: REPORTED_LOSS_WEIGHT,
+        }
     }
 
     /// Notes that `messages` messages arrived.
     pub fn arrived(&mut self, messages: usize) {
         for _ in 0..messages {
-            self.parts_per_million -= self.parts_per_million / SHORT_MEMORY;
-            self.long_term_ppm -= self.one_of_known(self.long_term_ppm);
+            self.parts_per_million -= self.parts_per_million / SHORT_WINDOW;
+            self.long_term_ppm -= self.next_sample_weight(self.long_term_ppm);
         }
     }
 
     /// Notes that a message was lost.
     pub fn lost(&mut self) {
         self.parts_per_million +=
-            (1_000_000 - self.parts_per_million.min(1_000_000)) / SHORT_MEMORY;
-        self.long_term_ppm += self.one_of_known(1_000_000 - self.long_term_ppm.min(1_000_000));
+            (1_000_000 - self.parts_per_million.min(1_000_000)) / SHORT_WINDOW;
+        self.long_term_ppm +=
+            self.next_sample_weight(1_000_000 - self.long_term_ppm.min(1_000_000));
     }
 
     /// Notes one more message, and returns its share of `all`.
-    const fn one_of_known(&mut self, all: u64) -> u64 {
-        if self.known < LONG_MEMORY {
-            self.known += 1;
-            all / self.known
+    const fn next_sample_weight(&mut self, all: u64) -> u64 {
+        if self.sample_count < LONG_WINDOW {
+            self.sample_count += 1;
+            all / self.sample_count
         } else {
-            // The same, but by a constant, which is much faster.
-            all / LONG_MEMORY
+            // Division by a constant is much faster.
+            all / LONG_WINDOW
         }
     }
 
     /// An upper estimate of the loss, in parts per million. It is the long-term average plus two
     /// standard deviations, and at least the short-term average minus two. It is high while there
     /// are few observations.
-    pub fn at_most_ppm(&self) -> u64 {
-        let known = self.known.max(SHORT_MEMORY);
+    pub fn upper_bound_ppm(&self) -> u64 {
+        let known = self.sample_count.max(SHORT_WINDOW);
         let average = self.long_term_ppm.min(1_000_000);
         let careful = average + 2 * deviation(average, known) + 2_000_000 / known;
         let recent = self.parts_per_million.min(1_000_000);
-        let risen = recent.saturating_sub(2 * deviation(recent, 2 * SHORT_MEMORY));
-        of_silences(careful.max(risen).min(1_000_000))
+        let risen = recent.saturating_sub(2 * deviation(recent, 2 * SHORT_WINDOW));
+        per_message_loss(careful.max(risen).min(1_000_000))
     }
 
     /// The probability that all of `messages` arrive, in parts per million.
@@ -175,7 +180,8 @@ impl Loss {
     /// The long-term loss, in parts per million. An ongoing silence changes it little. Missing
     /// observations count as delivered messages.
     pub fn long_term_ppm(&self) -> u64 {
-        (self.long_term_ppm * self.known / self.known.max(SHORT_MEMORY)).min(1_000_000)
+        (self.long_term_ppm * self.sample_count / self.sample_count.max(SHORT_WINDOW))
+            .min(1_000_000)
     }
 
     /// The estimated loss, in parts per million.
@@ -191,7 +197,7 @@ fn deviation(share_ppm: u64, messages: u64) -> u64 {
 
 /// Converts counted loss to the loss of a single message. A timeout counts as one lost message, and
 /// a reply as two delivered ones. That misses requests which arrived while their reply was lost.
-fn of_silences(counted_ppm: u64) -> u64 {
+fn per_message_loss(counted_ppm: u64) -> u64 {
     // Each of the two arrives in q cases. Then (1 - q^2) / (1 + q^2) is counted.
     let square = (1_000_000 - counted_ppm) * 1_000_000_000_000 / (1_000_000 + counted_ppm);
     1_000_000 - square.isqrt()
@@ -199,11 +205,11 @@ fn of_silences(counted_ppm: u64) -> u64 {
 
 /// How many consecutive timeouts loss explains with a probability above `chance_ppm`.
 /// `all_arrive_ppm` is the probability that one exchange succeeds.
-pub fn silences_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
+pub fn timeouts_explained_by_loss(all_arrive_ppm: u64, chance_ppm: u64) -> u8 {
     let silence = 1_000_000 - all_arrive_ppm;
     let mut all = silence;
     let mut silences = 1;
-    while all > chance_ppm && silences < MAX_SILENCES_BY_LOSS {
+    while all > chance_ppm && silences < MAX_TIMEOUTS_BY_LOSS {
         all = all * silence / 1_000_000;
         silences += 1;
     }
@@ -306,8 +312,8 @@ mod tests {
         for message in 0..100 {
             if message % 10 == 9 { loss.lost() } else { loss.arrived(1) }
         }
-        let expected = of_silences(100_000 + 2 * 30_000 + 20_000);
-        assert!(loss.at_most_ppm().abs_diff(expected) < 500, "{}", loss.at_most_ppm());
+        let expected = per_message_loss(100_000 + 2 * 30_000 + 20_000);
+        assert!(loss.upper_bound_ppm().abs_diff(expected) < 500, "{}", loss.upper_bound_ppm());
     }
 
     /// Requests and replies are lost at the same rate.
@@ -318,33 +324,33 @@ mod tests {
             let lost = 1.0 - arrive * arrive;
             let arrived = 2.0 * arrive * arrive;
             let counted = (lost / (lost + arrived) * 1e6).round() as u64;
-            assert!(of_silences(counted).abs_diff(loss_ppm) <= 5, "{counted}");
+            assert!(per_message_loss(counted).abs_diff(loss_ppm) <= 5, "{counted}");
         }
-        assert_eq!(of_silences(1_000_000), 1_000_000);
+        assert_eq!(per_message_loss(1_000_000), 1_000_000);
     }
 
     /// A rise of the loss shows first in the short memory.
     #[test]
     fn the_upper_loss_estimate_rises_soon_but_not_with_each_message() {
-        let mut loss = Loss { known: LONG_MEMORY, ..Loss::default() };
+        let mut loss = Loss { sample_count: LONG_WINDOW, ..Loss::default() };
         (0..2).for_each(|_| loss.lost());
-        assert!(loss.at_most_ppm() < 10_000, "{}", loss.at_most_ppm());
+        assert!(loss.upper_bound_ppm() < 10_000, "{}", loss.upper_bound_ppm());
         (0..30).for_each(|_| loss.lost());
-        assert!(loss.at_most_ppm() > 150_000, "{}", loss.at_most_ppm());
+        assert!(loss.upper_bound_ppm() > 150_000, "{}", loss.upper_bound_ppm());
         // Half of twice 64 messages: a standard deviation is 4.4 %.
-        let half = Loss { parts_per_million: 500_000, long_term_ppm: 0, known: LONG_MEMORY };
-        assert_eq!(half.at_most_ppm(), of_silences(500_000 - 2 * 44_194));
+        let half = Loss { parts_per_million: 500_000, long_term_ppm: 0, sample_count: LONG_WINDOW };
+        assert_eq!(half.upper_bound_ppm(), per_message_loss(500_000 - 2 * 44_194));
     }
 
     #[test]
     fn the_upper_loss_estimate_comes_down_as_more_is_known() {
         let mut loss = Loss::default();
-        assert!(loss.at_most_ppm() >= 30_000, "nothing is known");
+        assert!(loss.upper_bound_ppm() >= 30_000, "nothing is known");
         let mut bound = |messages| {
             for message in 0..messages {
                 if message % 5 == 0 { loss.lost() } else { loss.arrived(1) }
             }
-            loss.at_most_ppm()
+            loss.upper_bound_ppm()
         };
         let few = bound(30);
         let many = bound(2_000);
@@ -390,15 +396,15 @@ mod tests {
 
     #[test]
     fn the_long_memory_of_loss_holds_so_many_messages_and_no_more() {
-        let full = Loss { known: LONG_MEMORY, long_term_ppm: 1_000_000, ..Loss::default() };
+        let full = Loss { sample_count: LONG_WINDOW, long_term_ppm: 1_000_000, ..Loss::default() };
         let mut loss = full;
         loss.arrived(1);
-        assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_MEMORY);
-        let mut loss = Loss { known: LONG_MEMORY - 1, ..full };
+        assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_WINDOW);
+        let mut loss = Loss { sample_count: LONG_WINDOW - 1, ..full };
         loss.arrived(1);
         assert_eq!(
-            (loss.known, loss.long_term_ppm),
-            (LONG_MEMORY, 1_000_000 - 1_000_000 / LONG_MEMORY)
+            (loss.sample_count, loss.long_term_ppm),
+            (LONG_WINDOW, 1_000_000 - 1_000_000 / LONG_WINDOW)
         );
     }
 }

@@ -26,8 +26,9 @@ impl Fragment {
         self.entries.truncate(self.commit.saturating_sub(self.after) as usize);
     }
 
-    /// Its entries after the end of `log`, which is committed up to `commit`. `None` unless the two
-    /// certainly agree up to there: both have the same entry, or both have a committed one.
+    /// The fragment's entries after the end of `log`, which is committed up to `commit`. `None`
+    /// unless the two certainly agree up to there: both have the same entry, or both have a
+    /// committed one.
     pub fn continuing(&self, log: &Log, commit: Index) -> Option<&[Entry]> {
         let last = log.last();
         let known = last.index.checked_sub(self.after)? as usize;
@@ -57,10 +58,10 @@ impl Loss {
 
 /// How far a member trusts its own log.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) enum Integrity {
+pub(crate) enum LogIntegrity {
     /// The log has all that the member has acknowledged.
     #[default]
-    Whole,
+    Intact,
     /// The log lacks entries.
     Lost {
         loss: Loss,
@@ -73,12 +74,13 @@ pub(crate) enum Integrity {
 
 /// What a member has heard of the others' logs since its start (rule R79).
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct RollCall {
-    /// Whether it has dropped a last write that it may have acknowledged.
+pub(crate) struct VoteRestriction {
+    /// Whether the member has dropped a last write that it may have acknowledged, because that
+    /// write was torn.
     pub is_in_doubt: bool,
     /// The end of the longest log of another voter.
     pub longest: Position,
-    /// When it has last heard of another member or of a longer log.
+    /// When the member has last heard of another member or of a longer log.
     pub progress_at: Micros,
     /// When another member last confirmed this start.
     pub answered_at: Micros,

@@ -37,7 +37,7 @@ pub enum Mark {
     CampaignGaveUpAsking,
     /// A repeated election did not retry, because no new member had replied.
     RepeatedCandidacyEnded,
-    /// A yes came after the last request, and the others were asked again.
+    /// A grant came after the last request, and the others were asked again.
     AskedAgainAfterLateYes,
     /// A pre-vote was refused because a promise was in force (rule R7).
     PreVoteRefusedByPromise,
@@ -47,7 +47,7 @@ pub enum Mark {
     PreVoteRefusedByLog,
     /// This pre-candidate had priority over a simultaneous one (rule R25).
     PreVoteRefusedByTurn,
-    /// A pre-candidate said yes to another and let it try first (rule R25).
+    /// A pre-candidate granted another's pre-vote, and let it try first (rule R25).
     PreCandidateYielded,
     /// A member with a longer log started an election at once (rule R18).
     StoodAtOnce,
@@ -55,7 +55,7 @@ pub enum Mark {
     StoodInTurn,
     /// A vote was refused because of a promise, before any term was looked at (rule R7).
     VoteRefusedByPromise,
-    /// A vote was refused because another has it.
+    /// A vote was refused because this member has voted for another candidate.
     VoteRefusedAsGiven,
     /// A vote was refused because the term has a leader.
     VoteRefusedForLeader,
@@ -190,7 +190,7 @@ pub enum Mark {
     SubstituteSent,
     /// A batch went to others because its quorum had shrunk.
     QuorumWidened,
-    /// The oldest batch was sent again because too few can be counted on.
+    /// The oldest batch was sent again because too few followers are healthy.
     OldestResent,
     /// A leader without a quorum asked fewer suspects than were due (rule R16).
     SuspectsAskedInTurn,
@@ -200,7 +200,7 @@ pub enum Mark {
     SilenceTakenForLoss,
     /// A chain fell apart into direct sends because much is lost (rule R16).
     ChainFellApart,
-    /// No quorum could be had for a batch.
+    /// Too few followers were healthy for a batch.
     BatchWithoutQuorum,
     /// A backlog went out before the batch that it leaves no room for.
     BacklogSentFirst,
@@ -220,14 +220,14 @@ pub enum Mark {
     WatchersBeat,
     /// A watcher that fell silent was replaced (rule R30).
     WatcherReplaced,
-    /// A watcher was relieved.
+    /// A watcher was rotated out (rule R30).
     WatcherRelieved,
     // Reads and leases.
     /// A read was answered under the lease.
     ReadUnderLease,
     /// A read came when the lease had lapsed.
     LeaseLapsed,
-    /// A read came before the term was opened.
+    /// A read came before the term's first entry was committed.
     ReadBeforeOpening,
     /// Reads that waited were released by a round.
     ReadsReleasedByRound,
@@ -239,17 +239,17 @@ pub enum Mark {
     ChainSentAgain,
     /// A hop answered for the rest of a route that it knew to hold the entries (rule R32).
     AcknowledgementRepeated,
-    /// No quorum could be had for the reads' round: everyone was asked.
+    /// Too few followers were healthy for the reads' round: everyone was asked.
     RoundWithoutQuorum,
     // Disks.
     /// A member objected to an outdated disk (rule R43).
     OldDiskObjectedTo,
-    // Knobs.
-    /// Knobs were replaced.
+    // Settings.
+    /// The settings were replaced.
     Retuned,
-    /// Knobs were replaced while this replica led.
+    /// The settings were replaced while this replica led.
     RetunedWhileLeading,
-    /// Knobs were replaced while a promise longer than the new one was in force (rule R7).
+    /// The settings were replaced while a promise longer than the new one was in force (rule R7).
     RetunedUnderPromise,
 }
 

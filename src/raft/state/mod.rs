@@ -8,7 +8,7 @@ pub(crate) mod storage;
 pub(crate) mod unhashed;
 
 use self::estimate::RoundTrip;
-use self::loss::{Integrity, LostAnnouncement, RollCall};
+use self::loss::{LogIntegrity, LostAnnouncement, VoteRestriction};
 use self::mark::{Mark, Marks};
 use self::random::Random;
 use self::storage::Persistence;
@@ -19,7 +19,7 @@ use crate::log::configuration::Configuration;
 use crate::message::incarnation::Incarnations;
 use crate::message::{AppendReply, Message, PreVote, Repeated};
 use crate::tuning::policy::Policies;
-use crate::tuning::{NOT_WATCHING, ResendFrom, Tuning};
+use crate::tuning::{NON_WATCHER_TIMEOUT, ResendFrom, Tuning};
 use crate::types::{Index, Member, MemberSet, Micros, RecentRounds, Round, Term};
 
 /// State that outlives a change of role.
@@ -38,7 +38,7 @@ pub(crate) struct Core {
     /// Latest term seen (§5.1).
     pub term: Term,
     /// The state that is valid only in `term`.
-    pub this_term: TermState,
+    pub term_state: TermState,
     /// When a leader was last heard, in microseconds.
     pub heard_at: Micros,
     /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
@@ -56,7 +56,7 @@ pub(crate) struct Core {
     /// An earlier time to start an election, because a member with a shorter log has tried (rule
     /// R18). It is cancelled if another member starts first.
     pub early_candidacy_at: Option<Micros>,
-    /// No candidacy before this time: the silence after the start.
+    /// After its start, this member begins no election before this time.
     pub silent_until: Micros,
     /// The loss that the newest append of any term reported, in parts per million (rule R29).
     /// `None`: no leader was heard yet.
@@ -77,10 +77,10 @@ pub(crate) struct Core {
     /// This member's incarnation, and the latest known incarnations of the others (rule R43).
     pub incarnations: Incarnations,
     /// Whether the log has lost entries to damage (rule R67).
-    pub integrity: Integrity,
+    pub integrity: LogIntegrity,
     /// `None` once a managed member has caught up with a leader, and for any other member.
-    pub roll_call: Option<RollCall>,
-    pub awaited: Option<LostAnnouncement>,
+    pub vote_restriction: Option<VoteRestriction>,
+    pub lost_announcement: Option<LostAnnouncement>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
@@ -89,7 +89,7 @@ pub(crate) struct Core {
     /// How messages travel, how followers catch up, and who decides about members.
     pub policies: Policies,
     /// The learner, with its first incarnation, that the caller allows to become a voter.
-    pub promotes: Option<(Member, u32)>,
+    pub promotable_learner: Option<(Member, u32)>,
     /// Coverage marks of the rare branches taken so far.
     pub marks: Unhashed<Marks>,
 }
@@ -136,12 +136,12 @@ pub(crate) struct TermState {
 impl Core {
     /// Whether `member` was reachable during a failed election.
     pub fn is_reachable(&self, member: Member) -> bool {
-        self.this_term.reachable.is_some_and(|reachable| reachable.contains(member))
+        self.term_state.reachable.is_some_and(|reachable| reachable.contains(member))
     }
 
     /// Notes that `member` is reachable.
     pub fn mark_reachable(&mut self, member: Member) {
-        self.this_term.reachable.iter_mut().for_each(|reachable| reachable.insert(member));
+        self.term_state.reachable.iter_mut().for_each(|reachable| reachable.insert(member));
     }
 
     /// The number of followers that make a quorum with the leader: f.
@@ -182,7 +182,7 @@ impl Core {
 
     /// Whether `member` is outside the latest configuration: it was removed, or another learner
     /// replaced it.
-    pub fn is_outside(&self, member: Member) -> bool {
+    pub fn is_non_member(&self, member: Member) -> bool {
         self.log.members().is_some_and(|members| !members.has(member))
     }
 
@@ -216,7 +216,7 @@ impl Core {
 
     /// Whether the learner `member` may become a voter.
     pub fn may_promote(&self, member: Member, members: &Configuration) -> bool {
-        let is_allowed = self.promotes == Some((member, members.since(member)));
+        let is_allowed = self.promotable_learner == Some((member, members.since(member)));
         is_allowed || !self.policies.caller_decides_members()
     }
 
@@ -277,7 +277,7 @@ impl Core {
         self.early_candidacy_at = None;
         let low = self.tuning.election_timeout_min_us;
         let high = self.tuning.election_timeout_max_us;
-        let (low, high) = match self.this_term.advised_timeout.0 {
+        let (low, high) = match self.term_state.advised_timeout.0 {
             0 => (low, high),
             advised => (advised, advised * high / low),
         };
@@ -298,9 +298,9 @@ impl Core {
     /// Adopts the election timeout from an append, within this member's own bounds (rule R29).
     pub fn adopt_timeout(&mut self, advised_timeout: Micros) {
         let least = Micros(self.tuning.resend_timeout_us * 2);
-        self.this_term.advised_timeout = match advised_timeout.0 {
+        self.term_state.advised_timeout = match advised_timeout.0 {
             0 => advised_timeout,
-            _ => advised_timeout.clamp(least, NOT_WATCHING),
+            _ => advised_timeout.clamp(least, NON_WATCHER_TIMEOUT),
         };
     }
 
@@ -308,8 +308,8 @@ impl Core {
     /// it.
     pub fn leader_trust_period(&self) -> Micros {
         let own = self.tuning.election_timeout_min();
-        if self.this_term.advised_timeout.0 > 0 {
-            own.min(self.this_term.advised_timeout)
+        if self.term_state.advised_timeout.0 > 0 {
+            own.min(self.term_state.advised_timeout)
         } else {
             own
         }
@@ -324,15 +324,15 @@ impl Core {
     /// When a member that does not lead has to be woken: at once, if an acknowledgement is pending.
     pub fn deadline(&self) -> Micros {
         let inquiry =
-            self.this_term.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
+            self.term_state.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
         let next =
             self.candidacy_at().min(inquiry).min(self.join_request_at).min(self.disk_check_at());
-        if self.this_term.pending_ack.is_some() { Micros(0) } else { next }
+        if self.term_state.pending_ack.is_some() { Micros(0) } else { next }
     }
 
     /// When to start an election. None starts during an inquiry.
     pub fn candidacy_at(&self) -> Micros {
-        if self.this_term.inquiry.is_some() {
+        if self.term_state.inquiry.is_some() {
             return Micros::NEVER;
         }
         self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
@@ -340,13 +340,13 @@ impl Core {
 
     /// Until when this member must not vote or start an election. It may be bound by a promise
     /// (rule R7), or the check of its disk may be incomplete (rule R43).
-    pub fn bound_until(&self) -> Micros {
+    pub fn vote_blocked_until(&self) -> Micros {
         self.promise_until.max(self.incarnations.unconfirmed_until())
     }
 
     /// Whether this member must not vote or start an election now.
     pub fn is_promised(&self, now: Micros) -> bool {
-        now < self.bound_until()
+        now < self.vote_blocked_until()
     }
 
     /// Extends the promise. A promise that would end earlier changes nothing (rule R7).
@@ -371,7 +371,7 @@ pub(crate) struct Inquiry {
     pub next_at: Micros,
     /// Pre-vote requests that arrived meanwhile, one for each sender. They are answered when the
     /// inquiry ends.
-    pub answer_to: Vec<(Member, PreVote)>,
+    pub deferred_pre_votes: Vec<(Member, PreVote)>,
     /// The first pre-candidate with a shorter log. It was refused at once, and this member starts
     /// an election instead when the inquiry ends (rule R18).
     pub replaces: Option<Member>,
@@ -412,9 +412,9 @@ impl Context<'_> {
     /// Enters a higher term (§5.1).
     pub fn start_term(&mut self, term: Term) {
         assert!(term > self.core.term, "a term begins twice");
-        self.mark_if(self.core.this_term.pending_ack.is_some(), Mark::AcknowledgementDropped);
+        self.mark_if(self.core.term_state.pending_ack.is_some(), Mark::AcknowledgementDropped);
         self.core.term = term;
-        self.core.this_term = TermState::default();
+        self.core.term_state = TermState::default();
         self.emit(Event::TermStarted { term });
     }
 
@@ -427,8 +427,9 @@ impl Context<'_> {
         let was_joining = !self.core.may_vote();
         self.core.commit = through;
         if was_joining && self.core.may_vote() {
-            // Its reply lets the leader promote it. A voter that forgot its admission in a restart
-            // would never vote, and no leader could be elected to tell it again (rule R40).
+            // The learner's reply lets the leader promote it. A voter that forgot its admission in
+            // a restart would never vote, and no leader could be elected to tell it again (rule
+            // R40).
             self.core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty = true);
         }
         self.core.heard_commit = self.core.heard_commit.max(through);

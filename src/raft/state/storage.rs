@@ -71,7 +71,7 @@ pub(crate) struct Persistence {
     /// The longest promise that was ever given.
     longest_promise: Micros,
     /// Term, vote and longest promise as they were stored last, or are being stored.
-    taken: (Term, Option<Member>, Micros),
+    last_written_state: (Term, Option<Member>, Micros),
     /// The first entry that no write has included.
     next: Index,
     /// The last entry of the write in progress; `None`: there is no such write.
@@ -85,7 +85,7 @@ pub(crate) struct Persistence {
 }
 
 impl Persistence {
-    /// A promise of this length is given.
+    /// Records that this member has given a promise of this length.
     pub fn promise(&mut self, length: Micros) {
         self.longest_promise = self.longest_promise.max(length);
     }
@@ -110,7 +110,7 @@ impl Persistence {
         let through = last;
         Persistence {
             longest_promise,
-            taken,
+            last_written_state: taken,
             next,
             in_flight: None,
             through,
@@ -119,19 +119,26 @@ impl Persistence {
         }
     }
 
-    /// Whether something is being stored.
+    /// Whether a write is in progress.
     pub const fn is_write_in_flight(&self) -> bool {
         self.in_flight.is_some()
     }
 
     /// Whether this state differs from the last write.
-    pub fn lacks(&self, term: Term, voted_for: Option<Member>, last: Index) -> bool {
-        self.next <= last || self.taken != (term, voted_for, self.longest_promise) || self.is_dirty
+    pub fn differs_from_last_write(
+        &self,
+        term: Term,
+        voted_for: Option<Member>,
+        last: Index,
+    ) -> bool {
+        self.next <= last
+            || self.last_written_state != (term, voted_for, self.longest_promise)
+            || self.is_dirty
     }
 
     /// Whether everything except new entries is synced.
     pub fn has_state(&self, term: Term, voted_for: Option<Member>) -> bool {
-        !*self.writes_state && !self.lacks(term, voted_for, 0)
+        !*self.writes_state && !self.differs_from_last_write(term, voted_for, 0)
     }
 
     /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
@@ -144,9 +151,9 @@ impl Persistence {
     /// Starts a write of this state. Returns its first entry and the longest promise.
     pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
         assert!(self.in_flight.is_none(), "two writes are in progress");
-        assert!(term >= self.taken.0, "the stored term would go back");
+        assert!(term >= self.last_written_state.0, "the stored term would go back");
         *self.writes_state = !self.has_state(term, voted_for);
-        self.taken = (term, voted_for, self.longest_promise);
+        self.last_written_state = (term, voted_for, self.longest_promise);
         self.in_flight = Some(last);
         self.is_dirty = false;
         (std::mem::replace(&mut self.next, last + 1), self.longest_promise)

@@ -14,7 +14,9 @@ mod watching;
 use super::*;
 use crate::Entry;
 use crate::replication::progress::{RoundPosition, SentRound};
-use crate::tuning::{Control, FanOut, HeartbeatTo, NOT_WATCHING, Reads, ResendFrom, inquiry_gap};
+use crate::tuning::{
+    Control, FanOut, HeartbeatTo, NON_WATCHER_TIMEOUT, Reads, ResendFrom, inquiry_gap,
+};
 use driven::Driven;
 
 const OTHER: Member = Member(1);
@@ -61,7 +63,7 @@ fn a_stated_election_timeout_is_spread_as_widely_as_the_own_one() {
     let mut core = core(course());
     let (low, high) = (core.tuning.election_timeout_min_us, core.tuning.election_timeout_max_us);
     for told in [0, low / 2] {
-        core.this_term.advised_timeout = Micros(told);
+        core.term_state.advised_timeout = Micros(told);
         let mut drawn = Vec::new();
         for _ in 0..200 {
             core.reset_election(ms(5));
@@ -81,7 +83,7 @@ fn a_wait_that_a_leader_has_stated_ends_with_its_term_and_the_own_one_does_not()
     core.election_at = ms(7) + own;
     core.end_advised_timeout(ms(7));
     assert_eq!(core.election_at, ms(7) + own);
-    core.election_at = NOT_WATCHING;
+    core.election_at = NON_WATCHER_TIMEOUT;
     core.end_advised_timeout(ms(7));
     let least = ms(7) + core.tuning.election_timeout_min();
     assert!(core.election_at >= least && core.election_at <= ms(7) + own);
@@ -92,9 +94,9 @@ fn a_leader_is_believed_in_for_the_timeout_that_it_stated_but_no_longer_than_the
     let mut core = core(course());
     let own = core.tuning.election_timeout_min();
     assert_eq!(core.leader_trust_period(), own);
-    core.this_term.advised_timeout = ms(500);
+    core.term_state.advised_timeout = ms(500);
     assert_eq!(core.leader_trust_period(), ms(500));
-    core.this_term.advised_timeout = NOT_WATCHING;
+    core.term_state.advised_timeout = NON_WATCHER_TIMEOUT;
     assert_eq!(core.leader_trust_period(), own);
 }
 
@@ -217,7 +219,7 @@ fn a_quorum_is_lost_an_election_timeout_and_its_inquiries_after_something_waits(
     let mut core = core(course());
     let mut leader = leader(&mut core);
     assert!(core.tuning.is_sparse());
-    leader.waits_since = Some(ms(100));
+    leader.waiting_since = Some(ms(100));
     let lost_at = ms(100) + core.tuning.election_timeout_min() + core.longest_inquiry();
     assert_eq!(leader.quorum_lost_at(&core), lost_at);
     let half = Micros(core.tuning.election_timeout_min_us / 2);
@@ -227,7 +229,7 @@ fn a_quorum_is_lost_an_election_timeout_and_its_inquiries_after_something_waits(
     assert!(leader.quorum_check.wanted, "half a timeout before");
     (leader.quorum_check.wanted, leader.contact_wanted, leader.confirm_wanted) =
         (false, false, false);
-    leader.waits_since = None;
+    leader.waiting_since = None;
     assert_eq!(leader.quorum_lost_at(&core), Micros::NEVER);
     (core.tuning.heartbeat_to, core.tuning.quiet) = (HeartbeatTo::Everyone, false);
     assert!(!core.tuning.is_sparse());
@@ -265,9 +267,9 @@ fn a_suspect_is_spare_only_while_others_are_a_quorum() {
     let mut leader = leader(&mut core);
     let overdue = |leader: &Leader, core: &Core| leader.overdue_at(core, OTHER, false);
     assert_eq!(overdue(&leader, &core), None, "nothing is awaited");
-    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
+    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, hop_index: 0 }, 1, true, ms(10));
     assert_eq!(overdue(&leader, &core), Some(ms(13)));
-    leader.progress[1].awaiting.as_mut().unwrap().attempts = 40;
+    leader.progress[1].pending_reply.as_mut().unwrap().attempts = 40;
     let often = Micros(3_000 << 6);
     assert_eq!(overdue(&leader, &core), Some(ms(10) + often));
     leader.progress[1].suspect = true;
@@ -314,7 +316,7 @@ fn a_leader_tells_its_name_and_what_it_has_measured() {
     assert_eq!((follower.status().role.name(), follower.loss_at_most_ppm()), ("follower", None));
     let mut leading = Driven::leading(5, course());
     assert_eq!(leading.raft.status().role.name(), "leader");
-    let unknown = crate::state::estimate::Loss::default().at_most_ppm();
+    let unknown = crate::state::estimate::Loss::default().upper_bound_ppm();
     assert_eq!(leading.raft.loss_at_most_ppm(), Some(unknown));
     leading.leader().loss.lost();
     assert!(leading.raft.loss_at_most_ppm().is_some_and(|ppm| ppm > unknown));
@@ -365,8 +367,8 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
 fn where_much_is_lost_the_living_are_asked_steadily_and_suspects_are_not() {
     let mut core = core(Tuning { silence_is_loss_above_per_mille: 40, ..course() });
     let mut leader = leader(&mut core);
-    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, place: 0 }, 1, true, ms(10));
-    leader.progress[1].awaiting.as_mut().unwrap().attempts = 2;
+    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, hop_index: 0 }, 1, true, ms(10));
+    leader.progress[1].pending_reply.as_mut().unwrap().attempts = 2;
     let overdue = |leader: &Leader| leader.overdue_at(&core, OTHER, false);
     assert_eq!(overdue(&leader), Some(ms(10 + 4 * 3)), "two doublings");
     (0..30).for_each(|_| leader.loss.lost());

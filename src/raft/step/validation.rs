@@ -13,9 +13,9 @@ const MAX_TERMS_AHEAD: Term = 1 << 20;
 /// An index farther than this beyond the replica's own log is not believed.
 const MAX_ENTRIES_AHEAD: Index = 1 << 24;
 /// A longer promise than this is not believed.
-const LONGEST_PROMISE: Micros = Micros::from_seconds(120);
+const MAX_PROMISE: Micros = Micros::from_seconds(120);
 /// A longer election timeout than this is not believed.
-const LONGEST_TIMEOUT: Micros = Micros::from_seconds(120);
+const MAX_ELECTION_TIMEOUT: Micros = Micros::from_seconds(120);
 
 /// Whether a correct member could have sent `message` to this one.
 pub(crate) fn is_plausible(core: &Core, from: Member, message: &Message) -> bool {
@@ -69,11 +69,11 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
     };
     let newest = append.entries.last().map_or(previous.term, |entry| entry.term);
     members
-        && append.promise <= LONGEST_PROMISE
-        && append.election_timeout <= LONGEST_TIMEOUT
+        && append.promise <= MAX_PROMISE
+        && append.election_timeout <= MAX_ELECTION_TIMEOUT
         && append.inquiries <= MAX_INQUIRIES
         && append.loss_ppm <= MAX_REPORTED_LOSS
-        && append.round_trip <= LONGEST_TIMEOUT
+        && append.round_trip <= MAX_ELECTION_TIMEOUT
         && append.round > 0
         && (previous.index == 0) == (previous.term == 0)
         && rising

@@ -2,29 +2,34 @@
 
 use strum::VariantNames;
 
-use super::{HeartbeatTo, MAX_INQUIRIES, Reads, SHORTEST_RESEND, Tuning, Violation};
+use super::{HeartbeatTo, MAX_INQUIRIES, MIN_RESEND_TIMEOUT, Reads, Tuning, Violation};
 use crate::tuning;
 use crate::types::Micros;
 
-/// The longest that most times can be.
+/// The upper limit of most durations.
 const MINUTE: u64 = 60_000_000;
 
 /// A numeric setting and its range.
-struct Range {
+struct SettingRange {
     key: &'static str,
-    least: u64,
-    most: u64,
+    min: u64,
+    max: u64,
     get: fn(&Tuning) -> u64,
 }
 
 macro_rules! knob {
     ($field:ident, $least:expr, $most:expr) => {
-        Range { key: stringify!($field), least: $least, most: $most, get: |tuning| tuning.$field }
+        SettingRange {
+            key: stringify!($field),
+            min: $least,
+            max: $most,
+            get: |tuning| tuning.$field,
+        }
     };
 }
 
 /// The settings that may have any value in their range.
-const INDEPENDENT: &[Range] = &[
+const INDEPENDENT: &[SettingRange] = &[
     knob!(heartbeat_interval_us, 1_000, 10_000_000),
     knob!(message_price_us, 0, 1_000_000),
     knob!(detection_target_us, 50_000, MINUTE),
@@ -51,21 +56,21 @@ const INDEPENDENT: &[Range] = &[
 ];
 
 /// The settings whose range other settings narrow ([`Tuning::check`]).
-const DEPENDENT: &[Range] = &[
+const DEPENDENT: &[SettingRange] = &[
     knob!(election_timeout_min_us, 2_000, MINUTE),
     knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
     knob!(election_timeout_under_load_us, 0, MINUTE),
     knob!(promise_us, 0, MINUTE),
     knob!(promise_under_load_us, 0, MINUTE),
     knob!(lease_margin_us, 0, MINUTE),
-    knob!(resend_timeout_us, SHORTEST_RESEND.0, 10_000_000),
+    knob!(resend_timeout_us, MIN_RESEND_TIMEOUT.0, 10_000_000),
     knob!(probe_interval_us, 0, MINUTE),
 ];
 
 /// The range of the setting `key`, if it is a number with limits.
 pub fn limits_of(key: &str) -> Option<(u64, u64)> {
     let range = INDEPENDENT.iter().chain(DEPENDENT).find(|range| range.key == key)?;
-    Some((range.least, range.most))
+    Some((range.min, range.max))
 }
 
 /// The values of the setting `key`, if it is a choice between words.
@@ -96,7 +101,7 @@ impl Tuning {
         let limits = |key| limits_of(key).unwrap_or_default();
         self.check_limits()?;
         for range in INDEPENDENT {
-            within(range.key, (range.get)(self), range.least, range.most)?;
+            within(range.key, (range.get)(self), range.min, range.max)?;
         }
         // With inquiries, a lost heartbeat causes no election.
         let least = if self.inquiries > 0 {
@@ -109,7 +114,7 @@ impl Tuning {
         let key = "election_timeout_max_us";
         let least = self.election_timeout_min_us + 1_000;
         within(key, self.election_timeout_max_us, least, limits(key).1)?;
-        let least = SHORTEST_RESEND.0;
+        let least = MIN_RESEND_TIMEOUT.0;
         within("resend_timeout_us", self.resend_timeout_us, least, self.heartbeat_interval_us)?;
         if self.probe_interval_us != 0 {
             let key = "probe_interval_us";

@@ -10,7 +10,7 @@ use crate::types::Micros;
 
 /// The election timeout for followers that are not watchers. It is finite, so that such a follower
 /// eventually checks on its leader.
-pub(crate) const NOT_WATCHING: Micros = Micros::from_seconds(120);
+pub(crate) const NON_WATCHER_TIMEOUT: Micros = Micros::from_seconds(120);
 
 /// Most inquiries that a member can be told to make (R28).
 pub const MAX_INQUIRIES: u64 = 20;
@@ -19,7 +19,7 @@ pub const MAX_INQUIRIES: u64 = 20;
 const MIN_INQUIRY_GAP: Micros = Micros(3_000);
 
 /// No resend timeout is shorter.
-pub(crate) const SHORTEST_RESEND: Micros = Micros(1_000);
+pub(crate) const MIN_RESEND_TIMEOUT: Micros = Micros(1_000);
 
 /// The shortest wait for a reply to an inquiry. A busy leader handles other messages first.
 pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
@@ -54,7 +54,7 @@ pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Control {
-    /// Nobody: they stay as they are.
+    /// The settings never change.
     #[default]
     Static,
     /// The replica's controller, from what it measures.
@@ -155,10 +155,12 @@ pub struct Tuning {
     /// Messages per hundred commits: a controller keeps below this many. 0: no limit.
     #[serde(default)]
     pub most_messages_per_hundred_commits: u64,
-    /// Messages a minute while nothing is asked: a controller keeps above this many. 0: no limit.
+    /// Messages a minute while the cluster is idle: a controller keeps above this many. 0: no
+    /// limit.
     #[serde(default)]
     pub least_idle_messages_per_minute: u64,
-    /// Messages a minute while nothing is asked: a controller keeps below this many. 0: no limit.
+    /// Messages a minute while the cluster is idle: a controller keeps below this many. 0: no
+    /// limit.
     #[serde(default)]
     pub most_idle_messages_per_minute: u64,
     /// A follower hears from its leader at least this often.
@@ -170,7 +172,7 @@ pub struct Tuning {
     /// Which followers get heartbeats from an idle leader (rule R30).
     #[serde(default)]
     pub heartbeat_to: HeartbeatTo,
-    /// Whether a leader sends nothing at all while nothing is asked (rule R30).
+    /// Whether a leader sends nothing at all while the cluster is idle (rule R30).
     #[serde(default)]
     pub quiet: bool,
     /// How often a follower asks its silent leader before it starts an election (rule R28). 0:
@@ -179,7 +181,7 @@ pub struct Tuning {
     pub inquiries: u64,
     /// The minimum election timeout. A leader that hears from no quorum for this long steps down.
     pub election_timeout_min_us: u64,
-    /// Longest such silence; each wait is drawn between the two.
+    /// The maximum election timeout. Each timeout is drawn between the minimum and this.
     pub election_timeout_max_us: u64,
     /// No candidacy for this long after the start: others may not be ready to receive.
     pub startup_silence_us: u64,
@@ -230,7 +232,7 @@ pub struct Tuning {
     /// quorum. 0: once a heartbeat interval.
     #[serde(default)]
     pub probe_interval_us: u64,
-    /// Whether that time is fixed or follows the measured round trip.
+    /// Whether the resend timeout is fixed or follows the measured round trip.
     pub resend_from: ResendFrom,
     /// How batches reach their quorum.
     pub fan_out: FanOut,

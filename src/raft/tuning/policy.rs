@@ -5,8 +5,8 @@
 /// How messages travel between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Transport {
-    /// They can be lost or reordered one by one. A follower has one append at a time, and the
-    /// leader sends it again after a timeout (rules R16 and R28).
+    /// The messages can be lost or reordered one by one. A follower has one append at a time, and
+    /// the leader sends it again after a timeout (rules R16 and R28).
     Datagrams,
     /// A connection delivers them in order, or breaks. Each entry is sent once, within a window
     /// (rules R52 to R54).

@@ -9,7 +9,7 @@ use laconic_common::client::connection::{Access, Answer, Cause, Error, NotFound,
 use laconic_common::client::{Credentials, connection};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, printable};
-use laconic_history::{Absent, Detail, Evidence, MemberHistory, Quorum, unix_now};
+use laconic_history::{AbsentMember, Detail, Evidence, MemberHistory, Quorum, unix_now};
 use laconic_raft::Micros;
 use laconic_records::{Record, frame};
 use laconic_server::for_admin::{HISTORY, OBSERVATION, QUORUM, RECORDS};
@@ -94,7 +94,7 @@ struct Pages<T> {
     /// The contents of the pages that have arrived.
     all: Vec<T>,
     /// The members that gave no usable page.
-    absent: Vec<Absent>,
+    absent: Vec<AbsentMember>,
     /// Whether some member lacks the page, as an earlier version does.
     has_old_version: bool,
 }
@@ -253,16 +253,17 @@ impl Remote {
             };
             match answer.and_then(|answer| read(rank, answer)) {
                 Ok(answer) => all.push(answer),
-                Err(reason) => absent.push(Absent { rank, reason }),
+                Err(reason) => absent.push(AbsentMember { rank, reason }),
             }
         }
         Pages { all, absent, has_old_version }
     }
 
     /// A line for each member that is `absent`.
-    fn problems(&self, absent: &[Absent]) -> Vec<String> {
-        let line =
-            |it: &Absent| format!("{} is missing: {}", self.members[&it.rank].name, it.reason);
+    fn problems(&self, absent: &[AbsentMember]) -> Vec<String> {
+        let line = |it: &AbsentMember| {
+            format!("{} is missing: {}", self.members[&it.rank].name, it.reason)
+        };
         absent.iter().map(line).collect()
     }
 

@@ -5,7 +5,9 @@ use laconic_history::budget_words::{amount, compliance_words, event_words};
 use laconic_history::counts::Observation;
 use laconic_history::{Event, Evidence, MemberHistory, Period, Slice, time_of_day};
 pub use laconic_mvcc::control::Resource;
-use laconic_mvcc::control::{Balance, Budget, BudgetDecision, BudgetEvent, Obstacle, Shortfall};
+use laconic_mvcc::control::{
+    Budget, BudgetDecision, BudgetEvent, LimitCompliance, Obstacle, Shortfall,
+};
 use laconic_raft::Micros;
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{capital, percent, time};
@@ -28,7 +30,7 @@ const SHOWN_DECISIONS: usize = 8;
 /// A resource, and how much of it a budget allows.
 type Limit = (Resource, f64);
 
-const fn limit_of(balance: &Balance) -> Limit {
+const fn limit_of(balance: &LimitCompliance) -> Limit {
     (balance.resource, balance.allowed)
 }
 
@@ -157,7 +159,7 @@ pub struct Step {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Compliance {
     /// Each limit, oldest first, with the spending of the time in which it was in force.
-    pub limits: Vec<Balance>,
+    pub limits: Vec<LimitCompliance>,
     /// The times at which the budget changed.
     #[serde(rename = "changed_at_us", skip_serializing_if = "Vec::is_empty")]
     pub changed_at: Vec<Micros>,
@@ -199,7 +201,7 @@ fn total(all: &[Observation], resource: Resource) -> f64 {
 fn shortfall(
     evidence: &Evidence,
     period: Period,
-    present: &[Balance],
+    present: &[LimitCompliance],
     limit: Limit,
 ) -> Option<Shortfall> {
     let earlier = news(evidence, Period::new(Micros(0), period.until));
@@ -290,7 +292,7 @@ impl Compliance {
             let (resource, allowed) = limit;
             let spent = total(&in_force.observations(all, evidence, periods), resource);
             let shortfall = shortfall(evidence, period, present, limit).filter(|_| spent > allowed);
-            limits.push(Balance { resource, allowed, spent, shortfall });
+            limits.push(LimitCompliance { resource, allowed, spent, shortfall });
         }
 
         let unmet = present.iter().filter(|it| it.shortfall.is_some());
@@ -305,7 +307,7 @@ impl Compliance {
     }
 
     pub(super) fn limit_rows(&self) -> impl Iterator<Item = LimitRow> {
-        self.limits.iter().map(|&Balance { resource, allowed, spent, .. }| LimitRow {
+        self.limits.iter().map(|&LimitCompliance { resource, allowed, spent, .. }| LimitRow {
             name: resource.name(),
             stated_by: "profile",
             allowed,
@@ -362,7 +364,9 @@ impl Compliance {
     /// The row of `step` in the table over time.
     fn cells(&self, step: &Step) -> Vec<String> {
         let mut cells = vec![short_time(step.period.from)];
-        for (&Balance { resource, allowed, .. }, spent) in self.limits.iter().zip(&step.spent) {
+        for (&LimitCompliance { resource, allowed, .. }, spent) in
+            self.limits.iter().zip(&step.spent)
+        {
             let allowed = amount(resource, allowed);
             cells.push(match *spent {
                 Some(spent) => format!("{} of {allowed}", amount(resource, spent)),

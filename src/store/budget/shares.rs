@@ -7,7 +7,7 @@
 
 use std::cmp::Reverse;
 
-use laconic_history::Use;
+use laconic_history::UsageRow;
 use laconic_history::counts::{Tally, part, table};
 use laconic_mvcc::measure::Purpose;
 use serde::Serialize;
@@ -75,9 +75,9 @@ pub struct HotKey {
 
 impl HotKey {
     /// The busiest keys in `rows`, without those that had only one request.
-    pub fn busiest(mut rows: Vec<Use>) -> Vec<HotKey> {
+    pub fn busiest(mut rows: Vec<UsageRow>) -> Vec<HotKey> {
         rows.sort_by_key(|row| Reverse(row.tally.requests));
-        let mut keys = Vec::<Use>::new();
+        let mut keys = Vec::<UsageRow>::new();
         for row in rows {
             match keys.iter_mut().find(|key| key.what == row.what) {
                 Some(key) => key.tally.add(&row.tally),
@@ -86,11 +86,11 @@ impl HotKey {
         }
         keys.retain(|key| key.tally.requests > 1);
         // The key of the only slow request is not busy.
-        for Use { tally, .. } in &mut keys {
+        for UsageRow { tally, .. } in &mut keys {
             *tally = Tally { failed: 0, slow: 0, read_us: 0, ..*tally };
         }
-        Use::keep_largest(&mut keys, MAX_KEYS);
-        let hot = |Use { who, what, tally, .. }: Use| HotKey {
+        UsageRow::keep_largest(&mut keys, MAX_KEYS);
+        let hot = |UsageRow { who, what, tally, .. }: UsageRow| HotKey {
             name: what,
             by: who,
             requests: tally.requests,

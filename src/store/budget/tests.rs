@@ -8,7 +8,7 @@ use laconic_history::{
     Detail, Evidence, MemberHistory, Operation, Period, ServedRequest, Slice, Stage, StatedBudget,
     Usage,
 };
-use laconic_mvcc::measure::{Awaited, Heavy, Purpose, Timeline};
+use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Purpose, Timeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
 
@@ -115,7 +115,7 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
         ..ServedRequest::default()
     };
     let key = "/big/".into();
-    let heavy = Heavy {
+    let heavy = ExpensiveWrite {
         index: 1,
         origin: Member(2),
         operation: Operation::Delete,
@@ -125,7 +125,7 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
     };
     served.add_write(Timeline {
         agreement: Micros(9_000),
-        awaited: Awaited::Follower(Member(1)),
+        awaited: Bottleneck::Follower(Member(1)),
         apply: Micros(90_000),
         behind: Some(heavy.into()),
         ..Timeline::default()

@@ -1,6 +1,6 @@
 //! The steps of a diagnosis, in their order.
 
-use laconic_history::{Contents, Evidence, Period, PrefixLimit};
+use laconic_history::{Evidence, Period, PrefixLimit, SnapshotContents};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -20,13 +20,13 @@ use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
 use crate::storage::{disks, space};
 use crate::summary::{LevelRow, MemberRow, SymptomRow};
-use crate::timeline::{Moment, timeline};
+use crate::timeline::{TimelineEvent, timeline};
 use crate::workload::{bursts, deletions, leaks, load, locks, refusals, silence, stalls, watches};
 
 /// What is wrong with a cluster in a period.
 #[derive(Clone, Debug, Serialize)]
 pub struct Diagnosis {
-    /// The answer in short.
+    /// The summary of the diagnosis.
     pub verdict: Verdict,
     /// One entry for each cause: first what is wrong now, and the worst first.
     pub troubles: Vec<Trouble>,
@@ -44,10 +44,10 @@ pub struct Diagnosis {
     pub prefix_limits: Vec<PrefixLimit>,
     /// What a snapshot of etcd holds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub contents: Option<Contents>,
+    pub contents: Option<SnapshotContents>,
     /// What the logs of etcd say, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub timeline: Vec<Moment>,
+    pub timeline: Vec<TimelineEvent>,
     /// The warnings and errors in those logs that name no cause.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_messages: Vec<MessageCount>,
@@ -56,7 +56,8 @@ pub struct Diagnosis {
     pub unseen: Vec<String>,
 }
 
-/// These need only the evidence. Of two suspects that imply each other, the earlier one stays.
+/// The detectors that need only the evidence. Of two suspects that imply each other, the earlier
+/// one stays.
 const FINDERS: [fn(&Context) -> Vec<Suspect>; 12] = [
     downtime::suspects,
     cpu::suspects,
@@ -78,7 +79,7 @@ fn suspects(context: &Context) -> Vec<Suspect> {
     space::add_suspects(context, &mut suspects);
     // The finders look a little beyond the period, and that must explain nothing within it.
     suspects.retain(|suspect| suspect.was_seen_in(context.period));
-    own_settings::excuse_learners(context, &mut suspects);
+    own_settings::downgrade_distant_learners(context, &mut suspects);
     // A split replaces the members that seem missing, before they absorb any effect.
     split_brain::add_suspects(context, &mut suspects);
     effects::fold(context, &mut suspects);
@@ -130,7 +131,7 @@ impl Diagnosis {
         Diagnosis::expecting(evidence, period, &[])
     }
 
-    /// The same, in which the `expected` troubles are notes.
+    /// The diagnosis of `period`, in which the `expected` troubles are only notes.
     pub fn expecting(evidence: &Evidence, period: Period, expected: &[Expected]) -> Diagnosis {
         let context = Context::new(evidence, period);
         let troubles = troubles(&context, expected);
@@ -147,7 +148,7 @@ impl Diagnosis {
             member_states: MemberRow::all(&context),
             levels: LevelRow::all(&context),
             prefix_limits: evidence
-                .authority()
+                .authoritative_member()
                 .map(|it| it.prefix_limits.clone())
                 .unwrap_or_default(),
             contents: context.etcd().and_then(|etcd| etcd.contents.clone()),

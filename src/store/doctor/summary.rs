@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::{Peer, part};
 use laconic_history::{
-    Etcd, Holder, Link, MemberHistory, Operation, Slice, Stock, error_without_times,
+    Etcd, Holder, Link, MemberHistory, Operation, ResourceKind, Slice, error_without_times,
 };
 use laconic_raft::Micros;
 use serde::Serialize;
 
-use crate::causes::verdict::served;
+use crate::causes::verdict::slices_since_join;
 use crate::model::context::Context;
 use crate::model::trend::{growth, lasting_growth};
-use crate::workload::containment;
 use crate::workload::leaks::lease_holder;
+use crate::workload::suggested_limits;
 
 /// What the clients of one member suffered in one operation.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -40,7 +40,7 @@ impl SymptomRow {
     pub(super) fn all(context: &Context) -> Vec<SymptomRow> {
         let mut rows = Vec::new();
         for member in context.members() {
-            let sum = Slice::sum(served(context, member));
+            let sum = Slice::sum(slices_since_join(context, member));
             let row = |operation: &str| SymptomRow {
                 member: member.state.name(),
                 operation: operation.to_owned(),
@@ -87,40 +87,40 @@ impl SymptomRow {
 pub struct LinkRow {
     /// The other member.
     pub to: String,
-    /// Whether it was open at the end of the period.
+    /// Whether the link was open at the end of the period.
     pub is_open: bool,
-    /// Its figures in the period.
+    /// The link's figures in the period.
     pub figures: Link,
 }
 
 /// One member in the period.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct MemberRow {
-    /// Its name.
+    /// The member's name.
     pub name: String,
     /// `leader`, `follower`, `learner`, `no leader`, `missing`, or `unknown` without its history.
     pub role: &'static str,
     /// The version of its program.
     pub version: String,
-    /// Its requests.
+    /// The member's requests.
     pub requests: u64,
     /// The 99th percentile of their times.
     pub p99_us: Option<Micros>,
     /// The mean time of a sync of its log.
     pub mean_sync_us: u64,
-    /// The longest.
+    /// The time of the longest sync.
     pub longest_sync_us: u64,
-    /// What it would write to its disk in a day like this period.
+    /// What the member would write to its disk in a day like this period.
     pub bytes_written_per_day: u64,
-    /// The CPUs that it used.
+    /// The CPUs that the member used.
     pub cpu: f64,
     /// The longest time for which it did not run.
     pub longest_pause_us: u64,
-    /// How long before it was asked it last sent a whole backup.
+    /// The age of the member's last complete backup when the doctor asked.
     pub backup_age_us: Option<Micros>,
-    /// Its links.
+    /// The member's links.
     pub links: Vec<LinkRow>,
-    /// Whether it is a member of etcd whose metrics were not read. Its figures are then unknown.
+    /// Whether this is a member of etcd whose metrics were not read. Its figures are then unknown.
     #[serde(skip)]
     pub lacks_metrics: bool,
 }
@@ -179,15 +179,15 @@ impl MemberRow {
 /// One thing that can pile up or run out, at the member that has the most of it.
 #[derive(Clone, Debug, Serialize)]
 pub struct LevelRow {
-    /// What it is.
-    pub name: Stock,
+    /// What the resource is.
+    pub name: ResourceKind,
     /// That member.
     pub member: String,
     /// The amount at the end of the period.
     pub value: u64,
     /// The most that there can be; 0 if there is no limit.
     pub limit: u64,
-    /// How much it grows in a second, if it does so steadily.
+    /// How much the amount grows in a second, if it does so steadily.
     pub growth: Option<f64>,
     /// In how many seconds it reaches the limit, if that can be told.
     pub full_in_seconds: Option<f64>,
@@ -196,23 +196,32 @@ pub struct LevelRow {
 }
 
 impl LevelRow {
-    fn of(context: &Context, member: &MemberHistory, stock: Stock) -> Option<LevelRow> {
-        let slices = context.so_far(member);
-        let level = slices.last()?.levels.get(&stock)?;
-        let growth = match stock {
-            Stock::Quota | Stock::Disk => lasting_growth(slices, stock, level.limit),
-            Stock::Certificate => None,
-            _ => growth(slices, stock),
+    fn of(
+        context: &Context,
+        member: &MemberHistory,
+        resource_kind: ResourceKind,
+    ) -> Option<LevelRow> {
+        let slices = context.history_until_end(member);
+        let level = slices.last()?.levels.get(&resource_kind)?;
+        let growth = match resource_kind {
+            ResourceKind::Quota | ResourceKind::Disk => {
+                lasting_growth(slices, resource_kind, level.limit)
+            }
+            ResourceKind::Certificate => None,
+            _ => growth(slices, resource_kind),
         };
-        let is_stopped = stock == Stock::Quota && slices.last()?.standing.no_space_us > 0;
+        let is_stopped =
+            resource_kind == ResourceKind::Quota && slices.last()?.standing.no_space_us > 0;
         let growth = growth.filter(|_| !is_stopped);
-        let forecast = growth.and_then(|growth| match stock {
-            Stock::Disk => growth.seconds_until_disk_is_full(level.limit),
-            Stock::Quota => containment::seconds_until_full(context, &growth, level.limit),
+        let forecast = growth.and_then(|growth| match resource_kind {
+            ResourceKind::Disk => growth.seconds_until_disk_is_full(level.limit),
+            ResourceKind::Quota => {
+                suggested_limits::seconds_until_full(context, &growth, level.limit)
+            }
             _ => growth.seconds_until(level.limit),
         });
         let mut holders = level.holders.clone();
-        if stock == Stock::Quota {
+        if resource_kind == ResourceKind::Quota {
             let storage = context.members().find_map(|member| member.state.storage.as_ref());
             let prefixes = storage.iter().filter(|_| context.is_now()).flat_map(|it| &it.prefixes);
             holders.extend(prefixes.take(3).map(|(prefix, live, old)| Holder {
@@ -222,7 +231,7 @@ impl LevelRow {
             }));
         }
         Some(LevelRow {
-            name: stock,
+            name: resource_kind,
             member: member.state.name(),
             value: level.value,
             limit: level.limit,
@@ -234,15 +243,18 @@ impl LevelRow {
 
     pub(super) fn all(context: &Context) -> Vec<LevelRow> {
         let last = context.members().filter_map(|member| member.during(context.period).last());
-        let stocks = BTreeSet::from_iter(last.flat_map(|it| it.levels.keys()));
-        let fullest = stocks.into_iter().filter_map(|stock| {
-            let rows = context.members().filter_map(|member| LevelRow::of(context, member, *stock));
+        let resource_kinds = BTreeSet::from_iter(last.flat_map(|it| it.levels.keys()));
+        let fullest = resource_kinds.into_iter().filter_map(|resource_kind| {
+            let rows = context
+                .members()
+                .filter_map(|member| LevelRow::of(context, member, *resource_kind));
             rows.max_by_key(|row| ((part(row.value, row.limit) * 1e9) as u64, row.value))
         });
         let mut rows = Vec::from_iter(fullest);
-        if let Some(leases) = rows.iter_mut().find(|row| row.name == Stock::Leases && row.value > 0)
+        if let Some(leases) =
+            rows.iter_mut().find(|row| row.name == ResourceKind::Leases && row.value > 0)
         {
-            let granted = lease_holder(context, context.lately(context.period.until));
+            let granted = lease_holder(context, context.with_lookback(context.period.until));
             let held = |it: Holder| Holder { amount: it.amount.min(leases.value), ..it };
             leases.holders = Vec::from_iter(granted.map(held));
         }

@@ -1,7 +1,7 @@
 //! Puts what the logs of all members say into one order.
 
 use laconic_history::counts::leader_changes;
-use laconic_history::{Act, Ending, Event};
+use laconic_history::{AdminAction, Event, ExitKind};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -12,19 +12,19 @@ use crate::model::phrases::about;
 
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Moment {
-    /// When.
+pub struct TimelineEvent {
+    /// When the event happened.
     pub at_us: Micros,
-    /// What, in a sentence.
+    /// The event in a sentence.
     pub words: String,
 }
 
 fn event_words(context: &Context, name: &str, event: &Event) -> Option<String> {
     Some(match event {
-        Event::Started { after: Ending::Never, .. } => {
+        Event::Started { after: ExitKind::Never, .. } => {
             format!("{name} started for the first time.")
         }
-        Event::Started { after: Ending::Crash, .. } => {
+        Event::Started { after: ExitKind::Crash, .. } => {
             format!("{name} started after a crash or a kill.")
         }
         Event::Started { .. } => format!("{name} started."),
@@ -34,8 +34,8 @@ fn event_words(context: &Context, name: &str, event: &Event) -> Option<String> {
         Event::SnapshotSent { to, .. } => {
             format!("{name} sent a snapshot to {}.", context.name(*to))
         }
-        Event::Acted { act: Act::Backup, .. } => format!("{name} began to send a backup."),
-        Event::Acted { act: Act::Defragmentation, .. } => {
+        Event::Acted { act: AdminAction::Backup, .. } => format!("{name} began to send a backup."),
+        Event::Acted { act: AdminAction::Defragmentation, .. } => {
             format!("{name} finished a defragmentation.")
         }
         _ => return None,
@@ -43,13 +43,13 @@ fn event_words(context: &Context, name: &str, event: &Event) -> Option<String> {
 }
 
 /// The members' events, the changes of leader, and each time of the `troubles`, oldest first.
-pub fn timeline(context: &Context, troubles: &[Trouble]) -> Vec<Moment> {
+pub fn timeline(context: &Context, troubles: &[Trouble]) -> Vec<TimelineEvent> {
     let mut moments = Vec::new();
     for member in context.members() {
         let name = member.state.name();
         for (at, event) in member.during(context.period).iter().flat_map(|slice| &slice.events) {
             moments.extend(
-                event_words(context, &name, event).map(|words| Moment { at_us: *at, words }),
+                event_words(context, &name, event).map(|words| TimelineEvent { at_us: *at, words }),
             );
         }
     }
@@ -57,13 +57,13 @@ pub fn timeline(context: &Context, troubles: &[Trouble]) -> Vec<Moment> {
         leader_changes(&context.evidence.observations(context.period), |it| context.name(it))
     {
         let words = format!("{} became the leader after {}.", change.to, change.from);
-        moments.push(Moment { at_us: Micros(change.at_us), words });
+        moments.push(TimelineEvent { at_us: Micros(change.at_us), words });
     }
     // The events above say all that these would.
     let is_event =
         |kind| matches!(kind, Kind::Restart | Kind::Transfer | Kind::Unknown | Kind::MemberRemoved);
     for trouble in troubles.iter().filter(|trouble| !is_event(trouble.kind)) {
-        moments.extend(trouble.periods.iter().map(|period| Moment {
+        moments.extend(trouble.periods.iter().map(|period| TimelineEvent {
             at_us: period.from,
             words: format!("{}, for {}.", trouble.headline, about(period.seconds())),
         }));

@@ -1,7 +1,7 @@
 //! What a leader says about its budget, in words for the log and for reports.
 
 use laconic_mvcc::control::{
-    Balance, BudgetDecision, BudgetEvent, Choice, Obstacle, Resource, Shortfall,
+    BudgetDecision, BudgetEvent, BudgetSetting, LimitCompliance, Obstacle, Resource, Shortfall,
 };
 use laconic_util::words::{number, size, time};
 
@@ -26,21 +26,23 @@ fn rate(resource: Resource, value: f64) -> String {
 fn decision_words(decision: &BudgetDecision) -> String {
     let shown = |us: u64| time((us / 100 * 100) as f64);
     let choice = match decision.choice {
-        Choice::Batches { wait_us: 0, .. } if decision.reason.spent > decision.reason.allowed => {
+        BudgetSetting::Batches { wait_us: 0, .. }
+            if decision.reason.spent > decision.reason.allowed =>
+        {
             "writes no longer wait, because that saves nothing".to_owned()
         }
-        Choice::Batches { wait_us: 0, .. } => "writes no longer wait".to_owned(),
-        Choice::Batches { gap_us, wait_us } if gap_us == wait_us => {
+        BudgetSetting::Batches { wait_us: 0, .. } => "writes no longer wait".to_owned(),
+        BudgetSetting::Batches { gap_us, wait_us } if gap_us == wait_us => {
             format!("writes wait up to {}", shown(wait_us))
         }
-        Choice::Batches { gap_us, wait_us } => {
+        BudgetSetting::Batches { gap_us, wait_us } => {
             format!(
                 "writes wait up to {}, if the last batch left within {}",
                 shown(wait_us),
                 shown(gap_us)
             )
         }
-        Choice::Timers { heartbeat_us, failover_us } => {
+        BudgetSetting::Timers { heartbeat_us, failover_us } => {
             format!(
                 "a heartbeat every {} allows a failover in {}",
                 shown(heartbeat_us),
@@ -48,7 +50,7 @@ fn decision_words(decision: &BudgetDecision) -> String {
             )
         }
     };
-    let Balance { resource, allowed, spent, .. } = decision.reason;
+    let LimitCompliance { resource, allowed, spent, .. } = decision.reason;
     let change = |saving: f64| {
         format!("{} {}", amount(resource, saving.abs()), if saving < 0.0 { "more" } else { "less" })
     };
@@ -69,7 +71,9 @@ fn decision_words(decision: &BudgetDecision) -> String {
 }
 
 /// Whether the budget can be met, and why not.
-pub fn compliance_words(&Balance { resource, allowed, shortfall, .. }: &Balance) -> String {
+pub fn compliance_words(
+    &LimitCompliance { resource, allowed, shortfall, .. }: &LimitCompliance,
+) -> String {
     let budget = format!("the budget of {}", rate(resource, allowed));
     let Some(Shortfall { smallest, obstacle }) = shortfall else {
         return format!("{budget} can be met again");

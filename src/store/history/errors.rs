@@ -42,7 +42,7 @@ pub enum ErrorKind {
     LeaseLost,
     /// The member has all the watchers that it may have.
     TooManyWatchers,
-    /// It has all the connections that it may have.
+    /// The member has all the connections that it may have.
     TooManyConnections,
     /// The requests without a user have all the memory that they may have (rule R70).
     TooManyGuests,
@@ -88,7 +88,7 @@ impl ErrorKind {
         }
     }
 
-    /// Whether it only says that the cluster was slow or away. Its cause is then elsewhere.
+    /// Whether the error only says that the cluster was slow or away. Its cause is then elsewhere.
     pub const fn is_delay(self) -> bool {
         matches!(self, ErrorKind::TimedOut | ErrorKind::Unavailable | ErrorKind::Overloaded)
     }
@@ -108,7 +108,7 @@ pub fn error_without_times(text: &str) -> &str {
 /// Why one request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestError {
-    /// Its class.
+    /// The error's class.
     pub kind: ErrorKind,
     /// What the client was told.
     pub text: Cow<'static, str>,
@@ -133,15 +133,15 @@ impl From<Error> for RequestError {
 pub struct Failures {
     /// The class of their error.
     pub kind: ErrorKind,
-    /// The text of the first one's.
+    /// The text of the first request's error.
     pub text: String,
     /// The client or controller. It is empty in the row that takes the overflow of others.
     pub who: String,
-    /// Their operation.
+    /// The requests' operation.
     pub operation: Operation,
     /// The prefix of the first one's key.
     pub what: String,
-    /// How many.
+    /// The number of failed requests.
     pub count: u64,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::figures::Work;
 use crate::period::Period;
-use crate::remarks::{Remark, Setup, StepTime};
+use crate::remarks::{LoggedMessage, MemberSetup, StepTime};
 
 /// The sources of evidence about etcd, and what they show beyond the slices.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub struct Etcd {
     /// Whether some log lacks the kind of line that would show the end of an outage.
     pub hides_recovery: bool,
     /// What a snapshot holds.
-    pub contents: Option<Contents>,
+    pub contents: Option<SnapshotContents>,
     /// When a member last compacted the history, if one has done so since its start.
     pub last_compaction: Option<Micros>,
     /// Whether the history is known to have had no compaction at all.
@@ -38,19 +38,19 @@ pub struct Etcd {
     /// The rank of the member that the alarm CORRUPT names.
     pub corrupt_member: Option<u8>,
     /// The members that have answered, if they are of several clusters.
-    pub sides: Vec<Side>,
+    pub sides: Vec<SplitSide>,
     /// The warnings and errors in the logs, except for the harmless ones.
-    pub remarks: Vec<Remark>,
+    pub remarks: Vec<LoggedMessage>,
     /// Where the time of slow requests went.
     pub steps: Vec<StepTime>,
     /// What the log of each rank says of that member's setup.
-    pub setups: BTreeMap<u8, Setup>,
+    pub setups: BTreeMap<u8, MemberSetup>,
     /// What the metrics of each rank had counted when they were first read.
-    pub totals: BTreeMap<u8, Totals>,
+    pub totals: BTreeMap<u8, MetricTotals>,
     /// Whether the logs list all members.
     pub are_members_known: bool,
     /// What the latest metrics of each rank say about its timers.
-    pub lifetimes: BTreeMap<u8, Lifetime>,
+    pub lifetimes: BTreeMap<u8, LifetimeMetrics>,
     /// Whether the logs show that the cluster has only one member.
     pub is_single: bool,
     /// Whether the files show too little to call the cluster healthy.
@@ -66,18 +66,18 @@ pub struct Etcd {
 /// What a member's metrics have counted since its start.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Totals {
-    /// When they were read.
+pub struct MetricTotals {
+    /// When the metrics were read.
     pub at: Micros,
     /// The syncs of its WAL.
     pub syncs: Work,
-    /// Those that took longer than [`Totals::LONG_SYNC_US`]. Their time is a lower bound.
+    /// Those that took longer than [`MetricTotals::LONG_SYNC_US`]. Their time is a lower bound.
     pub long_syncs: Work,
     /// The commits of its database.
     pub commits: Work,
 }
 
-impl Totals {
+impl MetricTotals {
     /// The first bound of etcd's histogram above the time of a slow request.
     pub const LONG_SYNC_US: u64 = 128_000;
 }
@@ -85,10 +85,10 @@ impl Totals {
 /// What a member has met since its start, as far as that decides which timers suit it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Lifetime {
-    /// For how long it has run.
+pub struct LifetimeMetrics {
+    /// For how long the member has run.
     pub length: Micros,
-    /// Whether it is a learner now.
+    /// Whether the member is a learner now.
     pub is_learner: bool,
     /// The syncs of its WAL.
     pub syncs: Work,
@@ -106,7 +106,7 @@ pub struct Lifetime {
     pub leader_changes: u64,
     /// How often a client has made it hand over leadership.
     pub transfers: u64,
-    /// Whether its version has pre-vote on by default. Only 3.4 has not.
+    /// Whether the member's version has pre-vote on by default. Only 3.4 has not.
     pub has_pre_vote_by_default: bool,
     /// The timers on its command line; `None` if that was not read.
     pub flags: Option<TimerFlags>,
@@ -126,12 +126,12 @@ pub struct TimerFlags {
 
 /// The side that one member of a split cluster is on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Side {
+pub struct SplitSide {
     /// The ID of its cluster.
     pub cluster: u64,
     /// The member's name.
     pub name: String,
-    /// Its revision.
+    /// The member's revision.
     pub revision: i64,
 }
 
@@ -161,7 +161,7 @@ pub struct Divergence {
 /// What is stored under one name. Its bytes are those of the keys and the values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Stored {
+pub struct StorageUsage {
     /// The prefix or the key; empty for all.
     pub what: String,
     /// The controller of Kubernetes. For a key, it is the last one that has written it.
@@ -174,11 +174,11 @@ pub struct Stored {
     pub old_bytes: u64,
     /// The writes since the last compaction.
     pub writes: u64,
-    /// Their bytes.
+    /// The bytes of the writes.
     pub written_bytes: u64,
 }
 
-impl Stored {
+impl StorageUsage {
     /// The bytes of all versions.
     pub const fn bytes(&self) -> u64 {
         self.live_bytes.saturating_add(self.old_bytes)
@@ -188,8 +188,8 @@ impl Stored {
 /// What a snapshot of etcd holds. Each list has its largest rows, the largest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Contents {
-    /// Its last revision.
+pub struct SnapshotContents {
+    /// The snapshot's last revision.
     pub revision: i64,
     /// The revision of its last compaction, if there was one.
     pub compacted: Option<i64>,
@@ -197,16 +197,16 @@ pub struct Contents {
     pub file_bytes: u64,
     /// The pages that a defragmentation would give back; unknown in a damaged file.
     pub free_bytes: Option<u64>,
-    /// Its leases.
+    /// The snapshot's leases.
     pub leases: u64,
-    /// Whether its values show when they were written, as those of Kubernetes do.
+    /// Whether the snapshot's values show when they were written, as those of Kubernetes do.
     pub has_times: bool,
     /// All versions.
-    pub total: Stored,
+    pub total: StorageUsage,
     /// The prefixes. A row leaves out the longer prefixes that have rows of their own.
-    pub prefixes: Vec<Stored>,
+    pub prefixes: Vec<StorageUsage>,
     /// Single keys. Among very many keys, their figures are lower bounds.
-    pub keys: Vec<Stored>,
+    pub keys: Vec<StorageUsage>,
     /// The controllers of Kubernetes.
-    pub controllers: Vec<Stored>,
+    pub controllers: Vec<StorageUsage>,
 }

@@ -7,34 +7,34 @@ use serde::{Deserialize, Serialize};
 /// How a member's process has ended, as the next one knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Ending {
+pub enum ExitKind {
     /// There was none: the member is new.
     Never,
-    /// It was asked to stop.
+    /// The process was asked to stop.
     Stop,
-    /// It has stopped with this failure.
+    /// The process has stopped with this failure.
     Failure(String),
-    /// Its history just ends.
+    /// The process's history just ends.
     Crash,
-    /// It has left no history.
+    /// The process has left no history.
     Unknown,
 }
 
-impl Ending {
+impl ExitKind {
     /// The ending of a process that has stopped with this `failure`, which can be empty.
-    pub fn of_stop(failure: &str) -> Ending {
-        if failure.is_empty() { Ending::Stop } else { Ending::Failure(failure.to_owned()) }
+    pub fn of_stop(failure: &str) -> ExitKind {
+        if failure.is_empty() { ExitKind::Stop } else { ExitKind::Failure(failure.to_owned()) }
     }
 }
 
 /// The processes that the kernel has killed for a lack of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryKills {
-    /// How many.
+    /// The number of kills.
     pub count: u64,
     /// The member's limit in bytes.
     pub limit: u64,
-    /// Whether they were anywhere on its machine, and not known to be in its cgroup.
+    /// Whether the kills were anywhere on its machine, and not known to be in its cgroup.
     #[serde(default)]
     pub is_of_machine: bool,
 }
@@ -44,29 +44,29 @@ pub struct MemoryKills {
 pub struct MachineKills {
     /// The kernel's ID for that boot.
     pub boot: String,
-    /// How many.
+    /// The number of kills.
     pub count: u64,
 }
 
 /// A rare request that changes what other clients can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Act {
-    /// It has compacted the history.
+pub enum AdminAction {
+    /// The request has compacted the history.
     Compaction,
-    /// It has begun a backup.
+    /// The request has begun a backup.
     Backup,
-    /// It has defragmented a member of etcd.
+    /// The request has defragmented a member of etcd.
     Defragmentation,
-    /// It has moved the leadership.
+    /// The request has moved the leadership.
     LeaderMove,
-    /// It has added, removed, promoted or updated a member.
+    /// The request has added, removed, promoted or updated a member.
     MemberChange,
-    /// It has changed a password, or deleted a user.
+    /// The request has changed a password, or deleted a user.
     UserChange,
-    /// It has taken a role or a permission away.
+    /// The request has taken a role or a permission away.
     Revocation,
-    /// It has turned authentication on.
+    /// The request has turned authentication on.
     Lockdown,
     /// One that only a later version knows.
     #[serde(other)]
@@ -77,69 +77,69 @@ pub enum Act {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Event {
-    /// Its process has started.
+    /// The member's process has started.
     Started {
         /// How the one before it had ended.
-        after: Ending,
+        after: ExitKind,
         /// The number of this start.
         number: u32,
         /// Set if the one before has ended abruptly, and memory has run out.
         memory_kills: Option<MemoryKills>,
     },
-    /// It has caught up, and serves clients.
+    /// The member has caught up, and serves clients.
     Ready,
-    /// Its process ends in an orderly way.
+    /// The member's process ends in an orderly way.
     Stopped {
         /// The failure that ends it; empty if it was asked to stop.
         failure: String,
     },
-    /// Its process has ended before it could join the others. Only they remember that.
+    /// The member's process has ended before it could join the others. Only they remember that.
     FailedToStart {
-        /// Why.
+        /// Why the start failed.
         failure: String,
     },
-    /// Another member has told it of its own start or stop.
+    /// Another member has reported its own start or stop.
     Heard {
         /// That member's rank.
         from: u8,
-        /// Its event.
+        /// The other member's event.
         event: Box<Event>,
     },
-    /// It has found a new leader.
+    /// The member has found a new leader.
     LeaderChanged {
-        /// What it saw.
+        /// What the member saw.
         change: LeaderChange,
     },
-    /// It has found or repaired damage to its files.
+    /// The member has found or repaired damage to its files.
     Damage {
-        /// What it has logged.
+        /// What the member has logged.
         words: String,
     },
-    /// It has sent a snapshot, or has tried to.
+    /// The member has sent a snapshot, or has tried to.
     SnapshotSent {
         /// The receiver's rank.
         to: u8,
         /// Why that failed; empty if it did not.
         failure: String,
     },
-    /// It has served a read that returned very much.
+    /// The member has served a read that returned very much.
     HugeRead {
         /// That request in words.
         words: String,
     },
-    /// It has served a very large write or deletion.
+    /// The member has served a very large write or deletion.
     HugeWrite {
         /// That request in words.
         words: String,
     },
-    /// It has served a rare request.
+    /// The member has served a rare request.
     Acted {
         /// The client.
         who: String,
-        /// What that has done.
-        act: Act,
+        /// What the request has done.
+        act: AdminAction,
     },
-    /// It has served a deletion of many keys.
+    /// The member has served a deletion of many keys.
     Deleted {
         /// The client.
         who: String,
@@ -152,25 +152,25 @@ pub enum Event {
         /// The revision of the deletion.
         revision: i64,
     },
-    /// It has applied the removal of a member, which may be itself.
+    /// The member has applied the removal of a member, which may be itself.
     Removed {
         /// That member's rank.
         rank: u8,
-        /// Its name.
+        /// The removed member's name.
         name: String,
     },
     /// The other end has closed a silent connection, although streams were open on it.
     StreamsCut {
         /// The client's address.
         who: String,
-        /// How long it had been silent.
+        /// How long the connection had been silent.
         silent_us: u64,
     },
-    /// It has found that the clock of another member differs from its own.
+    /// The member has found that the clock of another member differs from its own.
     ClockDrift {
         /// That member's rank.
         other: u8,
-        /// By how much.
+        /// The difference between the clocks.
         drift_us: u64,
     },
     /// A request was slow.
@@ -178,9 +178,9 @@ pub enum Event {
         /// That request and its longest stage, in words.
         words: String,
     },
-    /// As the leader, it has something to say about the budget.
+    /// As the leader, the member has reported on the budget.
     Budget {
-        /// What that is.
+        /// The decision, or the change in compliance.
         news: BudgetEvent,
     },
     /// An event that only a later version knows.

@@ -101,7 +101,7 @@ impl MemberHistory {
 /// A member that was asked, and did not answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Absent {
+pub struct AbsentMember {
     /// The member's rank.
     pub rank: u8,
     /// What the attempt ended with.
@@ -115,7 +115,7 @@ pub struct Evidence {
     /// The history of each member that answered, or whose directory was read.
     pub members: Vec<MemberHistory>,
     /// The members that did not answer. A directory says nothing about the others.
-    pub absent: Vec<Absent>,
+    pub absent: Vec<AbsentMember>,
     /// The given endpoints that belong to another cluster.
     pub foreign: Vec<String>,
     /// The given endpoints that did not answer, and are no member's: each with its error.
@@ -151,7 +151,7 @@ impl Evidence {
     }
 
     /// The member whose list of members and settings count: the leader, or else the latest.
-    pub fn authority(&self) -> Option<&MemberHistory> {
+    pub fn authoritative_member(&self) -> Option<&MemberHistory> {
         self.members.iter().max_by_key(|member| {
             let is_member = member.state.rank != Etcd::SNAPSHOT_RANK;
             // A member that was forced to go on alone leads too, so the larger cluster wins.
@@ -172,7 +172,7 @@ impl Evidence {
 
     /// The name of the member with this rank.
     pub fn name_of(&self, rank: u8) -> String {
-        let mut knowers = self.member(rank).into_iter().chain(self.authority());
+        let mut knowers = self.member(rank).into_iter().chain(self.authoritative_member());
         if let Some(knower) = knowers.find(|member| member.state.members.contains_key(&rank)) {
             return knower.state.name_of(rank);
         }

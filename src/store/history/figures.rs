@@ -56,7 +56,7 @@ figures! {
     Work {
         /// How many have ended.
         sum count: u64,
-        /// Their time together.
+        /// The total time of the jobs.
         sum time_us: u64,
         /// The longest one, or the age of the one in progress.
         max longest_us: u64,
@@ -81,7 +81,7 @@ figures! {
         max longest_turn_us: u64,
         /// The CPU time of all threads.
         sum used_us: u64,
-        /// How long they were ready to run, and waited for a CPU.
+        /// How long the threads were ready to run, and waited for a CPU.
         sum run_queue_us: u64,
         /// How long the CPU limit of its cgroup held it back.
         sum throttled_us: u64,
@@ -89,7 +89,7 @@ figures! {
         sum stolen_us: u64,
         /// The pages of its memory that had to be read from a disk.
         sum major_faults: u64,
-        /// How much of its memory is in swap.
+        /// How much of the process's memory is in swap.
         max swapped_bytes: u64,
     }
 }
@@ -99,7 +99,7 @@ figures! {
     Disk {
         /// The reads of values that were not in memory.
         sum reads: u64,
-        /// Their time together.
+        /// The total time of the reads.
         sum read_us: u64,
         /// The longest of them.
         max longest_read_us: u64,
@@ -113,11 +113,11 @@ figures! {
 figures! {
     /// The connection on which a member sends to another.
     Link {
-        /// How long it was not open.
+        /// How long the connection was not open.
         sum down_us: u64,
-        /// How often it closed.
+        /// How often the connection closed.
         sum closes: u64,
-        /// How often it opened.
+        /// How often the connection opened.
         sum opens: u64,
         /// Why the last attempt to open it failed.
         latest error: String,
@@ -158,7 +158,7 @@ impl Link {
     /// More than this waits only for a link that is too slow.
     pub const LONG_BACKLOG_BYTES: u64 = 32 << 10;
 
-    /// Whether it delivers as much as it can, and more waits.
+    /// Whether the connection delivers as much as it can, and more waits.
     pub const fn is_full(&self) -> bool {
         let backlog = Link::LONG_BACKLOG_BYTES;
         self.backlog_bytes >= backlog && self.tcp_delivered_bytes >= backlog / 2
@@ -172,11 +172,11 @@ impl Link {
 }
 
 figures! {
-    /// A member's place in its cluster, and what waits in it.
-    Standing {
+    /// A member's leader, alarms, waiting requests and leases.
+    ClusterStatus {
         /// The rank of the last leader that it knew.
         latest leader: Option<u8>,
-        /// How long it knew none.
+        /// How long the member knew no leader.
         sum leaderless_us: u64,
         /// The requests that waited for the cluster at the end of a second.
         max waiting: u64,
@@ -199,7 +199,7 @@ figures! {
         /// The leases that are more than twice as old as their time to live. A renewed lease counts
         /// too, because only the leader knows of renewals.
         max aged_leases: u64,
-        /// How long it let writes wait for the budget, as the leader.
+        /// How long the member let writes wait for the budget, as the leader.
         max batch_wait_us: u64,
     }
 }

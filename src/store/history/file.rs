@@ -15,7 +15,7 @@ use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::evidence::MemberHistory;
-use crate::memory::{Packed, deflate, inflate};
+use crate::memory::{CompressedSlice, deflate, inflate};
 use crate::slice::Slice;
 
 /// The file's name.
@@ -30,8 +30,8 @@ const MAX_BYTES: u64 = 20 << 20;
 pub struct Stored {
     /// The member's last state, without slices.
     pub state: Option<MemberHistory>,
-    /// Its slices, in order.
-    pub slices: Vec<Packed>,
+    /// The member's slices, in order.
+    pub slices: Vec<CompressedSlice>,
     /// The size of the file; `None` if a part of it is damaged.
     pub intact_bytes: Option<u64>,
 }
@@ -44,7 +44,7 @@ fn add_record(bytes: &mut Vec<u8>, magic: &[u8; 4], content: &[u8]) {
 }
 
 /// The records for a member's `state` and these `slices`.
-pub fn encode(state: &MemberHistory, slices: &[Packed]) -> Vec<u8> {
+pub fn encode(state: &MemberHistory, slices: &[CompressedSlice]) -> Vec<u8> {
     let mut bytes = Vec::new();
     add_record(&mut bytes, STATE, &deflate(state));
     bytes.extend(encode_slices(slices));
@@ -52,7 +52,7 @@ pub fn encode(state: &MemberHistory, slices: &[Packed]) -> Vec<u8> {
 }
 
 /// The records for these `slices` alone, for a file that already has a state.
-pub fn encode_slices(slices: &[Packed]) -> Vec<u8> {
+pub fn encode_slices(slices: &[CompressedSlice]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for slice in slices {
         add_record(&mut bytes, SLICE, &slice.bytes);
@@ -91,7 +91,7 @@ pub fn decode(mut bytes: &[u8]) -> Stored {
             }
             follows_marker = slice.is_start_marker();
             end = slice.period.until.max(slice.period.from);
-            stored.slices.push(Packed::with_bytes(&slice, content));
+            stored.slices.push(CompressedSlice::with_bytes(&slice, content));
         }
     }
     stored.state = last_state.and_then(inflate);
@@ -114,8 +114,8 @@ pub fn read(directory: &Path) -> io::Result<Stored> {
 /// If it is gone, or cannot be written.
 pub fn append(directory: &Path, records: &[u8]) -> io::Result<u64> {
     let mut file = File::options().append(true).open(directory.join(NAME))?;
-    // It has the names of keys, and a copied directory can have other modes. This fails for another
-    // user's file, whose mode is not ours to change.
+    // The file has the names of keys, and a copied directory can have other modes. This fails for
+    // another user's file, whose mode is not ours to change.
     let _ = file.set_permissions(Permissions::from_mode(0o600));
     file.write_all(records)?;
     Ok(file.metadata()?.len())
@@ -134,7 +134,7 @@ pub fn replace(directory: &Path, records: &[u8]) -> io::Result<u64> {
         fs::rename(&new, directory.join(NAME))
     });
     if replaced.is_err() {
-        // It may not exist.
+        // The temporary file may not exist.
         let _ = fs::remove_file(new);
     }
     replaced.map(|()| records.len() as u64)

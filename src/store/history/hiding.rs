@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 
 use crate::counts::controller::ENCRYPTED;
-use crate::etcd::{Contents, Etcd};
-use crate::events::{Ending, Event};
+use crate::error_causes::ErrorCause;
+use crate::etcd::{Etcd, SnapshotContents};
+use crate::events::{Event, ExitKind};
 use crate::evidence::Evidence;
 use crate::names;
-use crate::remarks::Setup;
-use crate::signs::Sign;
+use crate::remarks::MemberSetup;
 use crate::slice::Slice;
 
 const HIDDEN: &str = "(hidden)";
@@ -114,7 +114,7 @@ impl Aliases {
     }
 
     fn hide_etcd(&mut self, etcd: &mut Etcd) {
-        if let Some(Contents { prefixes, keys, controllers, .. }) = &mut etcd.contents {
+        if let Some(SnapshotContents { prefixes, keys, controllers, .. }) = &mut etcd.contents {
             for row in prefixes.iter_mut().chain(keys).chain(controllers) {
                 self.hide_pair(&mut row.who, &mut row.what);
             }
@@ -123,7 +123,7 @@ impl Aliases {
         etcd.remarks.iter_mut().for_each(|remark| hide_text(&mut remark.quote));
         etcd.sides.iter_mut().for_each(|side| self.hide_member(&mut side.name));
         for setup in etcd.setups.values_mut() {
-            *setup = Setup { id: setup.id, ..Setup::default() };
+            *setup = MemberSetup { id: setup.id, ..MemberSetup::default() };
         }
     }
 
@@ -131,7 +131,7 @@ impl Aliases {
         match event {
             Event::Stopped { failure }
             | Event::FailedToStart { failure }
-            | Event::Started { after: Ending::Failure(failure), .. }
+            | Event::Started { after: ExitKind::Failure(failure), .. }
             | Event::SnapshotSent { failure, .. } => hide_text(failure),
             Event::Damage { words }
             | Event::HugeRead { words }
@@ -149,13 +149,14 @@ impl Aliases {
 
 fn hide_text(text: &mut String) {
     if !text.is_empty() {
-        Sign::phrase_in(text).unwrap_or(HIDDEN).clone_into(text);
+        ErrorCause::phrase_in(text).unwrap_or(HIDDEN).clone_into(text);
     }
 }
 
 impl Evidence {
     /// Replaces the names of members, clients, controllers, keys and files by numbers, and removes
-    /// URLs and free text. It keeps what `names` and `signs` read, so the verdict stays the same.
+    /// URLs and free text. It keeps what `names` and `error_causes` read, so the verdict stays the
+    /// same.
     pub fn hide_names(&mut self) -> Aliases {
         let mut aliases = Aliases::default();
         self.problems.iter_mut().chain(&mut self.foreign).for_each(hide_text);

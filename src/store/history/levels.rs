@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use crate::counts::printable_in_full;
 use crate::figures::is_default;
 
-/// Something that can pile up or run out.
+/// A resource that can pile up or run out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stock {
+pub enum ResourceKind {
     /// The bytes that count for the quota.
     Quota,
     /// The used bytes of the file system.
@@ -45,7 +45,7 @@ pub enum Stock {
     Unknown,
 }
 
-/// One of those who hold the most of a [`Stock`].
+/// One of the clients that hold the most of a [`ResourceKind`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Holder {
@@ -55,11 +55,11 @@ pub struct Holder {
     /// The prefix or the file, if there is one.
     #[serde(skip_serializing_if = "is_default")]
     pub what: String,
-    /// How much it holds.
+    /// How much the client holds.
     pub amount: u64,
 }
 
-/// How much there is of a [`Stock`].
+/// How much there is of a [`ResourceKind`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Level {
@@ -98,13 +98,13 @@ impl Level {
 pub struct PrefixLimit {
     /// The prefix.
     pub prefix: String,
-    /// What it holds, with its history.
+    /// What the prefix holds, with its history.
     pub bytes: u64,
-    /// What it may hold.
+    /// What the prefix may hold.
     pub max_bytes: u64,
-    /// Its writes since the limit was set.
+    /// The prefix's writes since the limit was set.
     pub writes: u64,
-    /// How many it may have in a second.
+    /// How many the prefix may have in a second.
     pub max_writes_per_second: u64,
 }
 
@@ -132,11 +132,11 @@ pub struct LateStream {
     pub watchers: u64,
     /// By how many revisions.
     pub revisions: u64,
-    /// For how long they have not been up to date.
+    /// For how long the watchers have not been up to date.
     pub late_us: u64,
     /// Whether the member has mostly waited for the client to read.
     pub is_blocked: bool,
-    /// Whether it is not behind, but waits for a revision that is this many ahead.
+    /// Whether the stream is not behind, but waits for a revision that is this many ahead.
     #[serde(skip_serializing_if = "is_default")]
     pub is_ahead: bool,
 }
@@ -162,7 +162,7 @@ impl LateStream {
 pub struct HeldLock {
     /// The client that holds it; empty if it asked before this member started.
     pub who: String,
-    /// Its name, with a slash.
+    /// The lock's name, with a slash.
     pub what: String,
     /// The holder's lease.
     pub lease: i64,

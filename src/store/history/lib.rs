@@ -12,6 +12,7 @@
 pub mod budget_words;
 pub mod counts;
 pub mod directory;
+mod error_causes;
 mod errors;
 mod etcd;
 mod events;
@@ -30,30 +31,32 @@ mod quorum;
 mod remarks;
 mod saving;
 mod served;
-mod signs;
 mod slice;
 #[cfg(test)]
 mod tests;
 mod usage;
 mod uses;
 
+pub use error_causes::ErrorCause;
 pub use errors::{ErrorKind, Failures, RequestError, error_without_times, is_same_error};
-pub use etcd::{Contents, Divergence, Etcd, Lifetime, Side, Stored, TimerFlags, Totals};
-pub use events::{Act, Ending, Event, MachineKills, MemoryKills};
-pub use evidence::{Absent, Evidence, MemberHistory};
-pub use figures::{Disk, Link, Processor, Standing, Work};
+pub use etcd::{
+    Divergence, Etcd, LifetimeMetrics, MetricTotals, SnapshotContents, SplitSide, StorageUsage,
+    TimerFlags,
+};
+pub use events::{AdminAction, Event, ExitKind, MachineKills, MemoryKills};
+pub use evidence::{AbsentMember, Evidence, MemberHistory};
+pub use figures::{ClusterStatus, Disk, Link, Processor, Work};
 pub use hiding::Aliases;
 pub use laconic_mvcc::Operation;
-pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, Stock};
-pub use memory::{History, Packed};
+pub use levels::{HeldLock, Holder, LateStream, Level, PrefixLimit, ResourceKind};
+pub use memory::{CompressedSlice, History};
 pub use meters::{ProbeMeter, WorkMeter};
 pub use node::NodeReading;
 pub use period::{Period, time_of_day, unix_now};
 pub use quorum::Quorum;
-pub use remarks::{LogLevel, Remark, Setup, Step, StepTime};
+pub use remarks::{LogLevel, LoggedMessage, MemberSetup, Step, StepTime};
 pub use saving::{Save, SaveSchedule};
 pub use served::{ReadHashes, ServedRequest, Stage, Timing};
-pub use signs::Sign;
 pub use slice::{Slice, SlowRequests, StatedBudget, Wait};
 pub use usage::{Detail, Usage};
-pub use uses::{Sender, Use, UseTable};
+pub use uses::{Sender, UsageRow, UseTable};

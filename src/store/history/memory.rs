@@ -8,7 +8,7 @@ use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use laconic_raft::Micros;
 
-use crate::events::{Ending, Event};
+use crate::events::{Event, ExitKind};
 use crate::period::Period;
 use crate::slice::Slice;
 
@@ -39,7 +39,7 @@ pub(super) fn inflate<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T>
 
 /// A compressed slice. A clone takes constant time.
 #[derive(Clone, Debug)]
-pub struct Packed {
+pub struct CompressedSlice {
     period: Period,
     shows_client_impact: bool,
     /// How many of the [`TIERS`] it has passed.
@@ -47,15 +47,15 @@ pub struct Packed {
     pub(super) bytes: Arc<[u8]>,
 }
 
-impl Packed {
+impl CompressedSlice {
     /// Compresses `slice`.
-    pub fn of(slice: &Slice) -> Packed {
-        Packed::with_bytes(slice, &deflate(slice))
+    pub fn of(slice: &Slice) -> CompressedSlice {
+        CompressedSlice::with_bytes(slice, &deflate(slice))
     }
 
-    pub(super) fn with_bytes(slice: &Slice, bytes: &[u8]) -> Packed {
+    pub(super) fn with_bytes(slice: &Slice, bytes: &[u8]) -> CompressedSlice {
         let shows_client_impact = slice.shows_client_impact();
-        Packed { period: slice.period, shows_client_impact, tier: 0, bytes: bytes.into() }
+        CompressedSlice { period: slice.period, shows_client_impact, tier: 0, bytes: bytes.into() }
     }
 
     /// The slice again.
@@ -63,7 +63,7 @@ impl Packed {
         inflate(&self.bytes).expect("it was packed or checked by this process")
     }
 
-    fn continues_in(&self, next: &Packed) -> bool {
+    fn continues_in(&self, next: &CompressedSlice) -> bool {
         self.period.until == next.period.from
     }
 
@@ -73,11 +73,11 @@ impl Packed {
         for (at, _) in &mut slice.events {
             *at = at.since(by);
         }
-        *self = Packed { tier: self.tier, ..Packed::of(&slice) };
+        *self = CompressedSlice { tier: self.tier, ..CompressedSlice::of(&slice) };
     }
 }
 
-fn length_of(slices: &[Packed]) -> Micros {
+fn length_of(slices: &[CompressedSlice]) -> Micros {
     Micros(slices.iter().map(|slice| slice.period.length().0).sum())
 }
 
@@ -85,7 +85,7 @@ fn length_of(slices: &[Packed]) -> Micros {
 #[derive(Debug, Default)]
 pub struct History {
     /// The oldest first. They do not overlap.
-    slices: Vec<Packed>,
+    slices: Vec<CompressedSlice>,
 }
 
 impl History {
@@ -93,7 +93,7 @@ impl History {
     pub const MAX_BYTES: usize = 2 << 20;
 
     /// The history with these slices, which are in order.
-    pub const fn new(slices: Vec<Packed>) -> History {
+    pub const fn new(slices: Vec<CompressedSlice>) -> History {
         History { slices }
     }
 
@@ -103,14 +103,14 @@ impl History {
     }
 
     /// How the process has ended that made the last slice.
-    pub fn ending(&self) -> Ending {
-        let Some(last) = self.slices.last() else { return Ending::Unknown };
+    pub fn ending(&self) -> ExitKind {
+        let Some(last) = self.slices.last() else { return ExitKind::Unknown };
         let ending = last.unpack().events.into_iter().rev().find_map(|(_, event)| match event {
-            Event::Stopped { failure } => Some(Ending::of_stop(&failure)),
-            Event::Started { .. } => Some(Ending::Crash),
+            Event::Stopped { failure } => Some(ExitKind::of_stop(&failure)),
+            Event::Started { .. } => Some(ExitKind::Crash),
             _ => None,
         });
-        ending.unwrap_or(Ending::Crash)
+        ending.unwrap_or(ExitKind::Crash)
     }
 
     /// The size of all slices.
@@ -119,7 +119,7 @@ impl History {
     }
 
     /// Adds the newest slice, and merges or drops the old ones that are due.
-    pub fn push(&mut self, slice: Packed) {
+    pub fn push(&mut self, slice: CompressedSlice) {
         assert!(self.end() <= Some(slice.period.from), "slices overlap");
         self.slices.push(slice);
         let oldest = self.time_at_age(WEEK);
@@ -135,7 +135,7 @@ impl History {
     /// The time since which the member has run for `age`; 0 if the history is shorter. The gaps
     /// between its runs do not count, because a wrong clock can make one of any length.
     fn time_at_age(&self, mut age: Micros) -> Micros {
-        for Packed { period, .. } in self.slices.iter().rev() {
+        for CompressedSlice { period, .. } in self.slices.iter().rev() {
             if age <= period.length() {
                 return period.until.since(age);
             }
@@ -151,12 +151,13 @@ impl History {
         let first = self.slices.partition_point(|slice| slice.period.from < now);
         let (past, future) = self.slices.split_at_mut(first);
         let Some(last) = past.last() else { return false };
-        let needed = future.chunk_by(Packed::continues_in).map(|run| length_of(run).0 + PAUSE.0);
+        let needed =
+            future.chunk_by(CompressedSlice::continues_in).map(|run| length_of(run).0 + PAUSE.0);
         let mut from = now.since(Micros(needed.sum()));
         if future.is_empty() || from <= last.period.until {
             return false;
         }
-        for run in future.chunk_by_mut(Packed::continues_in) {
+        for run in future.chunk_by_mut(CompressedSlice::continues_in) {
             let ahead = run[0].period.from.since(from);
             for slice in run.iter_mut() {
                 slice.move_back(ahead);
@@ -176,13 +177,15 @@ impl History {
         if window_end > self.time_at_age(Micros::from_seconds(age)) {
             return;
         }
-        let is_within = |slice: &&Packed| slice.tier == tier && slice.period.from < window_end;
+        let is_within =
+            |slice: &&CompressedSlice| slice.tier == tier && slice.period.from < window_end;
         let end = first + self.slices[first..].iter().take_while(is_within).count();
-        let slices = Vec::from_iter(self.slices[first..end].iter().map(Packed::unpack));
+        let slices = Vec::from_iter(self.slices[first..end].iter().map(CompressedSlice::unpack));
         // A member did not run in a gap, and a slice across it would hide that.
         let runs = slices.chunk_by(|one, next| one.period.until == next.period.from);
         let condensed = runs.flat_map(Slice::condense);
-        let packed = condensed.map(|slice| Packed { tier: tier + 1, ..Packed::of(&slice) });
+        let packed = condensed
+            .map(|slice| CompressedSlice { tier: tier + 1, ..CompressedSlice::of(&slice) });
         self.slices.splice(first..end, Vec::from_iter(packed));
     }
 
@@ -197,11 +200,12 @@ impl History {
         let later = self.slices.remove(first + 1).unpack();
         let mut sum = Slice::sum([&self.slices[first].unpack(), &later]);
         sum.trim();
-        self.slices[first] = Packed { tier: self.slices[first].tier, ..Packed::of(&sum) };
+        self.slices[first] =
+            CompressedSlice { tier: self.slices[first].tier, ..CompressedSlice::of(&sum) };
     }
 
     /// The slices that end after `from`.
-    pub fn since(&self, from: Micros) -> &[Packed] {
+    pub fn since(&self, from: Micros) -> &[CompressedSlice] {
         &self.slices[self.slices.partition_point(|slice| slice.period.until <= from)..]
     }
 

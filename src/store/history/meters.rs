@@ -19,7 +19,7 @@ impl WorkMeter {
         self.began = Some(now);
     }
 
-    /// It ends.
+    /// The job ends.
     pub fn end(&mut self, now: Micros) {
         let Some(began) = self.began.take() else { return };
         let took = now.since(began).0;
@@ -65,13 +65,13 @@ impl ProbeMeter {
         self.down_since.get_or_insert(now);
     }
 
-    /// It has opened.
+    /// The connection has opened.
     pub fn on_open(&mut self, now: Micros) {
         self.link.down_us += self.down_since.take().map_or(0, |since| now.since(since).0);
         self.link.opens += 1;
     }
 
-    /// It has closed.
+    /// The connection has closed.
     pub fn on_closed(&mut self, now: Micros) {
         let unanswered = self.asked_at.take().map_or(0, |asked_at| now.since(asked_at).0);
         self.link.merge(&Link { closes: 1, longest_probe_us: unanswered, ..Link::default() });

@@ -8,7 +8,7 @@ use laconic_raft::tuning::Reads;
 use laconic_records::type_name;
 
 use crate::counts::{Observation, Peer, Sent, Spent};
-use crate::levels::{Level, Stock};
+use crate::levels::{Level, ResourceKind};
 use crate::slice::Slice;
 
 /// The length that precedes each frame on a connection.
@@ -17,7 +17,7 @@ const FRAMING_BYTES: u64 = 4;
 /// A node's figures at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct NodeReading {
-    /// Its state, and its costs since its start.
+    /// The node's state, and its costs since its start.
     pub observation: Observation,
     leader: Option<u8>,
     waiting: u64,
@@ -159,10 +159,10 @@ impl NodeReading {
 
         let [size, history, keys, leases] = self.levels;
         slice.levels.extend([
-            (Stock::Quota, Level::new(size, quota)),
-            (Stock::History, Level::new(history, 0)),
-            (Stock::Keys, Level::new(keys, 0)),
-            (Stock::Leases, Level::new(leases, 0)),
+            (ResourceKind::Quota, Level::new(size, quota)),
+            (ResourceKind::History, Level::new(history, 0)),
+            (ResourceKind::Keys, Level::new(keys, 0)),
+            (ResourceKind::Leases, Level::new(leases, 0)),
         ]);
     }
 }

@@ -11,10 +11,10 @@ use crate::evidence::{Evidence, MemberHistory};
 use crate::figures::{Link, Work};
 use crate::period::Period;
 use crate::slice::{Slice, StatedBudget};
-use crate::uses::Use;
+use crate::uses::UsageRow;
 
-fn rows(uses: Vec<Use>, name: fn(Use) -> String) -> Rows {
-    let row = |one: Use| {
+fn rows(uses: Vec<UsageRow>, name: fn(UsageRow) -> String) -> Rows {
+    let row = |one: UsageRow| {
         let row = Row { serial: 0, tally: one.tally };
         (name(one), row)
     };
@@ -62,12 +62,15 @@ fn observation_of(state: &Observation, slices: &[Slice]) -> Observation {
 fn slice_of(one: &Observation, all: &[Observation]) -> Slice {
     let unix = |time: Micros| Micros(one.started_us.saturating_add(time.0));
     let mean = mean_sync([one]).unwrap_or_default().0;
-    let client =
-        |(who, row): (&String, &Row)| Use { who: who.clone(), tally: row.tally, ..Use::default() };
-    let prefix = |(what, row): (&String, &Row)| Use {
+    let client = |(who, row): (&String, &Row)| UsageRow {
+        who: who.clone(),
+        tally: row.tally,
+        ..UsageRow::default()
+    };
+    let prefix = |(what, row): (&String, &Row)| UsageRow {
         what: what.clone(),
         tally: row.tally,
-        ..Use::default()
+        ..UsageRow::default()
     };
     let mut slice = Slice {
         period: Period::new(unix(one.from), unix(one.until.max(one.from + Micros(1)))),

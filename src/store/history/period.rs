@@ -13,10 +13,10 @@ pub fn unix_now() -> Micros {
 /// A stretch of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Period {
-    /// Its start.
+    /// The start of the period.
     #[serde(rename = "from_us")]
     pub from: Micros,
-    /// Its end.
+    /// The end of the period.
     #[serde(rename = "until_us")]
     pub until: Micros,
 }
@@ -30,12 +30,12 @@ impl Period {
         Period { from, until }
     }
 
-    /// Its length.
+    /// The length of the period.
     pub const fn length(self) -> Micros {
         self.until.since(self.from)
     }
 
-    /// Its length in seconds. Rates divide by this, so it is never 0.
+    /// The period's length in seconds. Rates divide by this, so it is never 0.
     pub fn seconds(self) -> f64 {
         self.length().max(Micros(1)).as_seconds()
     }

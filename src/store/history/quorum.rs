@@ -7,7 +7,7 @@ use laconic_raft::Micros;
 use serde::{Deserialize, Serialize};
 
 use crate::counts::{Observation, Peer};
-use crate::evidence::{Absent, Evidence};
+use crate::evidence::{AbsentMember, Evidence};
 
 /// The answers describe one moment, but evidence covers a period.
 const MOMENT: Micros = Micros::from_seconds(1);
@@ -25,7 +25,8 @@ pub struct Quorum {
     pub connected: BTreeSet<u8>,
     /// Whether a leader answers it.
     pub has_leader: bool,
-    /// Whether its data directory was deleted or moved. Versions up to 0.4.0 do not say that.
+    /// Whether the member's data directory was deleted or moved. Versions up to 0.4.0 do not say
+    /// that.
     #[serde(default)]
     #[serde(rename = "lacks_folder")]
     pub lacks_directory: bool,
@@ -55,7 +56,7 @@ impl Evidence {
                        what /status and /metrics show to everyone. For a member's history, run \
                        `laconic doctor DIR` on its machine";
         let mut evidence = Evidence {
-            absent: missing.map(|&rank| Absent { rank, reason: reason.to_owned() }).collect(),
+            absent: missing.map(|&rank| AbsentMember { rank, reason: reason.to_owned() }).collect(),
             is_live: true,
             problems: vec![problem.to_owned()],
             ..Evidence::default()

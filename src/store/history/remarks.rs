@@ -24,7 +24,7 @@ pub enum LogLevel {
 /// A message that one member has logged, once or several times in a row.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Remark {
+pub struct LoggedMessage {
     /// That member's rank.
     pub rank: u8,
     /// The name of its row in the doctor's table of messages, if it has a row.
@@ -39,7 +39,7 @@ pub struct Remark {
     pub period: Period,
     /// The number of its lines.
     pub count: u64,
-    /// Whether it still held at the end of the member's log.
+    /// Whether the message still held at the end of the member's log.
     pub is_open: bool,
 }
 
@@ -73,14 +73,14 @@ pub struct StepTime {
 /// What a member has logged of its own setup, for the commands in the advice.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Setup {
-    /// Its ID.
+pub struct MemberSetup {
+    /// The member's ID.
     pub id: Option<u64>,
-    /// Its `--name`.
+    /// The member's `--name`.
     pub name: Option<String>,
-    /// Its `--data-dir`.
+    /// The member's `--data-dir`.
     #[serde(rename = "folder")]
     pub directory: Option<String>,
-    /// Its first peer URL.
+    /// The member's first peer URL.
     pub peer_url: Option<String>,
 }

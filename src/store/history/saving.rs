@@ -1,12 +1,12 @@
 //! Decides when a history is written, so that it adds at most 1 % to the member's writes.
 //!
-//! Each byte that the member writes earns an allowance. A calm time is saved when that suffices,
-//! and as one slice if it does not suffice for all seconds. Trouble is often followed by a crash,
-//! so it is saved at once and on credit. An idle member saves nothing.
+//! Each byte that the member writes earns an allowance. A time without trouble is saved when that
+//! suffices, and as one slice if it does not suffice for all seconds. Trouble is often followed by
+//! a crash, so it is saved at once and on credit. An idle member saves nothing.
 
 use laconic_raft::Micros;
 
-use crate::memory::{History, Packed};
+use crate::memory::{CompressedSlice, History};
 use crate::slice::Slice;
 
 /// The member writes this many bytes for each byte of allowance. That leaves a margin below 1 %.
@@ -17,7 +17,7 @@ const MAX_ALLOWANCE: i64 = 1 << 20;
 const MAX_DEBT: i64 = 1 << 20;
 /// For each such part of the debt, the next save of trouble waits a second longer.
 const DEBT_PER_SECOND: u64 = 16 << 10;
-const CALM_PAUSE: Micros = Micros::from_seconds(5);
+const IDLE_SAVE_INTERVAL: Micros = Micros::from_seconds(5);
 const MAX_UNSAVED: usize = 30;
 /// The file is rewritten from the merged slices before it grows beyond this.
 const MAX_FILE_BYTES: u64 = 2 * History::MAX_BYTES as u64;
@@ -26,7 +26,7 @@ const MAX_FILE_BYTES: u64 = 2 * History::MAX_BYTES as u64;
 #[derive(Debug)]
 pub enum Save {
     /// These slices follow those in the file.
-    Append(Vec<Packed>),
+    Append(Vec<CompressedSlice>),
     /// The whole history replaces the file.
     Rewrite,
 }
@@ -38,13 +38,13 @@ pub struct SaveSchedule {
     /// The bytes that may be written. It is negative after trouble.
     allowance: i64,
     saved_at: Micros,
-    /// Whether the member's state has news that a crash must not lose.
-    has_news: bool,
+    /// Whether the member's state has a change that a crash must not lose.
+    has_urgent_change: bool,
     /// The size of the file; `None` if it must be rewritten.
     file_bytes: Option<u64>,
 }
 
-fn size(slices: &[Packed]) -> u64 {
+fn size(slices: &[CompressedSlice]) -> u64 {
     slices.iter().map(|slice| slice.bytes.len() as u64).sum()
 }
 
@@ -59,14 +59,14 @@ impl SaveSchedule {
             unsaved: Vec::new(),
             allowance: 0,
             saved_at: Micros(0),
-            has_news: false,
+            has_urgent_change: false,
             file_bytes,
         }
     }
 
     /// The member has sent a backup. Its time is saved as soon as trouble would be.
     pub const fn on_backup(&mut self) {
-        self.has_news = true;
+        self.has_urgent_change = true;
     }
 
     /// Takes the newest slice.
@@ -87,34 +87,34 @@ impl SaveSchedule {
         let has_trouble = self.unsaved.iter().any(Slice::is_notable);
         let debt = (-self.allowance).max(0) as u64;
         let is_worth_credit =
-            self.has_news || (has_trouble && (is_writing || newest.shows_client_impact()));
+            self.has_urgent_change || (has_trouble && (is_writing || newest.shows_client_impact()));
         let is_urgent = is_worth_credit && waited >= Micros::from_seconds(debt / DEBT_PER_SECOND);
         let credit = if is_urgent { MAX_DEBT } else { 0 };
-        let is_due = is_urgent || (is_writing && waited >= CALM_PAUSE);
+        let is_due = is_urgent || (is_writing && waited >= IDLE_SAVE_INTERVAL);
         if !is_due || self.allowance + credit < cost(1) {
             return None;
         }
-        let mut slices = Vec::from_iter(self.unsaved.iter().map(Packed::of));
+        let mut slices = Vec::from_iter(self.unsaved.iter().map(CompressedSlice::of));
         if !is_urgent && cost(size(&slices)) > self.allowance {
-            slices = Slice::condense(&self.unsaved).iter().map(Packed::of).collect();
+            slices = Slice::condense(&self.unsaved).iter().map(CompressedSlice::of).collect();
         }
         (cost(size(&slices)) <= self.allowance + credit).then(|| self.begin(slices))
     }
 
     /// What to write because the member starts. `marker` is from [`Slice::start_marker`].
-    pub fn first(&mut self, marker: Packed) -> Save {
+    pub fn first(&mut self, marker: CompressedSlice) -> Save {
         self.begin(vec![marker])
     }
 
     /// What to write because the member stops.
     pub fn last(&mut self) -> Save {
-        self.begin(self.unsaved.iter().map(Packed::of).collect())
+        self.begin(self.unsaved.iter().map(CompressedSlice::of).collect())
     }
 
-    fn begin(&mut self, slices: Vec<Packed>) -> Save {
+    fn begin(&mut self, slices: Vec<CompressedSlice>) -> Save {
         self.saved_at = self.unsaved.last().map_or(self.saved_at, |last| last.period.until);
         self.unsaved.clear();
-        self.has_news = false;
+        self.has_urgent_change = false;
         // The header and the framing need some room too.
         let fits = |bytes: u64| bytes + size(&slices) + (64 << 10) <= MAX_FILE_BYTES;
         if self.file_bytes.is_some_and(fits) { Save::Append(slices) } else { Save::Rewrite }

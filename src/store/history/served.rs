@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use laconic_mvcc::Operation;
 use laconic_mvcc::api::Bytes;
-use laconic_mvcc::measure::{Awaited, Heavy, Timeline};
+use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Timeline};
 use laconic_raft::{Member, Micros};
 use laconic_util::words::{bytes, counted, time};
 
 use crate::counts::{StageTimes, Tally, prefixes, printable, shown};
 use crate::errors::RequestError;
-use crate::events::Act;
+use crate::events::AdminAction;
 use crate::slice::Wait;
 
 /// Where a request spends time.
@@ -19,7 +19,7 @@ pub enum Stage {
     /// Waiting for its turn.
     Queue,
     /// Waiting for the cluster to agree.
-    Agreement(Awaited),
+    Agreement(Bottleneck),
     /// Waiting for entries to be applied.
     Apply,
     /// Reading keys.
@@ -35,10 +35,10 @@ impl Stage {
     pub fn words(self, name: impl Fn(Member) -> String) -> String {
         match self {
             Stage::Queue => "the queue".into(),
-            Stage::Agreement(Awaited::Leader) => "forwarding to the leader".into(),
-            Stage::Agreement(Awaited::Disk) => "this disk".into(),
-            Stage::Agreement(Awaited::Follower(member)) => format!("follower {}", name(member)),
-            Stage::Agreement(Awaited::Quorum) => "waiting for a quorum".into(),
+            Stage::Agreement(Bottleneck::Leader) => "forwarding to the leader".into(),
+            Stage::Agreement(Bottleneck::Disk) => "this disk".into(),
+            Stage::Agreement(Bottleneck::Follower(member)) => format!("follower {}", name(member)),
+            Stage::Agreement(Bottleneck::Quorum) => "waiting for a quorum".into(),
             Stage::Apply => "applying".into(),
             Stage::Read => "reading the keys".into(),
             Stage::Password => "hashing passwords".into(),
@@ -75,32 +75,32 @@ pub struct ServedRequest {
     pub connection: u64,
     /// The controller of Kubernetes that has asked for it, if its value names one.
     pub controller: Option<Arc<str>>,
-    /// What it does, if that can explain trouble that follows.
-    pub act: Option<Act>,
-    /// Whether its client is etcd's Go client, which takes responses of any size.
+    /// What the request does, if that can explain trouble that follows.
+    pub admin_action: Option<AdminAction>,
+    /// Whether the request's client is etcd's Go client, which takes responses of any size.
     pub is_go_client: bool,
-    /// Why it has failed.
+    /// Why the request has failed.
     pub error: Option<RequestError>,
-    /// Its operation.
+    /// The request's operation.
     pub operation: Operation,
-    /// Its first key, if it has one.
+    /// The request's first key, if it has one.
     pub key: Bytes,
-    /// When it arrived.
+    /// When the request arrived.
     pub began: Micros,
-    /// What it has done.
+    /// What the request has done.
     pub tally: Tally,
     /// The keys in its response.
     pub keys: u64,
-    /// Whether its duration counts.
+    /// Whether the request's duration counts.
     pub timing: Timing,
-    /// Its hashes, if it is a read.
+    /// The request's hashes, if it is a read.
     pub read_hashes: Option<ReadHashes>,
     /// The time of each stage, in order.
     pub stages: Vec<(Stage, Micros)>,
     /// Whether there was no leader at some time.
     pub saw_election: bool,
     /// A heavy write that it waited for.
-    pub behind_write: Option<Arc<Heavy>>,
+    pub behind_write: Option<Arc<ExpensiveWrite>>,
     /// A read that it waited for, in words.
     pub behind_read: Option<Arc<str>>,
 }
@@ -159,9 +159,11 @@ impl ServedRequest {
         for (stage, spent) in &self.stages {
             let sum = match stage {
                 Stage::Queue => &mut times.queue_us,
-                Stage::Agreement(Awaited::Leader) => &mut times.leader_us,
-                Stage::Agreement(Awaited::Disk) => &mut times.disk_us,
-                Stage::Agreement(Awaited::Follower(_) | Awaited::Quorum) => &mut times.followers_us,
+                Stage::Agreement(Bottleneck::Leader) => &mut times.leader_us,
+                Stage::Agreement(Bottleneck::Disk) => &mut times.disk_us,
+                Stage::Agreement(Bottleneck::Follower(_) | Bottleneck::Quorum) => {
+                    &mut times.followers_us
+                }
                 Stage::Apply => &mut times.apply_us,
                 Stage::Read => &mut times.read_us,
                 Stage::Send => &mut times.send_us,
@@ -179,7 +181,8 @@ impl ServedRequest {
         self.controller.as_ref().unwrap_or(&self.client)
     }
 
-    /// How long it may take under this latency `goal`. Its own size and kind need their time.
+    /// How long the request may take under this latency `goal`. Its own size and kind need their
+    /// time.
     pub fn slow_after(&self, goal: Micros) -> Micros {
         const BYTES_PER_US: u64 = 20;
         const US_PER_KEY: u64 = 10;
@@ -193,7 +196,7 @@ impl ServedRequest {
         Micros(goals * goal.0 + bytes / BYTES_PER_US + self.keys * US_PER_KEY)
     }
 
-    /// What it has spent most of its time on.
+    /// What the request has spent most of its time on.
     pub fn wait(&self) -> Wait {
         let staged: u64 = self.stages.iter().map(|(_, spent)| spent.0).sum();
         let longest = self.stages.iter().max_by_key(|(_, spent)| *spent);
@@ -201,10 +204,10 @@ impl ServedRequest {
             None | Some((Stage::Password, _)) => Wait::Other,
             Some((Stage::Queue | Stage::Agreement(_), _)) if self.saw_election => Wait::Leader,
             Some((Stage::Queue, _)) => Wait::Queue,
-            Some((Stage::Agreement(Awaited::Leader), _)) => Wait::Leader,
-            Some((Stage::Agreement(Awaited::Disk), _)) => Wait::Disk,
-            Some((Stage::Agreement(Awaited::Follower(member)), _)) => Wait::Follower(member.0),
-            Some((Stage::Agreement(Awaited::Quorum), _)) => Wait::Quorum,
+            Some((Stage::Agreement(Bottleneck::Leader), _)) => Wait::Leader,
+            Some((Stage::Agreement(Bottleneck::Disk), _)) => Wait::Disk,
+            Some((Stage::Agreement(Bottleneck::Follower(member)), _)) => Wait::Follower(member.0),
+            Some((Stage::Agreement(Bottleneck::Quorum), _)) => Wait::Quorum,
             Some((Stage::Apply, _)) => Wait::Apply,
             Some((Stage::Read, _)) => Wait::Read,
             Some((Stage::Send, _)) => Wait::Send,
@@ -229,7 +232,7 @@ impl ServedRequest {
         if let Some((stage, spent)) = self.stages.iter().max_by_key(|(_, spent)| *spent) {
             line += &format!("; {} took {}", stage.words(&name), shown(*spent));
         }
-        if let Some(Heavy { origin, operation, key, keys, bytes: size, .. }) =
+        if let Some(ExpensiveWrite { origin, operation, key, keys, bytes: size, .. }) =
             self.behind_write.as_deref()
         {
             let size = match keys {

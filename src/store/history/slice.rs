@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use crate::counts::{Observation, Sent, Spent, Tally, bucket};
 use crate::errors::Failures;
 use crate::events::Event;
-use crate::figures::{Disk, Link, Processor, Standing, Work, is_default};
-use crate::levels::{HeldLock, LateStream, Level, Stock};
+use crate::figures::{ClusterStatus, Disk, Link, Processor, Work, is_default};
+use crate::levels::{HeldLock, LateStream, Level, ResourceKind};
 use crate::period::Period;
-use crate::uses::Use;
+use crate::uses::UsageRow;
 
 /// A delay of this length is worth keeping apart from the calm time around it.
 const NOTABLE_US: u64 = 100_000;
@@ -120,28 +120,28 @@ pub struct Slice {
     pub client_links: BTreeMap<String, Link>,
     /// The requests by operation.
     #[serde(skip_serializing_if = "is_default")]
-    pub operations: Vec<Use>,
+    pub operations: Vec<UsageRow>,
     /// The requests of the busiest clients.
     #[serde(skip_serializing_if = "is_default")]
-    pub clients: Vec<Use>,
+    pub clients: Vec<UsageRow>,
     /// The requests under the busiest prefixes. A key counts in all its prefixes.
     #[serde(skip_serializing_if = "is_default")]
-    pub prefixes: Vec<Use>,
+    pub prefixes: Vec<UsageRow>,
     /// The busiest combinations of client or controller, operation and longest prefix. New
     /// connections and new watchers count here too.
     #[serde(skip_serializing_if = "is_default")]
-    pub sources: Vec<Use>,
+    pub sources: Vec<UsageRow>,
     /// The busiest single keys, by client or controller.
     #[serde(skip_serializing_if = "is_default")]
-    pub keys: Vec<Use>,
+    pub keys: Vec<UsageRow>,
     /// What the member has spent.
     #[serde(serialize_with = "Spent::without_zeros")]
     pub spent: Spent,
     /// The messages that the member has sent.
     #[serde(skip_serializing_if = "is_default")]
     pub sent: Vec<Sent>,
-    /// The member's place in the cluster.
-    pub standing: Standing,
+    /// The member's leader, alarms, waiting requests and leases.
+    pub standing: ClusterStatus,
     /// The figures that show whether the process got to run.
     pub processor: Processor,
     /// The writes of the log, each with its sync.
@@ -153,7 +153,7 @@ pub struct Slice {
     /// The connection to each other rank.
     pub links: BTreeMap<u8, Link>,
     /// What can pile up or run out.
-    pub levels: BTreeMap<Stock, Level>,
+    pub levels: BTreeMap<ResourceKind, Level>,
     /// The member's budget in the period. Versions up to 0.4.0 did not record it.
     #[serde(skip_serializing_if = "is_default")]
     pub budget: Option<StatedBudget>,
@@ -223,10 +223,10 @@ impl Slice {
 
         // Each addition searches its list, so endless names must not make that long.
         if self.sources.len() > 2 * SUMMED_ROWS {
-            Use::fold_smallest(&mut self.sources, SUMMED_ROWS);
+            UsageRow::fold_smallest(&mut self.sources, SUMMED_ROWS);
         }
         for rows in self.tables_mut().into_iter().filter(|rows| rows.len() > 2 * SUMMED_ROWS) {
-            Use::keep_largest(rows, SUMMED_ROWS);
+            UsageRow::keep_largest(rows, SUMMED_ROWS);
         }
     }
 
@@ -249,16 +249,16 @@ impl Slice {
         for (address, link) in &later.client_links {
             self.client_links.entry(address.clone()).or_default().merge(link);
         }
-        for (stock, level) in &later.levels {
-            self.levels.entry(*stock).or_default().merge(level);
+        for (resource_kind, level) in &later.levels {
+            self.levels.entry(*resource_kind).or_default().merge(level);
         }
     }
 
-    const fn tables(&self) -> [&Vec<Use>; 5] {
+    const fn tables(&self) -> [&Vec<UsageRow>; 5] {
         [&self.operations, &self.clients, &self.prefixes, &self.sources, &self.keys]
     }
 
-    pub(super) const fn tables_mut(&mut self) -> [&mut Vec<Use>; 5] {
+    pub(super) const fn tables_mut(&mut self) -> [&mut Vec<UsageRow>; 5] {
         let Slice { operations, clients, prefixes, sources, keys, .. } = self;
         [operations, clients, prefixes, sources, keys]
     }
@@ -282,11 +282,11 @@ impl Slice {
         links.sort_by_key(|(_, link)| Reverse(link.tcp_segments));
         self.client_links.extend(links.into_iter().take(4));
 
-        Use::keep_largest(&mut self.operations, 16);
-        Use::keep_largest(&mut self.clients, 8);
-        Use::keep_largest(&mut self.prefixes, 24);
-        Use::fold_smallest(&mut self.sources, 12);
-        Use::keep_largest(&mut self.keys, 8);
+        UsageRow::keep_largest(&mut self.operations, 16);
+        UsageRow::keep_largest(&mut self.clients, 8);
+        UsageRow::keep_largest(&mut self.prefixes, 24);
+        UsageRow::fold_smallest(&mut self.sources, 12);
+        UsageRow::keep_largest(&mut self.keys, 8);
 
         // The newest events of each kind stay, so they are counted from the end.
         let mut seen = HashMap::new();

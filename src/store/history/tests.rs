@@ -25,14 +25,14 @@ fn with_names(mut slice: Slice) -> Slice {
     let row = |number: u64| {
         let hash = |part: u64| (slice.period.from.0 + 100 * number + part).to_le_bytes();
         let parts = (0..6).map(|part| format!("{:x}", xxhash_rust::xxh3::xxh3_64(&hash(part))));
-        Use { what: parts.collect(), tally: slice.total, ..Use::default() }
+        UsageRow { what: parts.collect(), tally: slice.total, ..UsageRow::default() }
     };
     slice.prefixes = (0..24).map(row).collect();
     slice
 }
 
 fn unpacked(history: &History) -> Vec<Slice> {
-    history.since(Micros(0)).iter().map(Packed::unpack).collect()
+    history.since(Micros(0)).iter().map(CompressedSlice::unpack).collect()
 }
 
 #[test]
@@ -44,11 +44,12 @@ fn r73_a_history_counts_everything_for_a_week_and_keeps_the_second_of_a_trouble(
     for from in (0..8 * DAY).step_by(STEP as usize) {
         let has_trouble = from == trouble;
         if has_trouble {
-            history.push(Packed::of(&troubled(from)));
+            history.push(CompressedSlice::of(&troubled(from)));
         }
-        history.push(Packed::of(&slice(from + u64::from(has_trouble), from + STEP)));
+        history.push(CompressedSlice::of(&slice(from + u64::from(has_trouble), from + STEP)));
     }
-    (8 * DAY..8 * DAY + 400).for_each(|from| history.push(Packed::of(&slice(from, from + 1))));
+    (8 * DAY..8 * DAY + 400)
+        .for_each(|from| history.push(CompressedSlice::of(&slice(from, from + 1))));
 
     let slices = unpacked(&history);
     let sum = Slice::sum(&slices);
@@ -61,7 +62,7 @@ fn r73_a_history_counts_everything_for_a_week_and_keeps_the_second_of_a_trouble(
 
 #[test]
 fn r73_a_history_that_is_too_large_becomes_coarser_and_loses_no_time() {
-    let large = |second| Packed::of(&with_names(slice(second, second + 1)));
+    let large = |second| CompressedSlice::of(&with_names(slice(second, second + 1)));
     let count = (History::MAX_BYTES / large(0).bytes.len() + 20) as u64;
     let mut history = History::new((0..count).map(large).collect());
     history.push(large(count));
@@ -77,7 +78,7 @@ fn runs(starts: &[u64]) -> History {
     for second in starts.iter().flat_map(|&start| start..start + 10) {
         let mut slice = slice(second, second + 1);
         slice.events.push((slice.period.from, Event::Ready));
-        history.push(Packed::of(&slice));
+        history.push(CompressedSlice::of(&slice));
     }
     history
 }
@@ -93,7 +94,7 @@ fn r73_a_clock_that_is_ahead_neither_drops_nor_merges_the_past() {
 fn r73_a_right_clock_brings_runs_back_from_the_future() {
     let mut history = runs(&[0, YEAR, 10 * YEAR]);
     assert!(history.move_back_to(Micros::from_seconds(START + 100)));
-    history.push(Packed::of(&slice(100, 101)));
+    history.push(CompressedSlice::of(&slice(100, 101)));
 
     let slices = unpacked(&history);
     assert!(slices.starts_with(&unpacked(&runs(&[0]))));
@@ -126,7 +127,10 @@ fn saved(slices: impl Iterator<Item = Slice>) -> (u64, Vec<Slice>) {
             schedule.on_saved(records.len() as u64, Some(bytes.len() as u64));
         }
     }
-    (written as u64 * 4_096, file::decode(&bytes).slices.iter().map(Packed::unpack).collect())
+    (
+        written as u64 * 4_096,
+        file::decode(&bytes).slices.iter().map(CompressedSlice::unpack).collect(),
+    )
 }
 
 fn writing(mut slice: Slice, bytes: u64) -> Slice {
@@ -162,7 +166,8 @@ fn r73_trouble_is_saved_at_once_and_its_credit_ends() {
 
 #[test]
 fn a_damaged_file_keeps_its_other_slices() {
-    let slices = Vec::from_iter((0..5).map(|second| Packed::of(&slice(second, second + 1))));
+    let slices =
+        Vec::from_iter((0..5).map(|second| CompressedSlice::of(&slice(second, second + 1))));
     let bytes = file::encode(&MemberHistory::default(), &slices);
     assert_eq!(file::decode(&bytes).intact_bytes, Some(bytes.len() as u64));
     for place in (0..bytes.len()).step_by(7) {
@@ -185,7 +190,7 @@ fn a_busy_key_is_found_among_endless_others() {
         table.add_key(Sender::client(&"client".into()), key.as_bytes(), &one);
     }
     let mut rows = table.into_uses();
-    Use::keep_largest(&mut rows, 1);
+    UsageRow::keep_largest(&mut rows, 1);
     assert!(rows[0].what == "hot" && rows[0].tally.commits > 2_300, "{rows:?}");
 }
 
@@ -198,7 +203,7 @@ fn a_client_with_endless_prefixes_keeps_its_sum() {
         table.add_source(Sender::client(&"spread".into()), Operation::Put, prefix.as_bytes(), &one);
     }
     let mut rows = table.into_uses();
-    Use::fold_smallest(&mut rows, 4);
+    UsageRow::fold_smallest(&mut rows, 4);
     assert_eq!((&*rows[0].what, rows[0].tally.requests, rows.len()), ("/jobs/", 4_997, 4));
 }
 
@@ -264,14 +269,17 @@ fn an_operation_of_a_later_version_keeps_its_name() {
 #[test]
 fn the_marker_of_a_start_shows_a_crash_until_the_first_slice_replaces_it() {
     let first = slice(5, 6);
-    let started = Event::Started { after: Ending::Never, number: 1, memory_kills: None };
+    let started = Event::Started { after: ExitKind::Never, number: 1, memory_kills: None };
     let marker = Slice::start_marker(first.period.from, started);
     let stored = |slices: &[&Slice]| {
-        let packed = Vec::from_iter(slices.iter().copied().map(Packed::of));
+        let packed = Vec::from_iter(slices.iter().copied().map(CompressedSlice::of));
         file::decode(&file::encode(&MemberHistory::default(), &packed)).slices
     };
 
-    assert_eq!(History::new(stored(&[&marker])).ending(), Ending::Crash);
+    assert_eq!(History::new(stored(&[&marker])).ending(), ExitKind::Crash);
     assert_eq!(stored(&[&marker, &slice(9, 10)]).len(), 2, "a later process keeps the marker");
-    assert_eq!(Vec::from_iter(stored(&[&marker, &first]).iter().map(Packed::unpack)), [first]);
+    assert_eq!(
+        Vec::from_iter(stored(&[&marker, &first]).iter().map(CompressedSlice::unpack)),
+        [first]
+    );
 }

@@ -17,7 +17,7 @@ use crate::evidence::MemberHistory;
 use crate::period::Period;
 use crate::served::{ReadHashes, ServedRequest, Timing};
 use crate::slice::{Slice, SlowRequests};
-use crate::uses::{Sender, Use, UseTable};
+use crate::uses::{Sender, UsageRow, UseTable};
 
 const MAX_EVENTS: usize = 64;
 const MAX_SPANS: usize = 512;
@@ -137,9 +137,9 @@ impl Usage {
         if let Some(error) = &served.error {
             tally.failed = 1;
             self.add_error(served.sender(), served.operation, &served.key, error, 1);
-        } else if let Some(act) = served.act {
+        } else if let Some(admin_action) = served.admin_action {
             let who = printable(served.client.as_bytes());
-            self.record(served.began, Event::Acted { who, act });
+            self.record(served.began, Event::Acted { who, act: admin_action });
         }
         if tally.commits + tally.reads > 0 {
             let size = (tally.commits > 0).then_some(tally.bytes_written as u32);
@@ -270,15 +270,18 @@ impl Usage {
             *at = (started + *at).clamp(period.from, period.until);
         }
         if slice.total != Tally::default() {
-            let row = |tally| Use { tally, ..Use::default() };
+            let row = |tally| UsageRow { tally, ..UsageRow::default() };
             let operations = self.operations.take_recent();
             slice.operations = operations
-                .map(|(name, it)| Use { operation: Operation::named(&name), ..row(it) })
+                .map(|(name, it)| UsageRow { operation: Operation::named(&name), ..row(it) })
                 .collect();
             slice.clients =
-                self.clients.take_recent().map(|(who, it)| Use { who, ..row(it) }).collect();
-            slice.prefixes =
-                self.prefixes.take_recent().map(|(what, it)| Use { what, ..row(it) }).collect();
+                self.clients.take_recent().map(|(who, it)| UsageRow { who, ..row(it) }).collect();
+            slice.prefixes = self
+                .prefixes
+                .take_recent()
+                .map(|(what, it)| UsageRow { what, ..row(it) })
+                .collect();
         }
         slice.sources = sources.into_uses();
         slice.keys = keys.into_uses();

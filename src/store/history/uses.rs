@@ -13,23 +13,23 @@ use crate::figures::is_default;
 /// Some requests that have a client, an operation or a key in common. The other names are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Use {
-    /// Their client or controller.
+pub struct UsageRow {
+    /// The requests' client or controller.
     #[serde(skip_serializing_if = "is_default")]
     pub who: String,
     /// Whether that is a controller of Kubernetes.
     #[serde(skip_serializing_if = "is_default")]
     pub is_controller: bool,
-    /// Their operation.
+    /// The requests' operation.
     #[serde(skip_serializing_if = "is_default")]
     pub operation: Operation,
-    /// Their key or prefix.
+    /// The requests' key or prefix.
     #[serde(skip_serializing_if = "is_default")]
     pub what: String,
     /// Whether the member has found that `what` is no key, or that another key begins with it.
     #[serde(skip_serializing_if = "is_default")]
     pub covers_other_keys: bool,
-    /// What they have done.
+    /// What the requests have done.
     #[serde(serialize_with = "Tally::without_zeros")]
     pub tally: Tally,
 }
@@ -46,10 +46,10 @@ const MEASURES: [fn(&Tally) -> u64; 8] = [
     |it| it.failed + it.slow,
 ];
 
-impl Use {
+impl UsageRow {
     /// Adds these requests to the row with the same names, or to a new row.
-    pub fn add_to(&self, rows: &mut Vec<Use>) {
-        let is_same = |row: &&mut Use| {
+    pub fn add_to(&self, rows: &mut Vec<UsageRow>) {
+        let is_same = |row: &&mut UsageRow| {
             (&row.what, &row.who, &row.operation) == (&self.what, &self.who, &self.operation)
         };
         match rows.iter_mut().find(is_same) {
@@ -63,9 +63,9 @@ impl Use {
 
     /// Keeps the `count` rows that have the largest part in any measure, the largest first. A
     /// prefix has at least the part of the longer ones in it, so it outlives them.
-    pub fn keep_largest(rows: &mut Vec<Use>, count: usize) {
+    pub fn keep_largest(rows: &mut Vec<UsageRow>, count: usize) {
         let sums = MEASURES.map(|of| rows.iter().map(|row| of(&row.tally) as f64).sum::<f64>());
-        let importance = |row: &Use| {
+        let importance = |row: &UsageRow| {
             let parts = MEASURES.iter().zip(sums).map(|(of, sum)| of(&row.tally) as f64 / sum);
             // A measure that no row has gives no number, which `max` ignores.
             (parts.fold(0.0, f64::max) * 1e9) as u64
@@ -79,9 +79,9 @@ impl Use {
 
     /// Does the same, but keeps the sum of the other rows of each client and operation, under the
     /// prefix that they share. A client with many small rows may be the busiest.
-    pub fn fold_smallest(rows: &mut Vec<Use>, count: usize) {
-        Use::keep_largest(rows, usize::MAX);
-        let mut sums = Vec::<Use>::new();
+    pub fn fold_smallest(rows: &mut Vec<UsageRow>, count: usize) {
+        UsageRow::keep_largest(rows, usize::MAX);
+        let mut sums = Vec::<UsageRow>::new();
         for row in rows.split_off(count.min(rows.len())) {
             match sums.iter_mut().find(|it| (&it.who, &it.operation) == (&row.who, &row.operation))
             {
@@ -93,7 +93,7 @@ impl Use {
                 None => sums.push(row),
             }
         }
-        Use::keep_largest(&mut sums, count / 2);
+        UsageRow::keep_largest(&mut sums, count / 2);
         sums.iter().for_each(|sum| sum.add_to(rows));
     }
 }
@@ -116,9 +116,9 @@ impl Row {
 /// A client or a controller.
 #[derive(Clone, Copy)]
 pub struct Sender<'a> {
-    /// Its name.
+    /// The sender's name.
     pub name: &'a Arc<str>,
-    /// Whether it is a controller of Kubernetes.
+    /// Whether the sender is a controller of Kubernetes.
     pub is_controller: bool,
 }
 
@@ -134,7 +134,7 @@ impl Sender<'_> {
     }
 }
 
-/// Counts the [`Use`]s of one slice, in a fixed amount of memory.
+/// Counts the [`UsageRow`]s of one slice, in a fixed amount of memory.
 #[derive(Default)]
 pub struct UseTable {
     /// By the hash of their names, so that a request with known names copies nothing.
@@ -202,8 +202,8 @@ impl UseTable {
     }
 
     /// All rows.
-    pub fn into_uses(self) -> Vec<Use> {
-        let named = self.rows.into_values().map(|row| Use {
+    pub fn into_uses(self) -> Vec<UsageRow> {
+        let named = self.rows.into_values().map(|row| UsageRow {
             who: printable(row.who.as_bytes()),
             is_controller: row.is_controller,
             operation: row.operation,

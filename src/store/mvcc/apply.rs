@@ -10,15 +10,15 @@ use prost::Message;
 use crate::api::Bytes;
 use crate::command::{Command, Origin, RequestId, Write};
 use crate::error::{ApplyError, Blocked, Error};
-use crate::measure::Heavy;
-use crate::state::{Client, OnLoss, Outcome, Revision, State};
-use crate::values::{Source, Version};
+use crate::measure::ExpensiveWrite;
+use crate::state::{ClientLocation, LostValuePolicy, Outcome, Revision, State};
+use crate::values::{SourceEntry, Version};
 
 /// How many recent digests are kept to compare with those of other members.
 const MAX_DIGESTS: usize = 4_096;
-/// A write is heavy if it is this large, or changes this many keys. A compaction always is.
-const HEAVY_BYTES: u64 = 256 << 10;
-const HEAVY_KEYS: u64 = 1_000;
+/// A write is expensive if it is this large, or changes this many keys. A compaction always is.
+const EXPENSIVE_BYTES: u64 = 256 << 10;
+const EXPENSIVE_KEYS: u64 = 1_000;
 /// How many compacted versions a job frees at least.
 const MIN_SWEEP_STEPS: usize = 1_000;
 /// A quick job has at most this many entries, of this size together.
@@ -64,50 +64,52 @@ impl Digests {
 /// A decoded log entry.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are writes, and a box would slow them")]
-enum Decoded {
+enum DecodedEntry {
     /// An entry of the core: a leader's first, or a configuration. It only takes an index.
     Internal,
     /// A command that this version cannot read. Other members may apply it.
     Unknown,
     /// A write, the command that had it, and the entry of which its values are slices.
-    Write(Write, Command, Source),
+    Write(Write, Command, SourceEntry),
 }
 
-impl Decoded {
+impl DecodedEntry {
     /// Decodes the `entry` at `index`.
-    fn of(index: Index, entry: &Entry) -> Decoded {
+    fn of(index: Index, entry: &Entry) -> DecodedEntry {
         if entry.command.is_empty() || Configuration::decode(&entry.command).is_some() {
-            return Decoded::Internal;
+            return DecodedEntry::Internal;
         }
         // The values become slices of the entry. So they cost no copy, and show where the log has
         // them.
         let bytes = Bytes::from_owner(entry.command.clone());
-        let Ok(mut command) = Command::decode(bytes.clone()) else { return Decoded::Unknown };
-        let Some(write) = command.write.take() else { return Decoded::Unknown };
-        Decoded::Write(write, command, Source { index, term: entry.term, command: bytes })
+        let Ok(mut command) = Command::decode(bytes.clone()) else { return DecodedEntry::Unknown };
+        let Some(write) = command.write.take() else { return DecodedEntry::Unknown };
+        DecodedEntry::Write(write, command, SourceEntry { index, term: entry.term, command: bytes })
     }
 
     /// Whether the check of its caller's permissions takes little time in `state`.
-    fn is_quick_to_permit(&self, state: &State) -> bool {
-        let Decoded::Write(write, command, _) = self else { return true };
+    fn is_quick_to_authorize(&self, state: &State) -> bool {
+        let DecodedEntry::Write(write, command, _) = self else { return true };
         state.permit_if_quick(command.caller.as_deref(), write.need()).is_some()
     }
 
-    /// Whether it can concern many keys or wait for the disk, although it has few bytes.
+    /// Whether the entry can concern many keys or wait for the disk, although it has few bytes.
     fn may_be_slow(&self) -> bool {
         match self {
-            Decoded::Write(Write::Keys(op), ..) => op.request.as_ref().is_some_and(|request| {
-                request.has_wide_read() || request.has_wide_delete() || request.needs_values()
-            }),
-            Decoded::Write(..) => true,
-            Decoded::Internal | Decoded::Unknown => false,
+            DecodedEntry::Write(Write::Keys(op), ..) => {
+                op.request.as_ref().is_some_and(|request| {
+                    request.has_wide_read() || request.has_wide_delete() || request.needs_values()
+                })
+            }
+            DecodedEntry::Write(..) => true,
+            DecodedEntry::Internal | DecodedEntry::Unknown => false,
         }
     }
 }
 
 /// Decodes `entries`, which follow the index `after`, one at a time.
-fn decode(after: Index, entries: &[Entry]) -> impl Iterator<Item = Decoded> {
-    (after + 1..).zip(entries).map(|(index, entry)| Decoded::of(index, entry))
+fn decode(after: Index, entries: &[Entry]) -> impl Iterator<Item = DecodedEntry> {
+    (after + 1..).zip(entries).map(|(index, entry)| DecodedEntry::of(index, entry))
 }
 
 /// Entries to apply.
@@ -117,7 +119,7 @@ pub struct ApplyJob {
     applied: Applied,
     entries: Arc<[Entry]>,
     /// The decoded entries, if [`ApplyJob::is_quick`] has needed them.
-    decoded: Option<Vec<Decoded>>,
+    decoded: Option<Vec<DecodedEntry>>,
     /// The history before this revision may be freed.
     release: Option<Revision>,
 }
@@ -142,8 +144,8 @@ pub struct Applied {
     pub(crate) leases: Vec<i64>,
     /// Whether this member's state differs from another's, or an entry could not be decoded.
     pub(crate) has_diverged: bool,
-    /// The last heavy write.
-    pub(crate) heavy: Option<Heavy>,
+    /// The last expensive write.
+    pub(crate) last_expensive_write: Option<ExpensiveWrite>,
     /// The version whose value the next entry needs. The job has ended before that entry.
     pub(crate) blocked: Option<Version>,
     /// The entries up to this index do without values that cannot be read.
@@ -181,7 +183,7 @@ impl ApplyJob {
             return false;
         }
         let decoded = self.decoded.insert(decode(state.index, &self.entries).collect());
-        decoded.iter().all(|entry| !entry.may_be_slow() && entry.is_quick_to_permit(state))
+        decoded.iter().all(|entry| !entry.may_be_slow() && entry.is_quick_to_authorize(state))
     }
 
     /// Applies the entries, and frees some of what is compacted. It stops before an entry that
@@ -217,20 +219,20 @@ impl Applied {
             results: Vec::new(),
             leases: Vec::new(),
             has_diverged: false,
-            heavy: None,
+            last_expensive_write: None,
             blocked: None,
             skips_lost_values_through: 0,
         }
     }
 
-    fn apply_all(&mut self, entries: impl IntoIterator<Item = Decoded>) {
+    fn apply_all(&mut self, entries: impl IntoIterator<Item = DecodedEntry>) {
         for entry in entries {
             self.digests.push(&self.state);
             self.state.index += 1;
             match entry {
-                Decoded::Internal => {}
-                Decoded::Unknown => self.has_diverged = true,
-                Decoded::Write(write, command, source) => {
+                DecodedEntry::Internal => {}
+                DecodedEntry::Unknown => self.has_diverged = true,
+                DecodedEntry::Write(write, command, source) => {
                     if let Err(Blocked(version, _)) = self.apply(write, &command, source) {
                         self.state.index -= 1;
                         self.blocked = Some(version);
@@ -241,7 +243,12 @@ impl Applied {
         }
     }
 
-    fn apply(&mut self, write: Write, command: &Command, source: Source) -> Result<(), Blocked> {
+    fn apply(
+        &mut self,
+        write: Write,
+        command: &Command,
+        source: SourceEntry,
+    ) -> Result<(), Blocked> {
         assert_eq!(source.index, self.state.index, "an entry is applied at the wrong index");
         // Members of 0.1.3 skipped such an entry, so its replay must skip it too.
         if !command.is_deep && write.is_deep() {
@@ -251,7 +258,7 @@ impl Applied {
             self.has_diverged = true;
         }
         let is_own = self.me.is_some_and(|me| command.is_from(me));
-        let client = if is_own { Client::Here } else { Client::Elsewhere };
+        let client = if is_own { ClientLocation::Here } else { ClientLocation::Elsewhere };
         let result = match self.state.permit(command.caller.as_deref(), write.need()) {
             Ok(()) => self.apply_permitted(write, command, source, client)?,
             Err(denial) => Err(denial),
@@ -268,8 +275,8 @@ impl Applied {
         &mut self,
         write: Write,
         command: &Command,
-        source: Source,
-        client: Client,
+        source: SourceEntry,
+        client: ClientLocation,
     ) -> Result<Result<Outcome, Error>, Blocked> {
         if let Some(id) = write.lease_id() {
             self.leases.push(id);
@@ -280,7 +287,8 @@ impl Applied {
         let keys_before = self.state.keys.count();
 
         let skips_lost_value = self.state.index <= self.skips_lost_values_through;
-        let on_loss = if skips_lost_value { OnLoss::GoOn } else { OnLoss::Wait };
+        let on_loss =
+            if skips_lost_value { LostValuePolicy::Proceed } else { LostValuePolicy::Wait };
         let result = match self.state.apply_entry(write, source, client, on_loss) {
             Ok(outcome) => {
                 self.digests.has_lost_value |= skips_lost_value;
@@ -292,8 +300,8 @@ impl Applied {
         };
 
         let keys = keys_before.abs_diff(self.state.keys.count()) as u64;
-        if is_compaction || keys >= HEAVY_KEYS || bytes >= HEAVY_BYTES {
-            self.heavy = Some(Heavy {
+        if is_compaction || keys >= EXPENSIVE_KEYS || bytes >= EXPENSIVE_BYTES {
+            self.last_expensive_write = Some(ExpensiveWrite {
                 index: self.state.index,
                 origin: Member(command.origin as u8),
                 operation,

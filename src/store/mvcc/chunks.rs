@@ -48,15 +48,15 @@ pub fn write<T>(
 }
 
 /// Reads chunks. Bytes after the last are left unread.
-pub struct Chunks<R> {
+pub struct ChunkReader<R> {
     input: R,
     checksum: u64,
     pub magic: Vec<u8>,
 }
 
-impl<R: Read> Chunks<R> {
-    pub fn open(input: R) -> io::Result<Chunks<R>> {
-        let mut chunks = Chunks { input, checksum: 0, magic: Vec::new() };
+impl<R: Read> ChunkReader<R> {
+    pub fn open(input: R) -> io::Result<ChunkReader<R>> {
+        let mut chunks = ChunkReader { input, checksum: 0, magic: Vec::new() };
         chunks.magic = chunks.take(size_of::<Magic>())?;
         Ok(chunks)
     }

@@ -52,7 +52,7 @@ pub struct Command {
 }
 
 impl Command {
-    /// Whether its client waits at `origin`.
+    /// Whether the command's client waits at `origin`.
     pub fn is_from(&self, origin: Origin) -> bool {
         self.origin == u32::from(origin.member.0) && self.incarnation == origin.incarnation
     }
@@ -199,10 +199,10 @@ pub enum Write {
 /// A granted lease.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Lease {
-    /// Its ID.
+    /// The lease's ID.
     #[prost(int64, tag = "1")]
     pub id: i64,
-    /// Its time to live, in seconds.
+    /// The lease's time to live, in seconds.
     #[prost(int64, tag = "2")]
     pub ttl: i64,
     /// The index of its grant. It distinguishes leases that reuse an ID.
@@ -235,7 +235,7 @@ impl Write {
         }
     }
 
-    /// Whether it is a transaction that members of 0.1.3 cannot decode.
+    /// Whether the write is a transaction that members of 0.1.3 cannot decode.
     pub fn is_deep(&self) -> bool {
         matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
     }

@@ -4,23 +4,23 @@ use crate::api::Bytes;
 
 /// Where a range ends. A range that reaches further sorts later.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum End {
+pub enum RangeEnd {
     Before(Bytes),
     Unbounded,
 }
 
-impl Default for End {
+impl Default for RangeEnd {
     /// The lowest end, as the mark of an empty list.
-    fn default() -> End {
-        End::Before(Bytes::new())
+    fn default() -> RangeEnd {
+        RangeEnd::Before(Bytes::new())
     }
 }
 
-impl End {
+impl RangeEnd {
     pub fn is_after(&self, key: &[u8]) -> bool {
         match self {
-            End::Before(end) => key < &**end,
-            End::Unbounded => true,
+            RangeEnd::Before(end) => key < &**end,
+            RangeEnd::Unbounded => true,
         }
     }
 }
@@ -29,22 +29,22 @@ impl End {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyRange {
     pub start: Bytes,
-    pub end: End,
+    pub end: RangeEnd,
 }
 
 impl KeyRange {
-    /// Whether it has no key but its start.
+    /// Whether the range has no key but its start.
     pub fn is_single(&self) -> bool {
-        matches!(&self.end, End::Before(end) if end.strip_suffix(&[0]) == Some(&self.start))
+        matches!(&self.end, RangeEnd::Before(end) if end.strip_suffix(&[0]) == Some(&self.start))
     }
 
     /// A range as etcd writes it: see [`in_range`](crate::state::in_range).
     pub fn new(start: &Bytes, end: &Bytes) -> KeyRange {
         let end = match &**end {
             // The key that follows a single key has one more zero byte.
-            [] => End::Before([&**start, &[0]].concat().into()),
-            [0] => End::Unbounded,
-            _ => End::Before(end.clone()),
+            [] => RangeEnd::Before([&**start, &[0]].concat().into()),
+            [0] => RangeEnd::Unbounded,
+            _ => RangeEnd::Before(end.clone()),
         };
         KeyRange { start: start.clone(), end }
     }

@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::api::{Request, User};
 use crate::command::{Caller, Write};
 use crate::error::Error;
-use crate::key_range::End;
+use crate::key_range::RangeEnd;
 use crate::state::{Access, Auth, Coverage, ROOT, State, in_range};
 
 /// The most searches in a user's permissions that count as little work. The largest usual
@@ -21,7 +21,7 @@ const QUICK_STEPS: u64 = 1_000;
 
 /// What a request needs while authentication is on. The role `root` has all of it.
 #[derive(Clone, Copy)]
-pub enum Need<'a> {
+pub enum RequiredPermission<'a> {
     /// Nothing, not even a user.
     Nothing,
     /// Any user.
@@ -45,15 +45,17 @@ pub enum Need<'a> {
 }
 
 impl Write {
-    /// What its caller needs.
-    pub fn need(&self) -> Need<'_> {
+    /// What the write's caller needs.
+    pub fn need(&self) -> RequiredPermission<'_> {
         match self {
-            Write::Keys(op) => op.request.as_ref().map_or(Need::Root, Need::Keys),
-            Write::Grant(_) => Need::User,
-            Write::Revoke(id) => Need::WriteLease(*id),
+            Write::Keys(op) => {
+                op.request.as_ref().map_or(RequiredPermission::Root, RequiredPermission::Keys)
+            }
+            Write::Grant(_) => RequiredPermission::User,
+            Write::Revoke(id) => RequiredPermission::WriteLease(*id),
             // No client can ask for this.
-            Write::Expire(_) => Need::Nothing,
-            _ => Need::Root,
+            Write::Expire(_) => RequiredPermission::Nothing,
+            _ => RequiredPermission::Root,
         }
     }
 }
@@ -79,11 +81,11 @@ impl State {
     /// # Errors
     /// As in etcd.
     #[inline]
-    pub fn permit(&self, caller: Option<&Caller>, need: Need) -> Result<(), Error> {
+    pub fn permit(&self, caller: Option<&Caller>, need: RequiredPermission) -> Result<(), Error> {
         let Some(user) = self.user_to_check(caller, need)? else { return Ok(()) };
         let known = self.auth.known_coverage(user);
         let coverage = known.unwrap_or_else(|| self.auth.compute_coverage(user));
-        Rights::new(self, coverage, u64::MAX).verdict(need)
+        PermissionCheck::new(self, coverage, u64::MAX).verdict(need)
     }
 
     /// The result of [`State::permit`], if it takes little time (rule R69). It does not for a
@@ -92,23 +94,27 @@ impl State {
     pub fn permit_if_quick(
         &self,
         caller: Option<&Caller>,
-        need: Need,
+        need: RequiredPermission,
     ) -> Option<Result<(), Error>> {
         let user = match self.user_to_check(caller, need) {
             Ok(Some(user)) => user,
             Ok(None) => return Some(Ok(())),
             Err(error) => return Some(Err(error)),
         };
-        let rights = Rights::new(self, self.auth.known_coverage(user)?, QUICK_STEPS);
+        let rights = PermissionCheck::new(self, self.auth.known_coverage(user)?, QUICK_STEPS);
         let verdict = rights.verdict(need);
         (rights.steps_left.get() > 0).then_some(verdict)
     }
 
     /// Checks who `caller` is. Returns its user if the rest depends on that user's permissions.
     #[inline]
-    fn user_to_check(&self, caller: Option<&Caller>, need: Need) -> Result<Option<&User>, Error> {
+    fn user_to_check(
+        &self,
+        caller: Option<&Caller>,
+        need: RequiredPermission,
+    ) -> Result<Option<&User>, Error> {
         let is_member = caller.is_some_and(|caller| caller.is_member);
-        if !self.auth.is_enabled || matches!(need, Need::Nothing) || is_member {
+        if !self.auth.is_enabled || matches!(need, RequiredPermission::Nothing) || is_member {
             return Ok(None);
         }
         let caller = caller.filter(|caller| !caller.user.is_empty()).ok_or(Error::UserEmpty)?;
@@ -125,29 +131,39 @@ impl State {
         }
         match (user, need) {
             // A trusted certificate is enough for this, as in etcd.
-            (_, Need::User) => Ok(None),
+            (_, RequiredPermission::User) => Ok(None),
             (Some(user), _) if user.has_role(ROOT) => Ok(None),
-            (Some(user), Need::Named(name)) if user.name == name => Ok(None),
-            (Some(user), Need::Role(role)) if user.has_role(role) => Ok(None),
-            (Some(_), Need::Root | Need::Named(_) | Need::Role(_)) => Err(Error::PermissionDenied),
+            (Some(user), RequiredPermission::Named(name)) if user.name == name => Ok(None),
+            (Some(user), RequiredPermission::Role(role)) if user.has_role(role) => Ok(None),
+            (
+                Some(_),
+                RequiredPermission::Root
+                | RequiredPermission::Named(_)
+                | RequiredPermission::Role(_),
+            ) => Err(Error::PermissionDenied),
             (Some(user), _) => Ok(Some(user)),
-            (None, Need::Root | Need::Named(_) | Need::Role(_)) => Err(Error::UserNotFound),
+            (
+                None,
+                RequiredPermission::Root
+                | RequiredPermission::Named(_)
+                | RequiredPermission::Role(_),
+            ) => Err(Error::UserNotFound),
             (None, _) => Err(Error::PermissionDenied),
         }
     }
 }
 
 /// One check of the permissions of a user without the role `root`.
-struct Rights<'a> {
+struct PermissionCheck<'a> {
     state: &'a State,
     coverage: Coverage,
     /// How many more searches it may make. Without any, it denies everything.
     steps_left: Cell<u64>,
 }
 
-impl<'a> Rights<'a> {
-    const fn new(state: &'a State, coverage: Coverage, steps: u64) -> Rights<'a> {
-        Rights { state, coverage, steps_left: Cell::new(steps) }
+impl<'a> PermissionCheck<'a> {
+    const fn new(state: &'a State, coverage: Coverage, steps: u64) -> PermissionCheck<'a> {
+        PermissionCheck { state, coverage, steps_left: Cell::new(steps) }
     }
 
     /// Uses up one step. Returns whether there was one.
@@ -157,16 +173,20 @@ impl<'a> Rights<'a> {
         left > 0
     }
 
-    fn verdict(&self, need: Need) -> Result<(), Error> {
+    fn verdict(&self, need: RequiredPermission) -> Result<(), Error> {
         let is_allowed = match need {
-            Need::Nothing | Need::User | Need::Root | Need::Named(_) | Need::Role(_) => {
+            RequiredPermission::Nothing
+            | RequiredPermission::User
+            | RequiredPermission::Root
+            | RequiredPermission::Named(_)
+            | RequiredPermission::Role(_) => {
                 unreachable!("only a need for keys depends on permissions")
             }
-            Need::Keys(request) => self.allows(request, &mut BTreeSet::new()),
-            Need::Read(key, end) => self.covers(Access::Read, key, end),
-            Need::ReadLease(id) => self.covers_lease(Access::Read, id),
-            Need::WriteLease(id) => self.covers_lease(Access::Write, id),
-            Need::ReadLeases => {
+            RequiredPermission::Keys(request) => self.allows(request, &mut BTreeSet::new()),
+            RequiredPermission::Read(key, end) => self.covers(Access::Read, key, end),
+            RequiredPermission::ReadLease(id) => self.covers_lease(Access::Read, id),
+            RequiredPermission::WriteLease(id) => self.covers_lease(Access::Write, id),
+            RequiredPermission::ReadLeases => {
                 self.state.leases.iter().all(|lease| self.covers_lease(Access::Read, lease.id))
             }
         };
@@ -212,8 +232,8 @@ impl<'a> Rights<'a> {
             let Some(key) = self.state.keys.of_lease(id, next).next() else { return true };
             match self.coverage.reach(access, key) {
                 None => return false,
-                Some(End::Unbounded) => return true,
-                Some(End::Before(end)) => next = end,
+                Some(RangeEnd::Unbounded) => return true,
+                Some(RangeEnd::Before(end)) => next = end,
             }
         }
         false
@@ -226,7 +246,7 @@ impl<'a> Rights<'a> {
         while self.take_step() {
             match self.coverage.reach(access, next) {
                 None => return false,
-                Some(End::Before(reached)) if in_range(reached, key, end) => next = reached,
+                Some(RangeEnd::Before(reached)) if in_range(reached, key, end) => next = reached,
                 Some(_) => return true,
             }
         }

@@ -6,7 +6,7 @@ use crate::state::State;
 /// How recent a member's state is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// It may lack commits that the client has seen at another member (rule R75).
+    /// The state may lack commits that the client has seen at another member (rule R75).
     Unknown,
     /// A linearizable read has confirmed it since the write arrived, and its compaction has ended.
     Confirmed,
@@ -14,29 +14,29 @@ pub enum Freshness {
 
 /// What a member does with a write that adds data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// It passes the write on.
+pub enum QuotaDecision {
+    /// The member passes the write on.
     Accept,
-    /// It confirms its state, and asks again.
+    /// The member confirms its state, and asks again.
     CatchUp,
-    /// It refuses the write, because the alarm NOSPACE is active.
+    /// The member refuses the write, because the alarm NOSPACE is active.
     Refuse,
-    /// It raises that alarm, and refuses the write.
+    /// The member raises that alarm, and refuses the write.
     RaiseAlarm,
 }
 
 /// Judges a write of `bytes`. Only a confirmed state can refuse it.
-pub fn judge(state: &State, freshness: Freshness, bytes: u64, quota: u64) -> Verdict {
+pub fn judge(state: &State, freshness: Freshness, bytes: u64, quota: u64) -> QuotaDecision {
     // Only a later revision can free these deletions, so they must not prevent it.
     let size = state.size() - state.keys.compacted_deletion_bytes();
     let has_alarm = state.has_alarm(alarm::NO_SPACE);
     if !has_alarm && size + bytes <= quota {
-        Verdict::Accept
+        QuotaDecision::Accept
     } else if freshness == Freshness::Unknown {
-        Verdict::CatchUp
+        QuotaDecision::CatchUp
     } else if has_alarm {
-        Verdict::Refuse
+        QuotaDecision::Refuse
     } else {
-        Verdict::RaiseAlarm
+        QuotaDecision::RaiseAlarm
     }
 }

@@ -6,7 +6,7 @@ use laconic_raft::Member;
 
 use crate::api::Bytes;
 use crate::disk::{check_files, versions_in};
-use crate::frame::{Copies, Copy, Fetch};
+use crate::frame::{Copy, FetchRequest, FetchResponse};
 use crate::state::{Revision, State};
 use crate::values::{FileId, Storage, Version};
 
@@ -17,16 +17,16 @@ pub enum DamageEvent {
     Found(String),
     /// A member has had good copies. It is this one if they were in its memory.
     Repaired {
-        /// Its rank.
+        /// The member's rank.
         from: u8,
         /// How many values.
         values: u64,
     },
     /// No member that answered has the value of this version.
     Lost {
-        /// Its key.
+        /// The version's key.
         key: Vec<u8>,
-        /// Its revision.
+        /// The version's revision.
         revision: Revision,
     },
     /// An entry is applied without a lost value that it depends on.
@@ -38,12 +38,12 @@ pub enum DamageEvent {
     },
     /// An entry needs a value that nobody has any more, so another member's state is taken.
     TookState {
-        /// Its rank.
+        /// The member's rank.
         from: u8,
     },
     /// Another member has an outdated directory.
     Refused {
-        /// Its rank.
+        /// The member's rank.
         rank: u8,
     },
     /// The leader lacks entries that this member has committed.
@@ -63,9 +63,9 @@ pub(crate) struct ScrubStep {
 }
 
 #[derive(Debug)]
-pub(crate) enum Task {
+pub(crate) enum RepairJobKind {
     /// Read the values that another member has asked for.
-    Serve(Member, Fetch),
+    Serve(Member, FetchRequest),
     /// Check all values in these damaged files.
     Check(BTreeSet<FileId>),
     Scrub(ScrubStep),
@@ -76,16 +76,16 @@ pub(crate) enum Task {
 pub struct RepairJob {
     pub(crate) me: Member,
     pub(crate) state: State,
-    pub(crate) task: Task,
+    pub(crate) task: RepairJobKind,
 }
 
 /// The result of a [`RepairJob`]. The damage that it has found is reported already.
 #[derive(Debug)]
-pub struct RepairResult(pub(crate) Finished);
+pub struct RepairResult(pub(crate) TaskResult);
 
 #[derive(Debug)]
-pub(crate) enum Finished {
-    Served(Member, Copies),
+pub(crate) enum TaskResult {
+    Served(Member, FetchResponse),
     Checked,
     /// The next step begins at this key.
     Scrubbed(Bytes),
@@ -95,9 +95,9 @@ impl RepairJob {
     /// What the job does; `None` for a step of the scrub, which is routine.
     pub const fn repair_task(&self) -> Option<&'static str> {
         match self.task {
-            Task::Serve(..) => Some("serve_copies"),
-            Task::Check(_) => Some("check_files"),
-            Task::Scrub(_) => None,
+            RepairJobKind::Serve(..) => Some("serve_copies"),
+            RepairJobKind::Check(_) => Some("check_files"),
+            RepairJobKind::Scrub(_) => None,
         }
     }
 
@@ -106,30 +106,32 @@ impl RepairJob {
         let keys = &self.state.keys;
         let storage = keys.values().storage().expect("a member's state has files");
         RepairResult(match &self.task {
-            Task::Serve(member, fetch) => Finished::Served(*member, self.copies_for(fetch)),
-            Task::Check(files) => {
+            RepairJobKind::Serve(member, fetch) => {
+                TaskResult::Served(*member, self.copies_for(fetch))
+            }
+            RepairJobKind::Check(files) => {
                 let versions = versions_in(keys, files).into_iter().map(|(_, version)| version);
                 storage.check_all(versions.collect());
-                Finished::Checked
+                TaskResult::Checked
             }
-            Task::Scrub(step) => Finished::Scrubbed(self.scrub(storage, step)),
+            RepairJobKind::Scrub(step) => TaskResult::Scrubbed(self.scrub(storage, step)),
         })
     }
 
-    fn copies_for(&self, fetch: &Fetch) -> Copies {
+    fn copies_for(&self, fetch: &FetchRequest) -> FetchResponse {
         let keys = &self.state.keys;
         let copies = fetch.wanted.iter().filter_map(|wanted| {
             let version = keys.find(&wanted.key, wanted.revision, wanted.digest)?;
             let value = keys.values().read(version).ok()?;
             Some(Copy { revision: wanted.revision, digest: wanted.digest, value })
         });
-        Copies { round: fetch.round, applied: self.state.index, copies: copies.collect() }
+        FetchResponse { round: fetch.round, applied: self.state.index, copies: copies.collect() }
     }
 
     /// Returns the key at which the next step begins.
     fn scrub(&self, storage: &Storage, step: &ScrubStep) -> Bytes {
         let (versions, next) = self.state.keys.slice(&step.start, step.keys);
-        let files = versions.iter().filter_map(|version| Some(version.place()?.file()));
+        let files = versions.iter().filter_map(|version| Some(version.location()?.file()));
         // A deleted file can still be read while it is open, but not after the next start.
         for file in BTreeSet::from_iter(files) {
             let volume = storage.files().volume();
@@ -151,5 +153,5 @@ impl RepairJob {
 
 /// Whether the value of `version` is in `file`. A save may move it at any time.
 fn is_in(version: &Version, file: FileId) -> bool {
-    version.place().is_some_and(|place| place.file() == file)
+    version.location().is_some_and(|place| place.file() == file)
 }

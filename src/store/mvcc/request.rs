@@ -21,7 +21,8 @@ impl TxnRequest {
 }
 
 impl Compare {
-    /// Whether it needs the bytes of values. Their digests can only tell whether they are equal.
+    /// Whether the comparison needs the bytes of values. Their digests can only tell whether they
+    /// are equal.
     pub const fn orders_values(&self) -> bool {
         let is_order = matches!(self.result, compare_result::GREATER | compare_result::LESS);
         self.target == compare_target::VALUE && is_order
@@ -64,7 +65,7 @@ impl Request {
         }
     }
 
-    /// Whether it may look at many keys.
+    /// Whether the request may look at many keys.
     pub fn has_wide_read(&self) -> bool {
         match self {
             Request::Range(range) => !range.range_end.is_empty(),
@@ -89,7 +90,7 @@ impl Request {
         }
     }
 
-    /// Whether it may delete many keys.
+    /// Whether the request may delete many keys.
     pub fn has_wide_delete(&self) -> bool {
         self.any(|operation| match operation {
             Request::DeleteRange(deletion) => !deletion.range_end.is_empty(),
@@ -97,12 +98,12 @@ impl Request {
         })
     }
 
-    /// Whether it has a put or a deletion.
+    /// Whether the request has a put or a deletion.
     pub fn writes(&self) -> bool {
         self.any(|operation| !matches!(operation, Request::Range(_)))
     }
 
-    /// Whether it may add data.
+    /// Whether the request may add data.
     pub fn has_put(&self) -> bool {
         self.any(|operation| matches!(operation, Request::Put(_)))
     }

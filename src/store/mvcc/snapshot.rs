@@ -13,10 +13,10 @@ use laconic_raft::{Entry, Index};
 use prost::Message;
 
 use crate::api::{AlarmMember, Bytes, KeyValue};
-use crate::chunks::{self, Chunks, Magic, invalid};
+use crate::chunks::{self, ChunkReader, Magic, invalid};
 use crate::command::Lease;
 use crate::state::{Auth, Limits, MAX_NUMBER, Members, RANKS, Restorer, State, StoredLimits};
-use crate::values::{FileId, Numbers, Pinned, ValueFiles, Version};
+use crate::values::{FileId, PinnedView, ValueFiles, Version, VersionMetadata};
 
 pub(crate) const MAGIC: &Magic = b"laconic state 1\n";
 
@@ -42,7 +42,7 @@ struct Row {
 
 /// The first chunk: all but the versions.
 #[derive(Clone, PartialEq, Message)]
-struct Head {
+struct SnapshotHeader {
     #[prost(message, repeated, tag = "1")]
     rows: Vec<Row>,
     #[prost(message, required, tag = "2")]
@@ -70,7 +70,7 @@ struct Versions {
 
 /// The fields that follow those of a [`KeyValue`] if its value is left out.
 #[derive(Clone, Copy, PartialEq, Message)]
-struct LeftOut {
+struct OmittedValue {
     #[prost(uint64, tag = "14")]
     value_bytes: u64,
     #[prost(fixed64, tag = "15")]
@@ -84,13 +84,14 @@ fn encode_version(version: &Version, whole: Option<KeyValue>, body: &mut Vec<u8>
         return prost::encoding::message::encode(1, &whole, body);
     }
     let mut fields = version.with_value(Bytes::new()).encode_to_vec();
-    let left_out = LeftOut { value_bytes: version.numbers().value_bytes, digest: version.digest() };
+    let left_out =
+        OmittedValue { value_bytes: version.numbers().value_bytes, digest: version.digest() };
     fields.extend(left_out.encode_to_vec());
     prost::encoding::bytes::encode(1, &fields, body);
 }
 
 fn decode_version(fields: Bytes, keys: &mut Restorer) -> io::Result<()> {
-    let LeftOut { value_bytes, digest } = LeftOut::decode(&*fields)?;
+    let OmittedValue { value_bytes, digest } = OmittedValue::decode(&*fields)?;
     let whole = KeyValue::decode(fields)?;
     if value_bytes == 0 {
         return keys.add(whole);
@@ -98,11 +99,11 @@ fn decode_version(fields: Bytes, keys: &mut Restorer) -> io::Result<()> {
     if value_bytes > u64::from(u32::MAX) {
         return Err(invalid("the snapshot has a value of an impossible size"));
     }
-    let numbers = Numbers { value_bytes, ..Numbers::of(&whole) };
+    let numbers = VersionMetadata { value_bytes, ..VersionMetadata::of(&whole) };
     keys.add_without_value(Version::new(&whole.key, whole.mod_revision, numbers, digest, None))
 }
 
-impl Pinned for Snapshot {
+impl PinnedView for Snapshot {
     fn files(&self) -> BTreeSet<FileId> {
         self.state.keys.usage().into_keys().collect()
     }
@@ -122,7 +123,7 @@ impl Snapshot {
         let files = storage.files().clone();
         let _generation = storage.untrack();
         let pinned = Arc::new(self);
-        let view: Arc<dyn Pinned> = pinned.clone();
+        let view: Arc<dyn PinnedView> = pinned.clone();
         files.pin(Arc::downgrade(&view));
         pinned
     }
@@ -160,7 +161,7 @@ impl Snapshot {
             term: entry.term,
             command: entry.command.to_vec(),
         });
-        let head = Head {
+        let head = SnapshotHeader {
             rows: rows.collect(),
             members: Members::clone(members),
             leases: leases.iter().collect(),
@@ -180,7 +181,7 @@ impl Snapshot {
     /// # Errors
     /// If the input or the disk fails, or the input is damaged or not a snapshot.
     pub fn decode(input: impl Read, files: Option<&Arc<ValueFiles>>) -> io::Result<Snapshot> {
-        let chunks = Chunks::open(input)?;
+        let chunks = ChunkReader::open(input)?;
         if chunks.magic != MAGIC {
             return Err(invalid("not a Laconic snapshot of version 1"));
         }
@@ -189,7 +190,7 @@ impl Snapshot {
 
     /// Reads the chunks that follow the magic line.
     pub(crate) fn of_values(
-        mut chunks: Chunks<impl Read>,
+        mut chunks: ChunkReader<impl Read>,
         files: Option<&Arc<ValueFiles>>,
     ) -> io::Result<Snapshot> {
         Snapshot::read(&mut chunks, files, |body, keys| {
@@ -199,18 +200,18 @@ impl Snapshot {
     }
 
     /// Reads only the head, and returns the index of its state.
-    pub(crate) fn read_index(chunks: &mut Chunks<impl Read>) -> io::Result<Index> {
-        let head = Head::decode(&*chunks.next()?.unwrap_or_default())?;
+    pub(crate) fn read_index(chunks: &mut ChunkReader<impl Read>) -> io::Result<Index> {
+        let head = SnapshotHeader::decode(&*chunks.next()?.unwrap_or_default())?;
         Ok(head.rows.last().map_or(0, |row| row.through))
     }
 
     /// Reads the head, and passes each further chunk to `add`.
     pub(crate) fn read(
-        chunks: &mut Chunks<impl Read>,
+        chunks: &mut ChunkReader<impl Read>,
         files: Option<&Arc<ValueFiles>>,
         mut add: impl FnMut(&[u8], &mut Restorer) -> io::Result<()>,
     ) -> io::Result<Snapshot> {
-        let head = Head::decode(&*chunks.next()?.unwrap_or_default())?;
+        let head = SnapshotHeader::decode(&*chunks.next()?.unwrap_or_default())?;
         let mut keys = Restorer::new(head.compacted, files)?;
         let mut base = Log::default();
         for Row { through, term, command } in head.rows {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::key_range::{End, KeyRange};
+use crate::key_range::{KeyRange, RangeEnd};
 use crate::lock::locked;
 
 /// The size of a summary. Each bit stands for one topic.
@@ -43,14 +43,14 @@ impl Topic {
     fn of_range(range: &KeyRange) -> Topic {
         let covers_range = |length: usize| {
             let Some((_slash, stem)) = range.start[..length].split_last() else { return true };
-            let after_prefix = End::Before([stem, b"0"].concat().into());
+            let after_prefix = RangeEnd::Before([stem, b"0"].concat().into());
             range.end <= after_prefix
         };
         let covering = Topic::of_prefixes(&range.start).take_while(|it| covers_range(it.0));
         covering.last().expect("the empty prefix covers every range").1
     }
 
-    /// Its byte in a summary, and its bit in that byte.
+    /// The topic's byte in a summary, and its bit in that byte.
     const fn place(self) -> (usize, u8) {
         (self.0 as usize / 8, 1 << (self.0 % 8))
     }
@@ -119,7 +119,7 @@ impl Topics {
 }
 
 #[derive(Debug, Default)]
-struct Counted {
+struct CountsByTopic {
     watchers: BTreeMap<Topic, usize>,
     /// The keys of `watchers`.
     topics: Arc<Topics>,
@@ -127,7 +127,7 @@ struct Counted {
 
 /// How many watchers of a member have each topic. Clones share the counts.
 #[derive(Clone, Debug, Default)]
-pub struct TopicCounts(Arc<Mutex<Counted>>);
+pub struct TopicCounts(Arc<Mutex<CountsByTopic>>);
 
 /// One watcher in the [`TopicCounts`]. Dropping it takes the watcher out.
 #[derive(Debug)]
@@ -140,7 +140,7 @@ impl TopicCounts {
     /// Counts a watcher of `range`.
     pub fn add(&self, range: &KeyRange) -> TopicShare {
         let topic = Topic::of_range(range);
-        let Counted { watchers, topics } = &mut *locked(&self.0);
+        let CountsByTopic { watchers, topics } = &mut *locked(&self.0);
         let count = watchers.entry(topic).or_default();
         if *count == 0 {
             Arc::make_mut(topics).toggle(topic);
@@ -157,7 +157,7 @@ impl TopicCounts {
 
 impl Drop for TopicShare {
     fn drop(&mut self) {
-        let Counted { watchers, topics } = &mut *locked(&self.counts.0);
+        let CountsByTopic { watchers, topics } = &mut *locked(&self.counts.0);
         let count = watchers.get_mut(&self.topic).expect("a share is counted");
         *count -= 1;
         if *count == 0 {

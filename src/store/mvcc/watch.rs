@@ -17,12 +17,12 @@ use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::state::{Keys, Revision, in_range};
 pub use crate::topics::Topics;
-use crate::watch_index::{Hit, Listener};
+use crate::watch_index::{FiredTrigger, Listener};
 pub use crate::watch_index::{Subscription, WatchIndex, WatchInterest};
 pub use crate::watch_response::{NO_WATCH, refusal};
 use crate::watch_response::{fragments, response};
 pub use crate::watcher::{HasRoom, PollError};
-use crate::watcher::{RESPONSE_BYTES, Reading, Span, WaitPolicy, Watcher};
+use crate::watcher::{PollContext, RESPONSE_BYTES, RevisionRange, WaitPolicy, Watcher};
 
 /// What a response costs towards the size of a poll, besides its events.
 const HEADER_BYTES: u64 = 64;
@@ -53,9 +53,9 @@ pub struct Watchers {
     index: WatchIndex,
     listener: Arc<Listener>,
     /// The fired triggers that are not set again yet.
-    hits: Vec<Hit>,
+    hits: Vec<FiredTrigger>,
     /// The watchers that may have something to send, by ID.
-    due: BTreeMap<i64, Span>,
+    due: BTreeMap<i64, RevisionRange>,
     watchers: BTreeMap<i64, Watcher>,
     /// The first revision and the ID of each watcher.
     starts: BTreeSet<(Revision, i64)>,
@@ -152,7 +152,7 @@ impl Watchers {
 
         let range = Arc::new(KeyRange::new(&request.key, &request.range_end));
         let trigger = self.index.set(&self.listener, id, &range);
-        self.add_due(id, Span { first, last: trigger.after });
+        self.add_due(id, RevisionRange { first, last: trigger.after });
         self.starts.insert((first, id));
         let shares = (share, self.index.topic_counts().add(&range));
         self.watchers.insert(id, Watcher::new(request, range, shares, trigger, keys.compacted()));
@@ -243,7 +243,7 @@ impl Watchers {
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
     fn collect_hits(&mut self, keys: &Keys) -> Revision {
         // This comes first, so that no hit up to it can be missing.
-        let noted = self.index.noted();
+        let noted = self.index.fired_through();
         self.hits.append(&mut self.listener.take_hits());
         noted.min(keys.revision())
     }
@@ -266,7 +266,7 @@ impl Watchers {
             let cache = self.index.event_cache();
             let has_room = &|more| has_room(bytes + more);
             let reading =
-                Reading { keys, through, wait_policy, steps: &self.steps, cache, has_room };
+                PollContext { keys, through, wait_policy, steps: &self.steps, cache, has_room };
             let response = match watcher.poll(reading, span) {
                 Ok(response) => response,
                 // The other watchers of the stream go on.
@@ -285,7 +285,7 @@ impl Watchers {
             if watcher.next > span.last {
                 self.due.remove(&id);
             } else {
-                self.due.insert(id, Span { first: span.first.max(watcher.next), ..span });
+                self.due.insert(id, RevisionRange { first: span.first.max(watcher.next), ..span });
             }
 
             let Some(response) = response else { continue };
@@ -315,7 +315,7 @@ impl Watchers {
 
     /// Makes the watchers due that have a hit or a periodic notification.
     fn schedule(&mut self) {
-        for Hit { id, serial, first } in std::mem::take(&mut self.hits) {
+        for FiredTrigger { id, serial, first } in std::mem::take(&mut self.hits) {
             // The watcher may be cancelled, and another may have its ID.
             let Some(watcher) = self.watchers.get_mut(&id) else { continue };
             if watcher.trigger.serial != serial {
@@ -323,7 +323,8 @@ impl Watchers {
             }
 
             watcher.trigger = self.index.set(&self.listener, id, &watcher.range);
-            let span = Span { first: first.max(watcher.next), last: watcher.trigger.after };
+            let span =
+                RevisionRange { first: first.max(watcher.next), last: watcher.trigger.after };
             self.add_due(id, span);
         }
 
@@ -332,16 +333,16 @@ impl Watchers {
                 watcher.owes_progress = watcher.request.progress_notify && !watcher.is_active;
                 watcher.is_active = false;
                 if watcher.owes_progress {
-                    self.due.entry(*id).or_insert(Span::EMPTY);
+                    self.due.entry(*id).or_insert(RevisionRange::EMPTY);
                 }
             }
         }
     }
 
     /// Adds a span that ends after all earlier ones of this watcher.
-    fn add_due(&mut self, id: i64, later: Span) {
+    fn add_due(&mut self, id: i64, later: RevisionRange) {
         if later.first <= later.last {
-            let span = self.due.entry(id).or_insert(Span::EMPTY);
+            let span = self.due.entry(id).or_insert(RevisionRange::EMPTY);
             span.first = span.first.min(later.first);
             span.last = later.last;
         }
@@ -366,7 +367,7 @@ impl Watchers {
     }
 
     /// The watcher whose turn it is.
-    fn next_due(&self) -> Option<(i64, Span)> {
+    fn next_due(&self) -> Option<(i64, RevisionRange)> {
         let after_served = self.due.range((Excluded(self.served), Unbounded)).next();
         let (id, span) = after_served.or(self.due.first_key_value())?;
         Some((*id, *span))

@@ -15,7 +15,7 @@ const MAX_BYTES: usize = 64 << 10;
 
 /// Everything that decides which events a watcher gets.
 #[derive(PartialEq)]
-pub struct Selection {
+pub struct EventQuery {
     pub revisions: RangeInclusive<Revision>,
     /// The events after this revision show their previous versions; `None`: none does.
     pub shows_old_after: Option<Revision>,
@@ -26,17 +26,17 @@ pub struct Selection {
 
 /// The last selection, with all its events. A stream does without them rather than wait.
 #[derive(Default)]
-pub struct EventCache(Mutex<Option<(Selection, Vec<SharedEvent>)>>);
+pub struct EventCache(Mutex<Option<(EventQuery, Vec<SharedEvent>)>>);
 
 impl EventCache {
-    pub fn get(&self, wanted: &Selection) -> Option<Vec<SharedEvent>> {
+    pub fn get(&self, wanted: &EventQuery) -> Option<Vec<SharedEvent>> {
         let last = self.0.try_lock().ok()?;
         let (_, events) = last.as_ref().filter(|(selection, _)| selection == wanted)?;
         events.iter().for_each(SharedEvent::encode_once);
         Some(events.clone())
     }
 
-    pub fn keep(&self, selection: Selection, events: &[SharedEvent]) {
+    pub fn keep(&self, selection: EventQuery, events: &[SharedEvent]) {
         let bytes: usize = events.iter().map(Message::encoded_len).sum();
         if bytes <= MAX_BYTES
             && let Ok(mut last) = self.0.try_lock()

@@ -28,7 +28,7 @@ pub(crate) type Serial = u64;
 
 /// A trigger that has fired.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Hit {
+pub(crate) struct FiredTrigger {
     /// The ID of its watcher.
     pub id: i64,
     pub serial: Serial,
@@ -38,7 +38,7 @@ pub(crate) struct Hit {
 
 /// Receives the hits of one stream.
 pub(crate) struct Listener {
-    hits: Mutex<Vec<Hit>>,
+    hits: Mutex<Vec<FiredTrigger>>,
     wake: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -48,13 +48,13 @@ impl Listener {
     }
 
     /// The hits since the last call.
-    pub fn take_hits(&self) -> Vec<Hit> {
+    pub fn take_hits(&self) -> Vec<FiredTrigger> {
         std::mem::take(&mut locked(&self.hits))
     }
 }
 
 /// Who is told when a trigger fires.
-struct Owner {
+struct TriggerOwner {
     listener: Arc<Listener>,
     id: i64,
 }
@@ -63,34 +63,35 @@ struct Owner {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
     pub serial: Serial,
-    /// It fires for the changes after this revision. The owner must look for earlier ones itself.
+    /// The trigger fires for the changes after this revision. The owner must look for earlier ones
+    /// itself.
     pub after: Revision,
 }
 
-enum Edit {
-    Set(Arc<KeyRange>, Owner),
+enum TriggerChange {
+    Set(Arc<KeyRange>, TriggerOwner),
     Remove(Arc<KeyRange>),
 }
 
 /// What the streams and the index tell each other. Each use takes a moment.
 #[derive(Default)]
 struct Inbox {
-    edits: BTreeMap<Serial, Edit>,
+    edits: BTreeMap<Serial, TriggerChange>,
     last_serial: Serial,
     /// The index has taken the edits for all changes up to this revision.
     claimed: Revision,
-    /// It has fired the triggers for all changes up to this one.
-    noted: Revision,
+    /// The index has fired the triggers for all changes up to this one.
+    fired_through: Revision,
     /// The latest of them that has fired a trigger.
     woken_at: Revision,
-    /// The streams to wake when `noted` grows.
+    /// The streams to wake when `fired_through` grows.
     waiting: Vec<Arc<Listener>>,
 }
 
 /// The triggers that are set. Those with the same range share one entry.
 #[derive(Default)]
 struct Triggers {
-    ranges: RangeMap<BTreeMap<Serial, Owner>>,
+    ranges: RangeMap<BTreeMap<Serial, TriggerOwner>>,
     /// The streams that have new hits. They are woken when all hits of a revision are there.
     to_wake: Vec<Arc<Listener>>,
     /// The latest revision that has fired a trigger.
@@ -110,7 +111,7 @@ struct Shared {
 /// What a member's node must know about its watchers and subscriptions.
 #[derive(Clone, Debug)]
 pub struct WatchInterest {
-    /// What they wait for.
+    /// What the watchers wait for.
     pub topics: Arc<Topics>,
     /// The latest revision that has woken one of them.
     pub woken_at: Revision,
@@ -170,7 +171,7 @@ impl WatchIndex {
     /// Takes the edits for the changes in `keys`. Returns the first new revision, if there is one.
     fn claim(&self, triggers: &mut Triggers, keys: &Keys) -> Option<Revision> {
         let mut inbox = locked(&self.0.inbox);
-        let first = inbox.noted + 1;
+        let first = inbox.fired_through + 1;
         if first > keys.revision() {
             return None;
         }
@@ -185,7 +186,7 @@ impl WatchIndex {
 
     fn finish(&self, triggers: &mut Triggers, keys: &Keys) {
         let mut inbox = locked(&self.0.inbox);
-        inbox.noted = keys.revision();
+        inbox.fired_through = keys.revision();
         inbox.woken_at = triggers.woken_at;
         let waiting = std::mem::take(&mut inbox.waiting);
         drop(inbox);
@@ -194,7 +195,7 @@ impl WatchIndex {
         }
     }
 
-    /// How many changes it has looked up, and how many triggers it has fired. It waits for
+    /// How many changes the index has looked up, and how many triggers it has fired. It waits for
     /// [`WatchIndex::advance`].
     pub fn steps(&self) -> u64 {
         locked(&self.0.triggers).steps
@@ -215,14 +216,14 @@ impl WatchIndex {
     }
 
     /// The listeners have the hits of all changes up to this revision.
-    pub(crate) fn noted(&self) -> Revision {
-        locked(&self.0.inbox).noted
+    pub(crate) fn fired_through(&self) -> Revision {
+        locked(&self.0.inbox).fired_through
     }
 
-    /// Wakes `listener` as soon as [`WatchIndex::noted`] exceeds `revision`.
+    /// Wakes `listener` as soon as [`WatchIndex::fired_through`] exceeds `revision`.
     pub(crate) fn wake_after(&self, revision: Revision, listener: &Arc<Listener>) {
         let mut inbox = locked(&self.0.inbox);
-        if inbox.noted > revision {
+        if inbox.fired_through > revision {
             (listener.wake)();
         } else {
             inbox.waiting.push(listener.clone());
@@ -231,7 +232,8 @@ impl WatchIndex {
 
     /// Sets a trigger for the watcher `id` of `listener`.
     pub(crate) fn set(&self, listener: &Arc<Listener>, id: i64, range: &Arc<KeyRange>) -> Trigger {
-        let edit = Edit::Set(range.clone(), Owner { listener: listener.clone(), id });
+        let edit =
+            TriggerChange::Set(range.clone(), TriggerOwner { listener: listener.clone(), id });
         let mut inbox = locked(&self.0.inbox);
         inbox.last_serial += 1;
         let serial = inbox.last_serial;
@@ -244,7 +246,7 @@ impl WatchIndex {
         let mut inbox = locked(&self.0.inbox);
         let was_still_here = inbox.edits.remove(&trigger.serial).is_some();
         if !was_still_here {
-            inbox.edits.insert(trigger.serial, Edit::Remove(range.clone()));
+            inbox.edits.insert(trigger.serial, TriggerChange::Remove(range.clone()));
         }
     }
 }
@@ -278,12 +280,12 @@ impl Drop for Subscription {
 }
 
 impl Triggers {
-    fn edit(&mut self, serial: Serial, edit: Edit) {
+    fn edit(&mut self, serial: Serial, edit: TriggerChange) {
         match edit {
-            Edit::Set(range, owner) => {
+            TriggerChange::Set(range, owner) => {
                 self.ranges.entry(range).insert(serial, owner);
             }
-            Edit::Remove(range) => {
+            TriggerChange::Remove(range) => {
                 let owners = self.ranges.entry(range.clone());
                 owners.remove(&serial);
                 if owners.is_empty() {
@@ -294,10 +296,11 @@ impl Triggers {
     }
 
     fn fire(&mut self, range: &Arc<KeyRange>, first: Revision) {
-        for (serial, Owner { listener, id }) in self.ranges.remove(range).unwrap_or_default() {
+        for (serial, TriggerOwner { listener, id }) in self.ranges.remove(range).unwrap_or_default()
+        {
             self.steps += 1;
             self.woken_at = self.woken_at.max(first);
-            locked(&listener.hits).push(Hit { id, serial, first });
+            locked(&listener.hits).push(FiredTrigger { id, serial, first });
             let is_listed = self.to_wake.last().is_some_and(|last| Arc::ptr_eq(last, &listener));
             if !is_listed {
                 self.to_wake.push(listener);

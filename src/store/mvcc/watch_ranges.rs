@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::api::Bytes;
-use crate::key_range::{End, KeyRange};
+use crate::key_range::{KeyRange, RangeEnd};
 use crate::list::{List, Marked};
 
 /// A smaller hash table is not worth shrinking.
@@ -12,9 +12,9 @@ const MIN_CAPACITY: usize = 1_024;
 
 /// A search for a key skips the ranges that end before it.
 impl Marked for Arc<KeyRange> {
-    type Mark = End;
+    type Mark = RangeEnd;
 
-    fn mark(&self) -> End {
+    fn mark(&self) -> RangeEnd {
         self.end.clone()
     }
 }

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::state::{Change, Keys, Revision, Version, returned_bytes};
 use crate::topics::TopicShare;
-use crate::watch_cache::{EventCache, Selection};
+use crate::watch_cache::{EventCache, EventQuery};
 use crate::watch_index::Trigger;
 use crate::watch_keys::KeyShare;
 use crate::watch_response::{compacted, response};
@@ -41,14 +41,14 @@ impl From<Error> for PollError {
 
 /// The revisions in which a watcher may have events.
 #[derive(Clone, Copy, Debug)]
-pub struct Span {
+pub struct RevisionRange {
     pub first: Revision,
     pub last: Revision,
 }
 
-impl Span {
+impl RevisionRange {
     /// No revisions. A watcher with this span is polled only for its progress notification.
-    pub const EMPTY: Span = Span { first: Revision::MAX, last: 0 };
+    pub const EMPTY: RevisionRange = RevisionRange { first: Revision::MAX, last: 0 };
 }
 
 #[derive(Debug)]
@@ -56,21 +56,21 @@ pub struct Watcher {
     pub request: WatchCreateRequest,
     pub range: Arc<KeyRange>,
     _shares: (KeyShare, TopicShare),
-    /// Its latest trigger in the index.
+    /// The watcher's latest trigger in the index.
     pub trigger: Trigger,
     /// The first revision whose events it may still get.
     pub next: Revision,
     /// The compacted revision at its creation. Nothing before it may be sent.
     compacted: Revision,
-    /// Whether it got events since the last tick.
+    /// Whether the watcher got events since the last tick.
     pub is_active: bool,
-    /// Whether its periodic progress notification is due.
+    /// Whether the watcher's periodic progress notification is due.
     pub owes_progress: bool,
 }
 
 /// What one poll reads.
 #[derive(Clone, Copy)]
-pub struct Reading<'a> {
+pub struct PollContext<'a> {
     pub keys: &'a Keys,
     /// The last revision that both `keys` and the index have. Nothing later is sent.
     pub through: Revision,
@@ -89,14 +89,14 @@ pub enum WaitPolicy {
 }
 
 /// The versions of one event, whose values are not loaded yet.
-struct Planned<'a> {
+struct PlannedEvent<'a> {
     new: &'a Version,
     old: Option<&'a Version>,
 }
 
-impl<'a> Planned<'a> {
+impl<'a> PlannedEvent<'a> {
     /// The event for `change`, if that event is `wanted`.
-    fn of(change: &'a Change, wanted: &Selection) -> Option<Planned<'a>> {
+    fn of(change: &'a Change, wanted: &EventQuery) -> Option<PlannedEvent<'a>> {
         let numbers = change.new.numbers();
         let is_hidden =
             if numbers.is_deletion() { wanted.hides_deletions } else { wanted.hides_puts };
@@ -108,23 +108,23 @@ impl<'a> Planned<'a> {
         let is_creation = numbers.version == 1;
         let shows_old = wanted.shows_old_after.is_some_and(|after| change.revision() > after);
         let old = change.old.as_ref().filter(|_| shows_old && !is_creation);
-        Some(Planned { new: &change.new, old })
+        Some(PlannedEvent { new: &change.new, old })
     }
 }
 
 /// The events of one response, as the index has them.
 #[derive(Default)]
-struct Plan<'a> {
-    events: Vec<Planned<'a>>,
+struct ResponsePlan<'a> {
+    events: Vec<PlannedEvent<'a>>,
     /// The memory that the events will take.
     bytes: u64,
     /// The first revision that did not fit, if there is one.
     rest_from: Option<Revision>,
 }
 
-impl<'a> Plan<'a> {
-    fn of(changes: impl Iterator<Item = &'a Change>, wanted: &Selection) -> Plan<'a> {
-        let mut plan = Plan::default();
+impl<'a> ResponsePlan<'a> {
+    fn of(changes: impl Iterator<Item = &'a Change>, wanted: &EventQuery) -> ResponsePlan<'a> {
+        let mut plan = ResponsePlan::default();
         let mut revisions = 0;
         let mut newest = 0;
         for change in changes {
@@ -135,7 +135,7 @@ impl<'a> Plan<'a> {
                 break;
             }
 
-            let Some(event) = Planned::of(change, wanted) else { continue };
+            let Some(event) = PlannedEvent::of(change, wanted) else { continue };
             if is_new_revision {
                 newest = change.revision();
                 revisions += 1;
@@ -147,12 +147,12 @@ impl<'a> Plan<'a> {
     }
 }
 
-impl Reading<'_> {
+impl PollContext<'_> {
     fn reserve(&self, bytes: u64) -> Result<(), PollError> {
         if (self.has_room)(bytes) { Ok(()) } else { Err(PollError::NeedsRoom(bytes)) }
     }
 
-    fn event(&self, planned: &Planned) -> Result<SharedEvent, Error> {
+    fn event(&self, planned: &PlannedEvent) -> Result<SharedEvent, Error> {
         let kv = Some(self.load(planned.new)?);
         let prev_kv = match planned.old.map(|old| self.load(old)) {
             // Replacing a lost value must not end the watchers of its key.
@@ -190,15 +190,15 @@ impl Watcher {
         }
     }
 
-    /// Its next response. It has no events outside `span`.
+    /// The watcher's next response. It has no events outside `span`.
     pub fn poll(
         &mut self,
-        reading: Reading,
-        span: Span,
+        reading: PollContext,
+        span: RevisionRange,
     ) -> Result<Option<WatchResponse>, PollError> {
         let keys = reading.keys;
         let id = self.request.watch_id;
-        let span = Span { first: span.first.max(self.next), ..span };
+        let span = RevisionRange { first: span.first.max(self.next), ..span };
         let oldest = self.compacted.max(keys.history_from());
         let may_have_lost_events = span.first <= span.last && span.first < oldest;
         if may_have_lost_events {
@@ -228,13 +228,13 @@ impl Watcher {
     /// versions before the revision `oldest` are compacted.
     fn take_events(
         &mut self,
-        reading: Reading,
-        span: Span,
+        reading: PollContext,
+        span: RevisionRange,
         oldest: Revision,
     ) -> Result<Vec<SharedEvent>, PollError> {
-        let Reading { keys, through, steps, cache, .. } = reading;
+        let PollContext { keys, through, steps, cache, .. } = reading;
         let WatchCreateRequest { key, range_end, filters, prev_kv, .. } = &self.request;
-        let wanted = Selection {
+        let wanted = EventQuery {
             revisions: span.first..=span.last.min(through),
             shows_old_after: prev_kv.then_some(oldest),
             hides_puts: filters.contains(&filter::NO_PUT),
@@ -250,7 +250,7 @@ impl Watcher {
         }
 
         let changes = keys.history_of(key, range_end, wanted.revisions.clone(), steps);
-        let plan = Plan::of(changes, &wanted);
+        let plan = ResponsePlan::of(changes, &wanted);
         // One revision can have any size, and copying a large one would delay other clients.
         if plan.bytes > RESPONSE_BYTES && matches!(reading.wait_policy, WaitPolicy::None) {
             return Err(Error::Repairing.into());

@@ -9,7 +9,7 @@ pub use crate::flags::{
     read as read_flags, variables_of,
 };
 pub use crate::lifecycle::bootstrap::{restore_only, stopped_state};
-pub use crate::lifecycle::data_directory::{carry, files_in, has_store};
+pub use crate::lifecycle::data_directory::{files_in, has_store, move_member_files};
 pub use crate::lifecycle::founding::listed as listed_members;
 pub use crate::lifecycle::preflight::problems as problems_of_settings;
 pub use crate::lifecycle::restore::{contents as snapshot_contents, describe};

@@ -39,7 +39,7 @@ pub async fn with_low_priority<F: Future>(future: F) -> F::Output {
     poll_fn(|context| {
         has_waited = !has_waited;
         if has_waited {
-            // Its first poll only asks for a wake-up after the others.
+            // The first poll of `yield_now` only asks for a wake-up after the others.
             ready!(pin!(yield_now()).poll(context));
         }
         future.as_mut().poll(context)

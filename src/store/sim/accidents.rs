@@ -28,7 +28,7 @@ const WITHIN_PATIENCE: &[u64] = &[0, 6];
 const AT_ANY_TIME: &[u64] = &[0, 6, 20];
 
 /// The members in their parts.
-pub struct Cast {
+pub struct Roles {
     /// It has the last writes, and then its accident.
     pub victim: usize,
     /// The others that have the last writes.
@@ -62,7 +62,7 @@ impl Cluster {
     }
 
     /// Draws the parts. The leader has the last writes.
-    pub fn cast(&mut self) -> Cast {
+    pub fn roles(&mut self) -> Roles {
         self.wait_for_recovery();
         self.run_for(SECOND);
         let leader = self.leader().expect("a healthy cluster has a leader");
@@ -70,7 +70,7 @@ impl Cluster {
         keepers.sort_by_cached_key(|host| (*host != leader, self.random.below(u64::MAX)));
         let behind = keepers.split_off(keepers.len() / 2 + 1);
         let victim = keepers.remove(self.random.below(keepers.len() as u64) as usize);
-        Cast { victim, keepers, behind }
+        Roles { victim, keepers, behind }
     }
 
     /// A value that shares a page, fills about one, or needs several.
@@ -98,18 +98,18 @@ impl Cluster {
     }
 
     /// Makes writes that only a bare majority gets, or that the others get late (rule R75).
-    fn write_last(&mut self, cast: &Cast) {
+    fn write_last(&mut self, roles: &Roles) {
         if self.one_in(2) {
-            self.switch_off(&cast.behind);
+            self.switch_off(&roles.behind);
         }
         self.write_some();
     }
 
     /// Boots the members that are down in any order, and the keepers after one of `delays`.
-    fn boot(&mut self, cast: &Cast, delays: &[u64]) {
+    fn boot(&mut self, roles: &Roles, delays: &[u64]) {
         let delay = Micros::from_seconds(*self.random.pick(delays).expect("there are some"));
         for host in 0..self.hosts.len() {
-            let late = if cast.keepers.contains(&host) { delay } else { Micros(0) };
+            let late = if roles.keepers.contains(&host) { delay } else { Micros(0) };
             let at = self.now + late + Micros(self.random.below(RESTART_AFTER.0));
             self.at(at, move |cluster| cluster.start(host));
         }
@@ -136,9 +136,9 @@ impl Cluster {
     }
 
     /// All crash, and each has one bad or stale page. The victim's is often the log's last.
-    fn bad_pages(&mut self, cast: &Cast) {
+    fn bad_pages(&mut self, roles: &Roles) {
         let mut earlier = Vec::from_iter((0..self.hosts.len()).map(|it| self.copy_of_disk(it)));
-        self.write_last(cast);
+        self.write_last(roles);
         for host in self.running() {
             let names = self.files_of_start(host);
             let log_free_at = self.process(host).log_free_at;
@@ -148,7 +148,7 @@ impl Cluster {
                 continue;
             }
             let (mut name, mut at) = self.end_of_log(host);
-            if host != cast.victim || self.one_in(2) {
+            if host != roles.victim || self.one_in(2) {
                 name.clone_from(self.random.pick(&names).expect("a member has files"));
                 let used = used_bytes(&self.hosts[host].files, &name);
                 at = self.random.below((used + PAGE_BYTES / 2) as u64) as usize;
@@ -160,100 +160,100 @@ impl Cluster {
                 self.spoil_page(host, &name, at);
             }
         }
-        self.boot(cast, AT_ANY_TIME);
+        self.boot(roles, AT_ANY_TIME);
         self.count("crashes with a bad page at each member");
     }
 
     /// The power fails during a write, and the largest minority does not come back.
-    fn power_loss_during_write(&mut self, cast: &Cast) {
+    fn power_loss_during_write(&mut self, roles: &Roles) {
         self.write_some();
         let size = self.any_size();
-        self.ask(cast.victim, put_of(size));
+        self.ask(roles.victim, put_of(size));
         let span = self.about(self.setup.sync);
         self.run_for(span);
         self.switch_off(&self.running());
-        let others = if self.one_in(2) { &cast.keepers } else { &cast.behind };
-        for &host in others.iter().chain([&cast.victim]) {
+        let others = if self.one_in(2) { &roles.keepers } else { &roles.behind };
+        for &host in others.iter().chain([&roles.victim]) {
             self.start(host);
         }
         self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
         let serves = self.leader().is_some_and(|leader| self.call(leader, put()).is_ok());
         assert!(serves, "an ordinary crash needs an operator");
-        self.boot(cast, TOGETHER);
+        self.boot(roles, TOGETHER);
         self.count("power losses during a write");
     }
 
     /// All crash, and the victim's log loses more of its last pages than parity can restore.
-    fn bad_end(&mut self, cast: &Cast) {
-        self.write_last(cast);
+    fn bad_end(&mut self, roles: &Roles) {
+        self.write_last(roles);
         self.switch_off(&self.running());
-        let (name, end) = self.end_of_log(cast.victim);
+        let (name, end) = self.end_of_log(roles.victim);
         for page in 0..2 + self.random.below(3) as usize {
-            self.spoil_page(cast.victim, &name, end.saturating_sub(page * PAGE_BYTES));
+            self.spoil_page(roles.victim, &name, end.saturating_sub(page * PAGE_BYTES));
         }
-        self.boot(cast, WITHIN_PATIENCE);
+        self.boot(roles, WITHIN_PATIENCE);
         self.count("logs without their last pages");
     }
 
     /// The victim's disk has only claimed to sync its last writes. Nothing in its directory shows
     /// it.
-    fn lost_writes(&mut self, cast: &Cast) {
-        let synced = self.copy_of_disk(cast.victim);
-        self.write_last(cast);
-        let crashing = if self.one_in(2) { self.running() } else { vec![cast.victim] };
+    fn lost_writes(&mut self, roles: &Roles) {
+        let synced = self.copy_of_disk(roles.victim);
+        self.write_last(roles);
+        let crashing = if self.one_in(2) { self.running() } else { vec![roles.victim] };
         self.switch_off(&crashing);
-        self.roll_back(cast.victim, synced);
-        self.boot(cast, TOGETHER);
+        self.roll_back(roles.victim, synced);
+        self.boot(roles, TOGETHER);
         self.count("lost writes");
     }
 
     /// The victim returns with a directory from before its last start, or with an empty one.
-    fn old_directory(&mut self, cast: &Cast) {
-        let mut copy = self.copy_of_disk(cast.victim);
+    fn old_directory(&mut self, roles: &Roles) {
+        let mut copy = self.copy_of_disk(roles.victim);
         // With an empty directory, only a founder among others starts without asking the cluster.
         if self.setup.members > 1 && self.one_in(2) {
             copy = SharedFiles::new(0).disk().clone();
         }
-        self.crash(cast.victim, false, MOMENT);
+        self.crash(roles.victim, false, MOMENT);
         self.wait_for_recovery();
         self.run_for(SECOND);
-        self.switch_off(&cast.behind);
+        self.switch_off(&roles.behind);
         self.run_until(Micros::from_seconds(20), |it| it.leader().is_some());
         self.write_some();
         self.switch_off(&self.running());
-        self.roll_back(cast.victim, copy);
+        self.roll_back(roles.victim, copy);
         for _ in 0..self.random.below(4) {
-            self.start(cast.victim);
+            self.start(roles.victim);
             self.run_for(SECOND + SECOND);
-            self.crash(cast.victim, false, UNTIL_BOOTED);
+            self.crash(roles.victim, false, UNTIL_BOOTED);
         }
         if self.one_in(2) {
-            self.start(cast.victim);
+            self.start(roles.victim);
             self.run_for(SECOND + SECOND);
         }
-        self.boot(cast, AT_ANY_TIME);
+        self.boot(roles, AT_ANY_TIME);
         self.count("old folders");
     }
 
     /// All stop, and the victim's next start moves its files out of a directory that it has shared.
-    fn upgrade(&mut self, cast: &Cast) {
-        self.write_last(cast);
-        let names = self.files_of_start(cast.victim);
-        let log_free_at = self.process(cast.victim).log_free_at;
+    fn upgrade(&mut self, roles: &Roles) {
+        self.write_last(roles);
+        let names = self.files_of_start(roles.victim);
+        let log_free_at = self.process(roles.victim).log_free_at;
         let is_writing = self.now <= log_free_at;
         self.switch_off(&self.running());
         // A power loss during a write may have ruined a page already.
         if !is_writing && self.one_in(2) {
             let name = self.random.pick(&names).expect("a member has files");
-            self.spoil_page(cast.victim, name, 0);
+            self.spoil_page(roles.victim, name, 0);
         }
-        self.convert_directory(cast.victim);
-        self.boot(cast, AT_ANY_TIME);
+        self.convert_directory(roles.victim);
+        self.boot(roles, AT_ANY_TIME);
     }
 
     /// The victim's directory is moved away while it runs, and comes back for its next start.
-    fn lost_directory(&mut self, cast: &Cast) {
-        let victim = cast.victim;
+    fn lost_directory(&mut self, roles: &Roles) {
+        let victim = roles.victim;
         self.write_some();
         self.run_for(SECOND);
         let log_end = self.process(victim).synced.index;
@@ -262,7 +262,7 @@ impl Cluster {
         assert!(self.node(victim).waiting_requests() == 0, "request {refusal} is not refused");
         let is_alone = self.hosts.len() == 1;
         if !is_alone {
-            self.ask(cast.behind[0], put());
+            self.ask(roles.behind[0], put());
             let has_other_leader = |it: &Cluster| it.leader().is_some_and(|host| host != victim);
             assert!(self.run_until(Micros::from_seconds(20), has_other_leader), "it keeps leading");
             self.write_some();
@@ -270,7 +270,7 @@ impl Cluster {
         assert!(self.process(victim).synced.index == log_end, "a lost directory takes a write");
         // The others must have everything, also if the victim was in the bare majority before.
         self.switch_off(&self.running());
-        self.boot(cast, TOGETHER);
+        self.boot(roles, TOGETHER);
         self.count("lost folders");
     }
 
@@ -292,7 +292,7 @@ impl Cluster {
             self.grow();
         }
         let is_alone = self.hosts.len() == 1;
-        let accidents: [fn(&mut Cluster, &Cast); 7] = [
+        let accidents: [fn(&mut Cluster, &Roles); 7] = [
             Cluster::upgrade,
             Cluster::lost_directory,
             Cluster::bad_pages,
@@ -303,9 +303,9 @@ impl Cluster {
         ];
         let survivable = if is_alone { &accidents[..4] } else { &accidents[..] };
         for _ in 0..2 {
-            let cast = self.cast();
+            let roles = self.roles();
             let accident = self.random.pick(survivable).expect("there are some");
-            accident(self, &cast);
+            accident(self, &roles);
             self.wait_for_recovery();
             for host in self.running() {
                 assert!(

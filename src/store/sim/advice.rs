@@ -2,7 +2,9 @@
 //! advice, the operator follows it (rules R67, R80 and R82).
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::{Disk, IntactPrefix, Recovered, Restart, Step, TermBound, Unusable};
+use laconic_mvcc::disk::{
+    Disk, IntactPrefix, Recovered, RecoveryStep, Restart, StartupFailure, TermBound,
+};
 use laconic_mvcc::recovery;
 use laconic_raft::Micros;
 use laconic_wal::names::{DAMAGED, TERM};
@@ -39,7 +41,7 @@ impl Cluster {
         let handle = || Ok(files.clone());
         let mut opened = Disk::open_repairing(handle, &values, restart);
         if let Err(cause) = &opened
-            && cause.next_step(restart) == Step::AskOthers
+            && cause.next_step(restart) == RecoveryStep::AskOthers
         {
             assert!(self.may_have_forgotten(host), "a member loses its term: {cause:?}");
             let Some(all) = self.term_bound_of(host) else {
@@ -58,7 +60,7 @@ impl Cluster {
                 }
                 Some(Ok((disk, recovered)))
             }
-            Err(Unusable::Failed(error)) => {
+            Err(StartupFailure::Failed(error)) => {
                 // A correction whose sync has failed may exist only in the cache, and its damage
                 // would return at some power loss. The checks expect none then, so that comes now.
                 if !files.list(DAMAGED).is_empty() {
@@ -66,7 +68,7 @@ impl Cluster {
                 }
                 Some(Err(error))
             }
-            Err(Unusable::Forked) => {
+            Err(StartupFailure::Forked) => {
                 self.count("members removed as advised");
                 self.leaving = Some(host);
                 self.retire(host);
@@ -125,7 +127,7 @@ impl Cluster {
                 // Only the very last write can pass for a torn one, and that is never silent.
                 return recovered.torn.is_none().then(|| recovered.stored.log.last_index());
             }
-            Err(Unusable::NoCopy { intact, .. }) => intact,
+            Err(StartupFailure::NoCopy { intact, .. }) => intact,
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
         };
         let directory = match open(true) {

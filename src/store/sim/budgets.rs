@@ -3,7 +3,7 @@
 
 use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::control::{
-    Balance, Budget, BudgetDecision, BudgetEvent, Choice, Goals, Resource,
+    Budget, BudgetDecision, BudgetEvent, BudgetSetting, Goals, LimitCompliance, Resource,
 };
 use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
@@ -109,7 +109,7 @@ impl Cluster {
         let rate = |it: Resource| counts[it as usize] as f64 / SETTLING.as_seconds() * it.seconds();
         let gaps = self.budget_news[known_news..].iter().filter_map(|news| match news {
             BudgetEvent::Decision(BudgetDecision {
-                choice: Choice::Batches { gap_us, .. },
+                choice: BudgetSetting::Batches { gap_us, .. },
                 measured_saving: None,
                 ..
             }) => Some(*gap_us),
@@ -119,7 +119,7 @@ impl Cluster {
     }
 
     /// How the leader sees its first limit.
-    pub fn first_balance(&self) -> Balance {
+    pub fn first_balance(&self) -> LimitCompliance {
         let controller = self.leader().and_then(|leader| self.node(leader).budget_controller());
         controller.and_then(|it| it.balances().next()).expect("a leader has a budget")
     }

@@ -1,6 +1,6 @@
 //! The threads of a process that write its log and save its snapshots.
 
-use laconic_mvcc::disk::{SaveJob, SaveResult, Saved, WriteJob};
+use laconic_mvcc::disk::{SaveJob, SaveResult, SavedSnapshot, WriteJob};
 use laconic_mvcc::frame::DiskMeter;
 use laconic_mvcc::values::Removal;
 use laconic_raft::{Index, Micros};
@@ -85,17 +85,18 @@ impl Cluster {
             let (_, end) = cluster.log_job(host);
             cluster.at_host(host, end, move |cluster| {
                 let disk = &mut cluster.process(host).disk;
-                let front = match saved.as_mut().map(|it| disk.begin_retiring(&job.snapshot, it)) {
-                    Ok(Err(error)) => return cluster.on_disk_error(host, &error),
-                    Ok(Ok(front)) => front,
-                    Err(_) => None,
-                };
+                let log_snapshot =
+                    match saved.as_mut().map(|it| disk.begin_retiring(&job.snapshot, it)) {
+                        Ok(Err(error)) => return cluster.on_disk_error(host, &error),
+                        Ok(Ok(log_snapshot)) => log_snapshot,
+                        Err(_) => None,
+                    };
                 // The log goes on meanwhile, and may get a leader's snapshot.
                 cluster.at_host(host, end + cluster.setup.sync, move |cluster| {
                     let values =
                         cluster.node(host).state().keys.files().expect("a member has files");
-                    if let (Some(front), Ok(saved)) = (front, &mut saved) {
-                        front.write(values, saved);
+                    if let (Some(log_snapshot), Ok(saved)) = (log_snapshot, &mut saved) {
+                        log_snapshot.write(values, saved);
                     }
                     cluster.retire_files(host, job, saved);
                 });
@@ -103,7 +104,12 @@ impl Cluster {
         });
     }
 
-    fn retire_files(&mut self, host: usize, job: SaveJob, saved: Result<Saved, StoreError>) {
+    fn retire_files(
+        &mut self,
+        host: usize,
+        job: SaveJob,
+        saved: Result<SavedSnapshot, StoreError>,
+    ) {
         let (_, end) = self.log_job(host);
         self.at_host(host, end, move |cluster| {
             let disk = &mut cluster.process(host).disk;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::admission::{Ended, Flow, Gate, QueuePosition, Window, cost_of};
+use laconic_mvcc::admission::{CompletedWrite, Flow, Gate, QueuePosition, Window, cost_of};
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::{RequestId, Write};
 use laconic_mvcc::control::Goals;
@@ -71,8 +71,10 @@ impl Front {
             if !waits {
                 let took = cluster.now.since(since);
                 let batch_time = cluster.node(self.host).batch_time();
-                self.gate
-                    .on_ended(cluster.now, Ended { cost: cost_of(put.bytes), took, batch_time });
+                self.gate.on_ended(
+                    cluster.now,
+                    CompletedWrite { cost: cost_of(put.bytes), took, batch_time },
+                );
                 self.gate.release(cost_of(put.bytes), |put| next.push(put));
                 answered.push(put);
             }

@@ -12,7 +12,7 @@ use laconic_mvcc::command::{Caller, Command, Lease, NO_REQUEST, Write};
 use laconic_mvcc::control::RequestKind;
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_mvcc::node::RequestId;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Members, Outcome, State, Version};
 use laconic_raft::{Configuration, Entry, Index, Member, Micros, Raft, Term};
 use prost::Message;
@@ -266,7 +266,7 @@ impl Judge {
                     Sender::Client(caller) => caller.clone(),
                 };
                 // The server checks a read in this way, against the state that answers it.
-                let permitted = state.permit(caller.as_ref(), Need::Keys(request));
+                let permitted = state.permit(caller.as_ref(), RequiredPermission::Keys(request));
                 let answer = permitted.and_then(|()| state.read(request));
                 let expected = self.model.read(state.index, caller.as_ref(), request);
                 assert_eq!(answer, expected, "the answer to {request:?} is wrong");

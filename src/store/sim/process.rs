@@ -209,7 +209,7 @@ impl Cluster {
         let applied = std::mem::replace(&mut process.checked_applied, state.index);
         process.watch_index.advance(&state.keys);
         let is_done = raft.is_dismissed() && state.index == raft.commit();
-        if let Some(flag) = process.node.objection() {
+        if let Some(flag) = process.node.outdated_flag() {
             return self.on_objection(host, flag);
         }
         self.judge.check_early_commit(raft, process.synced);

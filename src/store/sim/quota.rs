@@ -2,7 +2,7 @@
 
 use laconic_mvcc::api::{DeleteRangeRequest, Request};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::quota::{Freshness, Verdict, judge};
+use laconic_mvcc::quota::{Freshness, QuotaDecision, judge};
 use laconic_raft::Micros;
 
 use crate::cluster::Cluster;
@@ -11,9 +11,9 @@ use crate::workload::{get, put_of};
 const VALUE_BYTES: u64 = 2_000;
 
 /// What `host` does with a put, in the steps of the server.
-fn verdict(cluster: &mut Cluster, host: usize, quota: u64) -> Verdict {
+fn verdict(cluster: &mut Cluster, host: usize, quota: u64) -> QuotaDecision {
     let at_once = judge(cluster.node(host).state(), Freshness::Unknown, VALUE_BYTES, quota);
-    if at_once != Verdict::CatchUp {
+    if at_once != QuotaDecision::CatchUp {
         return at_once;
     }
     cluster.call(host, get()).expect("a healthy member answers");
@@ -27,9 +27,17 @@ pub fn check(cluster: &mut Cluster) {
     let host = cluster.any_running().expect("a member runs");
     cluster.call(host, put_of(VALUE_BYTES)).expect("a healthy member answers");
     let quota = cluster.node(host).state().size();
-    assert_eq!(verdict(cluster, host, quota), Verdict::RaiseAlarm, "a full store takes a put");
+    assert_eq!(
+        verdict(cluster, host, quota),
+        QuotaDecision::RaiseAlarm,
+        "a full store takes a put"
+    );
     let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
     cluster.must_write(leader, Write::Keys(Request::DeleteRange(all).into()));
     cluster.must_compact(leader);
-    assert_eq!(verdict(cluster, host, quota), Verdict::Accept, "an empty store counts as full");
+    assert_eq!(
+        verdict(cluster, host, quota),
+        QuotaDecision::Accept,
+        "an empty store counts as full"
+    );
 }

@@ -32,9 +32,9 @@ pub enum LogSource {
 
 /// One text that was found.
 pub struct Text<'a> {
-    /// Its path, which leads through the archives around it.
+    /// The text's path, which leads through the archives around it.
     pub path: &'a Path,
-    /// Whether it was given by itself.
+    /// Whether the text was given by itself.
     pub is_given: bool,
     pub content: &'a mut dyn BufRead,
 }

@@ -1,7 +1,7 @@
 //! Makes the doctor's evidence about etcd, in the form that Laconic's members give it.
 //!
-//! - `live` samples running members with a few cheap reads, and `usual` finds the certificates of
-//!   Kubernetes' machines.
+//! - `live` samples running members with a few cheap reads, and `installations` finds the
+//!   certificates of Kubernetes' machines.
 //! - `snapshot` counts what a database file holds.
 //! - `lifetime` reads what decides a member's timers.
 //! - `input` tells a snapshot from logs.
@@ -17,6 +17,7 @@
 
 mod files;
 mod input;
+mod installations;
 mod lifetime;
 mod lines;
 mod live;
@@ -28,11 +29,10 @@ mod registry;
 mod snapshot;
 #[cfg(test)]
 mod tests;
-mod usual;
 
 pub use files::LogSource;
 pub use input::Input;
+pub use installations::Installation;
 pub use live::{Cluster, Sampler, find_outage};
 pub use reader::add_logs;
 pub use snapshot::{Snapshot, add_snapshot};
-pub use usual::Installation;

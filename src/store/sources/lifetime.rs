@@ -1,6 +1,6 @@
 //! Reads what decides a member's timers: from its metrics, and from its command line.
 
-use laconic_history::{Lifetime, TimerFlags, Work};
+use laconic_history::{LifetimeMetrics, TimerFlags, Work};
 use laconic_raft::Micros;
 
 use crate::metrics::{Metrics, label};
@@ -26,7 +26,7 @@ fn length(page: &Metrics, now: Micros) -> Micros {
 }
 
 /// What the member of `page` has met since its start.
-pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifetime {
+pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> LifetimeMetrics {
     let round_trip = |(labels, seconds)| {
         let (_, count) = page.series(&format!("{ROUND_TRIPS}_count")).find(|it| it.0 == labels)?;
         let samples = Work { count: count as u64, time_us: micros(seconds).0, longest_us: 0 };
@@ -39,7 +39,7 @@ pub fn lifetime(page: &Metrics, now: Micros, flags: Option<TimerFlags>) -> Lifet
     let mut versions = page.series("etcd_server_version").map(|it| label(it.0, "server_version"));
     let count = |name| page.count(name).unwrap_or(0);
 
-    Lifetime {
+    LifetimeMetrics {
         length: length(page, now),
         is_learner: count("etcd_server_is_learner") > 0,
         syncs: page.work(SYNCS),

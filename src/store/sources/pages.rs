@@ -2,7 +2,9 @@
 
 use laconic_doctor::messages::Row;
 use laconic_history::counts::{Observation, Peer};
-use laconic_history::{Evidence, Level, MemberHistory, Period, Remark, Slice, Stock, Totals};
+use laconic_history::{
+    Evidence, Level, LoggedMessage, MemberHistory, MetricTotals, Period, ResourceKind, Slice,
+};
 use laconic_instruments::metrics::exposition::samples;
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
@@ -24,39 +26,45 @@ pub fn add_levels(page: &Metrics, slice: &mut Slice) {
     let size = "etcd_mvcc_db_total_size_in_bytes";
     let files = page.count("process_max_fds").map(|files| files.saturating_sub(RESERVED_FILES));
     let levels = [
-        (Stock::Quota, page.count(size), page.count("etcd_server_quota_backend_bytes")),
-        (Stock::FreePages, difference(size, "etcd_mvcc_db_total_size_in_use_in_bytes"), None),
+        (ResourceKind::Quota, page.count(size), page.count("etcd_server_quota_backend_bytes")),
         (
-            Stock::History,
+            ResourceKind::FreePages,
+            difference(size, "etcd_mvcc_db_total_size_in_use_in_bytes"),
+            None,
+        ),
+        (
+            ResourceKind::History,
             difference(
                 "etcd_debugging_mvcc_current_revision",
                 "etcd_debugging_mvcc_compact_revision",
             ),
             None,
         ),
-        (Stock::Keys, page.count("etcd_debugging_mvcc_keys_total"), None),
-        (Stock::Watchers, page.count("etcd_debugging_mvcc_watcher_total"), None),
-        // It lacks the leases from before the member's start.
+        (ResourceKind::Keys, page.count("etcd_debugging_mvcc_keys_total"), None),
+        (ResourceKind::Watchers, page.count("etcd_debugging_mvcc_watcher_total"), None),
+        // This count lacks the leases from before the member's start.
         (
-            Stock::Leases,
+            ResourceKind::Leases,
             difference("etcd_debugging_lease_granted_total", "etcd_debugging_lease_revoked_total"),
             None,
         ),
         // All but a few dozen of its open files are connections.
-        (Stock::Connections, page.count("process_open_fds"), files),
-        (Stock::Memory, page.count("process_resident_memory_bytes"), None),
+        (ResourceKind::Connections, page.count("process_open_fds"), files),
+        (ResourceKind::Memory, page.count("process_resident_memory_bytes"), None),
     ];
-    for (stock, value, limit) in levels {
-        slice.levels.extend(value.map(|value| (stock, Level::new(value, limit.unwrap_or(0)))));
+    for (resource_kind, value, limit) in levels {
+        slice
+            .levels
+            .extend(value.map(|value| (resource_kind, Level::new(value, limit.unwrap_or(0)))));
     }
 }
 
 /// What `page` had counted when it was read `at` that time.
-pub fn totals(page: &Metrics, at: Micros) -> Totals {
-    Totals {
+pub fn totals(page: &Metrics, at: Micros) -> MetricTotals {
+    MetricTotals {
         at,
         syncs: page.work(SYNCS),
-        long_syncs: page.work_above(SYNCS, Totals::LONG_SYNC_US),
+        long_syncs: page.work_above(SYNCS, MetricTotals::LONG_SYNC_US),
         commits: page.work("etcd_disk_backend_commit_duration_seconds"),
     }
 }
@@ -105,7 +113,7 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
     let rank = Registry::of(evidence).rank_of(id);
     if evidence.member(rank).is_none() {
         let mut members =
-            evidence.authority().map(|it| it.state.members.clone()).unwrap_or_default();
+            evidence.authoritative_member().map(|it| it.state.members.clone()).unwrap_or_default();
         members.entry(rank).or_insert(Peer { id, name, ..Peer::default() });
         evidence.members.push(MemberHistory {
             state: Observation { rank, members, is_leaderless: true, ..Observation::default() },
@@ -119,7 +127,11 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
     let member = evidence.members.iter_mut().find(|it| it.state.rank == rank && !evidence.is_live);
     if let Some(slice) = member.and_then(|member| member.slices.last_mut()) {
         add_levels(page, slice);
-        if slice.levels.get(&Stock::Quota).is_some_and(|it| it.limit > 0 && it.value >= it.limit) {
+        if slice
+            .levels
+            .get(&ResourceKind::Quota)
+            .is_some_and(|it| it.limit > 0 && it.value >= it.limit)
+        {
             slice.standing.no_space_us = slice.period.length().0;
         }
     }
@@ -130,14 +142,14 @@ pub fn add_page(evidence: &mut Evidence, name: String, page: &Metrics, moment: P
     etcd.has_assumed_times = true;
     match page.count(HAS_LEADER) {
         None => etcd.is_inconclusive |= etcd.logged.is_empty(),
-        Some(0) => etcd.remarks.push(Remark {
+        Some(0) => etcd.remarks.push(LoggedMessage {
             rank,
             row: Some(Row::NO_LEADER.to_owned()),
             quote: format!("{HAS_LEADER} 0"),
             period: moment,
             count: 1,
             is_open: true,
-            ..Remark::default()
+            ..LoggedMessage::default()
         }),
         Some(_) => {}
     }

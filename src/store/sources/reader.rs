@@ -43,7 +43,7 @@ fn heading(line: &str) -> Option<String> {
 
 impl Reader {
     /// Keeps the memory of the finished streams and of the `open` ones within its bound.
-    fn thin(&mut self, open: &mut BTreeMap<Vec<String>, Stream>) {
+    fn downsample(&mut self, open: &mut BTreeMap<Vec<String>, Stream>) {
         let mut all = Vec::from_iter(self.streams.iter_mut().chain(open.values_mut()));
         all.sort_by_key(|stream| stream.records());
         let mut records: usize = all.iter().map(|stream| stream.records()).sum();
@@ -51,7 +51,7 @@ impl Reader {
             && let Some(largest) = all.pop()
         {
             records -= largest.records();
-            largest.thin();
+            largest.downsample();
             records += largest.records();
         }
     }
@@ -96,7 +96,7 @@ impl Reader {
 
             self.lines += 1;
             if self.lines.is_multiple_of(LINES_PER_CHECK) {
-                self.thin(&mut open);
+                self.downsample(&mut open);
             }
         });
 

@@ -5,7 +5,7 @@ use super::*;
 use crate::message::{AppendReply, Hint, Refusal};
 use crate::types::MemberSet;
 
-/// Knobs with a fixed resend timeout of 3 ms, whose batches go to each of f directly.
+/// Settings with a fixed resend timeout of 3 ms, whose batches go to each of f directly.
 fn direct() -> Tuning {
     Tuning { fan_out: FanOut::Thrifty, resend_from: ResendFrom::Fixed, ..course() }
 }
@@ -13,7 +13,7 @@ fn direct() -> Tuning {
 /// The leader's current loss estimate, and its upper bound.
 fn loss(leading: &mut Driven) -> (u64, u64) {
     let loss = leading.leader().loss;
-    (loss.parts_per_million(), loss.at_most_ppm())
+    (loss.parts_per_million(), loss.upper_bound_ppm())
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn an_answer_shows_that_one_message_to_each_hop_and_one_back_have_arrived() {
         let batch = leading.put().remove(0);
         let mut expected = leading.leader().loss;
         expected.arrived(messages);
-        let expected = (expected.parts_per_million(), expected.at_most_ppm());
+        let expected = (expected.parts_per_million(), expected.upper_bound_ppm());
         leading.answer(&batch);
         assert_eq!(loss(&mut leading), expected, "{fan_out:?}");
         leading.answer(&batch);
@@ -70,10 +70,10 @@ fn r26_an_answer_to_what_was_sent_before_the_latest_resend_ends_no_row_of_timeou
         let again = again.iter().find(|append| append.route.first() == Some(member)).unwrap();
         assert_eq!(again.round, second.round + 1, "nothing was sent between the two");
         leading.answer(second);
-        let awaiting = leading.leader().progress[member.rank()].awaiting;
+        let awaiting = leading.leader().progress[member.rank()].pending_reply;
         assert_eq!(awaiting.map(|awaiting| awaiting.attempts), Some(1), "{is_suspect}");
         leading.answer(again);
-        assert!(leading.leader().progress[member.rank()].awaiting.is_none());
+        assert!(leading.leader().progress[member.rank()].pending_reply.is_none());
     }
 }
 

@@ -159,7 +159,7 @@ fn r18_a_candidate_with_a_shorter_log_is_refused_at_once_and_replaced() {
             assert_eq!(answers(&out), no.into_iter().collect::<Vec<_>>(), "{requests:?}");
         }
         let mut out = Vec::new();
-        while !driven.raft.core.this_term.leader_timed_out {
+        while !driven.raft.core.term_state.leader_timed_out {
             out = driven.next();
         }
         let equal = requests.iter().filter(|(_, index)| *index == 2);
@@ -182,7 +182,7 @@ fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_lea
         panic!("{out:?}");
     };
     assert_eq!((reply.granted, reply.term, reply.leader), (false, 1, Some(OTHER)));
-    assert!(driven.raft.core.this_term.inquiry.is_none(), "its leader is not asked");
+    assert!(driven.raft.core.term_state.inquiry.is_none(), "its leader is not asked");
 }
 
 /// It has been away while others elected that one.
@@ -207,7 +207,7 @@ fn r28_a_replica_that_learns_of_a_leader_of_a_later_term_asks_that_one() {
 fn r28_a_replica_without_a_leader_in_its_term_asks_the_one_that_a_refusal_names() {
     let is_asked = |known: Option<Member>, term| {
         let mut driven = Driven::standing(3, direct(), 1);
-        (driven.raft.core.term, driven.raft.core.this_term.leader) = (4, known);
+        (driven.raft.core.term, driven.raft.core.term_state.leader) = (4, known);
         driven.on_leader_heard(
             OTHER,
             pre_vote_reply((term, 5), false, Cause::Campaign, Some(Member(2))),
@@ -271,7 +271,7 @@ fn r28_when_somebody_else_says_yes_to_a_repeated_candidacy_the_others_are_asked_
     assert_eq!(asked(&driven.next()), [Cause::Retry; 3]);
     assert_eq!(driven.now, at);
     assert_eq!(
-        driven.raft.core.this_term.reachable.map(MemberSet::len),
+        driven.raft.core.term_state.reachable.map(MemberSet::len),
         Some(2),
         "they are a quorum with it"
     );
@@ -336,17 +336,17 @@ fn asked_members(out: &[Output]) -> Vec<u8> {
 fn r28_whom_it_has_said_yes_to_it_has_met_and_the_silent_leader_is_still_spared() {
     let heard = Append { loss_ppm: 300_000, ..append(1, 0) };
     let mut driven = follower(5, direct(), heard);
-    while !driven.raft.core.this_term.leader_timed_out {
+    while !driven.raft.core.term_state.leader_timed_out {
         driven.next();
     }
     driven.raft.role = Role::Follower;
-    driven.raft.core.this_term.reachable = None;
+    driven.raft.core.term_state.reachable = None;
     for from in [2, 3] {
         let out = driven.on_leader_heard(Member(from), pre_vote(2, (0, 0), Cause::Campaign));
         assert_eq!(answers(&out), [(from, 1, true)]);
     }
     assert_eq!(
-        driven.raft.core.this_term.reachable,
+        driven.raft.core.term_state.reachable,
         Some([Member(2), Member(3)].into_iter().collect())
     );
     let mut out = Vec::new();
@@ -371,5 +371,5 @@ fn r28_a_leader_that_is_named_is_not_asked_by_who_asks_none() {
         pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))),
     );
     assert_eq!((driven.raft.core.term, driven.raft.leader()), (7, None));
-    assert!(driven.raft.core.this_term.inquiry.is_none());
+    assert!(driven.raft.core.term_state.inquiry.is_none());
 }

@@ -54,11 +54,11 @@ impl Driven {
         let round = *leader.rounds.get(leader.rounds.newest).unwrap();
         for progress in &mut leader.progress[1..] {
             progress.accept(&round, 1, now);
-            progress.awaiting = None;
+            progress.pending_reply = None;
         }
         leader.batches.clear();
         leader.lease.renew(round.number, round.at, now);
-        leader.waits_since = None;
+        leader.waiting_since = None;
         (leading.raft.core.commit, leading.raft.core.heard_commit) = (1, 1);
         leading
     }

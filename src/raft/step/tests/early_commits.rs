@@ -31,7 +31,7 @@ fn r93_a_follower_commits_only_synced_and_announced_entries_of_its_term() {
 #[test]
 fn r93_a_joining_starting_damaged_or_diverged_follower_commits_nothing() {
     let mut starting = follower(0);
-    starting.begin_roll_call(Micros(0), false);
+    starting.begin_vote_restriction(Micros(0), false);
     starting.take_unstored();
     starting.on_stored(Micros(0), &mut Vec::new());
     assert_eq!(starting.synced_through(), Some(3));

@@ -6,7 +6,7 @@ use crate::To;
 use crate::message::{Position, PreVote, Route, Vote, VoteReply};
 use crate::types::MemberSet;
 
-/// Knobs with a fixed resend timeout of 3 ms and without promises.
+/// Settings with a fixed resend timeout of 3 ms and without promises.
 pub(super) fn direct() -> Tuning {
     Tuning {
         resend_from: ResendFrom::Fixed,
@@ -280,7 +280,7 @@ fn r28_a_leader_is_asked_for_a_client_after_a_resend_timeout_of_silence() {
     assert_eq!(driven.now, ms(503));
 }
 
-/// Knobs with a resend timeout of 20 ms and three inquiries, a quarter of it apart.
+/// Settings with a resend timeout of 20 ms and three inquiries, a quarter of it apart.
 fn thrice() -> Tuning {
     Tuning { resend_timeout_us: 20_000, inquiries: 3, ..direct() }
 }
@@ -321,7 +321,7 @@ fn r28_a_leader_asks_everyone_as_often_as_it_is_to_be_asked_before_it_steps_down
         if leading.raft.status().role != RoleName::Leader {
             break;
         }
-        waits = waits.or_else(|| leading.raft.leadership().and_then(|leader| leader.waits_since));
+        waits = waits.or_else(|| leading.raft.leadership().and_then(|leader| leader.waiting_since));
         if sent.iter().filter(|append| append.cause == Cause::Confirm).count() == 2 {
             asked.push(leading.now - waits.expect("it waits for answers"));
         }

@@ -8,12 +8,12 @@ use super::*;
 fn r30_a_leader_waits_for_a_quorum_while_anything_waits() {
     let waits = |make: &dyn Fn(&mut Driven)| {
         let mut leading = Driven::leading(5, course());
-        leading.leader().waits_since = None;
+        leading.leader().waiting_since = None;
         make(&mut leading);
         let (now, core) = (leading.now, leading.raft.core.clone());
         let leader = leading.leader();
-        leader.note_waiting(&core, now);
-        leader.waits_since
+        leader.update_waiting_since(&core, now);
+        leader.waiting_since
     };
     let now = Driven::leading(5, course()).now;
     assert_eq!(waits(&|_| ()), None);
@@ -93,7 +93,7 @@ fn r16_loss_explains_silences_as_long_as_it_would_cause_as_many_in_a_hundredth_o
             let silence = 1.0 - one_arrives.powi(messages);
             let rare = |silences: &u8| silence.powi(i32::from(*silences)) <= 0.01;
             let expected = (1..=10).find(rare).unwrap_or(10);
-            let found = leading.leader().silences_by_loss(messages as usize);
+            let found = leading.leader().timeouts_explained_by_loss(messages as usize);
             assert_eq!(found, expected, "one of {every}, {messages} messages");
         }
     }

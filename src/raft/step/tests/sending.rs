@@ -13,14 +13,15 @@ fn a_suspect_must_answer_probes_but_not_batches() {
         (0..entries).for_each(|_| leading.propose());
         let batch = leading.wake(Micros(0));
         assert_eq!((batch.len(), batch[0].entries.len()), (1, entries));
-        let awaits =
-            |rank: usize, leading: &mut Driven| leading.leader().progress[rank].awaiting.is_some();
+        let awaits = |rank: usize, leading: &mut Driven| {
+            leading.leader().progress[rank].pending_reply.is_some()
+        };
         assert_eq!([1, 2, 3, 4].map(|rank| awaits(rank, &mut leading)), [false, true, true, true]);
     }
     leading.leader().contact_wanted = true;
     leading.leader().confirm_wanted = true;
     leading.wake(Micros(0));
-    assert!(leading.leader().progress[1].awaiting.is_some(), "it was probed");
+    assert!(leading.leader().progress[1].pending_reply.is_some(), "it was probed");
 }
 
 /// The entries of one term are a row that begins at the same index in each log. So the end of a log

@@ -5,8 +5,8 @@ use super::driven::{Driven, appends, events, receivers};
 use super::*;
 use crate::types::MemberSet;
 
-/// Knobs with a fixed resend timeout of 3 ms, and batches that go to each of f directly. A leader
-/// that nobody answers goes on asking.
+/// Settings with a fixed resend timeout of 3 ms, and batches that go to each of f directly. A
+/// leader that nobody answers goes on asking.
 fn direct() -> Tuning {
     Tuning {
         fan_out: FanOut::Thrifty,
@@ -104,7 +104,7 @@ fn r16_soon_after_a_suspicion_the_next_member_is_suspected_by_its_own_silence_al
         let now = leading.now;
         let leader = leading.leader();
         *leader.suspected_at = since.map_or(Micros(0), |since| now - since);
-        let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
+        let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
         leader.progress[3].sent(position, 1, true, now);
         leader.contact_wanted = true;
         let mut silences = 0;
@@ -140,7 +140,7 @@ fn a_timeout_says_whether_a_batch_waits_for_the_silent_one() {
         leader.batched_through = 5;
         leader.batches.extend(is_batch.then_some(4));
         let (position, first) =
-            (RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 }, matched + 1);
+            (RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 }, matched + 1);
         let progress = &mut leader.progress[1];
         (progress.matched, progress.next) = (matched, next);
         progress.sent(position, first, true, now);
@@ -164,7 +164,7 @@ fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_wa
         let leader = leading.leader();
         (leader.flush_at, leader.batched_through) = (None, 5);
         leader.batches.extend([3, 5]);
-        let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
+        let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
         leader.progress[2].suspect = true;
         let progress = &mut leader.progress[1];
         (progress.suspect, progress.next) = (true, next);
@@ -172,7 +172,7 @@ fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_wa
         let again = appends(&leading.overdue(OTHER));
         let again = again.iter().find(|append| append.route.first() == Some(OTHER)).unwrap();
         assert_eq!((again.cause, again.previous.index, again.entries.len()), (cause, 1, sent));
-        let pending_ack = leading.leader().progress[1].awaiting.map(|awaiting| awaiting.round);
+        let pending_ack = leading.leader().progress[1].pending_reply.map(|awaiting| awaiting.round);
         assert_eq!(
             pending_ack,
             Some(again.round),
@@ -238,7 +238,7 @@ fn a_backlog_that_leaves_no_room_for_the_batch_goes_first() {
     assert_eq!(receivers(&batch), [1, 2]);
     assert!(batch.iter().all(|append| append.entries.len() == 5), "{batch:?}");
     // If a reply is pending, the entries may still be in flight.
-    let (position, now) = (RoundPosition { round: 4, hops: 1, place: 0 }, asked.now);
+    let (position, now) = (RoundPosition { round: 4, hops: 1, hop_index: 0 }, asked.now);
     asked.leader().progress[1].sent(position, 3, true, now);
     assert_eq!(asked.wake(Micros(0)), []);
 }
@@ -250,7 +250,7 @@ fn for_a_read_without_a_quorum_the_suspects_are_asked_and_then_a_quorum() {
     let mut leading = Driven::leading(5, Tuning { reads: Reads::Confirm, ..direct() });
     let now = leading.now;
     let leader = leading.leader();
-    let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
+    let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
     (2..5).for_each(|rank| leader.progress[rank].suspect = true);
     leader.progress[4].sent(position, 2, true, now);
     leading.step(Input::Read { ticket: 1 });
@@ -275,7 +275,7 @@ fn r06_a_leader_out_of_touch_refuses_puts_and_asks_everyone_for_a_client_that_wa
     let mut leading = Driven::leading(5, direct());
     let now = leading.now;
     let leader = leading.leader();
-    let position = RoundPosition { round: leader.rounds.newest, hops: 1, place: 0 };
+    let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
     leader.lease.ask(leader.rounds.newest, now);
     leader.progress[3].suspect = true;
     leading.now += ms(6);

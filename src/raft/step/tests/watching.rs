@@ -14,8 +14,8 @@ fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
         (own, Some(1), true, false),
         (own, Some(2), true, false),
         (own, None, false, false),
-        (NOT_WATCHING - Micros(1), None, true, true),
-        (NOT_WATCHING, None, true, false),
+        (NON_WATCHER_TIMEOUT - Micros(1), None, true, true),
+        (NON_WATCHER_TIMEOUT, None, true, false),
     ];
     for (told, timeouts, is_well, expected) in cases {
         let mut leading = Driven::leading(5, course());
@@ -26,8 +26,8 @@ fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
         let second = &mut leader.progress[2];
         (second.advised_timeout, second.suspect) = (told, !is_well);
         if let Some(timeouts) = timeouts {
-            second.sent(RoundPosition { round: 9, hops: 1, place: 0 }, 2, true, now);
-            second.awaiting.as_mut().unwrap().attempts = timeouts;
+            second.sent(RoundPosition { round: 9, hops: 1, hop_index: 0 }, 2, true, now);
+            second.pending_reply.as_mut().unwrap().attempts = timeouts;
         }
         assert_eq!(leader.is_watched(), expected, "{told} {timeouts:?} {is_well}");
     }
@@ -52,7 +52,7 @@ fn watchers_that_lack_entries_or_are_not_well_are_not_sent_a_chain() {
         leading.propose();
         leading.raft.core.commit = 2;
         let leader = leading.leader();
-        (leader.flush_at, leader.waits_since, leader.batched_through) = (None, None, 2);
+        (leader.flush_at, leader.waiting_since, leader.batched_through) = (None, None, 2);
         for progress in &mut leader.progress[1..] {
             progress.next = 3;
         }
@@ -100,7 +100,7 @@ fn the_store_hears_of_a_leader_that_a_third_member_has_named_first() {
     let mut follower = Driven { raft, now: Micros(0) };
     follower.raft.manage();
     follower.raft.core.term = term;
-    follower.raft.core.this_term.leader = Some(leader);
+    follower.raft.core.term_state.leader = Some(leader);
 
     let heard = Event::LeaderHeard { leader, term };
     assert!(

@@ -29,7 +29,7 @@ use laconic_server::for_admin::{
 };
 
 use crate::calls::{alarms, current_state, directory_of, members};
-pub use laconic_server::for_admin::{Program, carry};
+pub use laconic_server::for_admin::{Program, move_member_files};
 pub use report::Report;
 
 /// Where the settings come from, and how to reach the store.

@@ -69,7 +69,8 @@ fn decisions(evidence: &Evidence, grid: Grid) -> (Panel, Readout) {
 
 /// The panels of the cluster's budget; none if it has none.
 pub fn panels(evidence: &Evidence, grid: Grid, readouts: &mut Vec<Readout>) -> Vec<Panel> {
-    let in_force = InForce::of(evidence, grid.period(), evidence.authority().map(|it| &it.state));
+    let in_force =
+        InForce::of(evidence, grid.period(), evidence.authoritative_member().map(|it| &it.state));
     let limits = Resource::ALL.into_iter().filter_map(|it| limit(evidence, grid, it, &in_force));
     let mut plots = Vec::from_iter(limits);
     if plots.is_empty() {

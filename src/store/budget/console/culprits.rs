@@ -1,7 +1,7 @@
 //! Who has the largest part of the requests and the bytes.
 
 use laconic_history::counts::Tally;
-use laconic_history::{Evidence, Period, Slice, Use};
+use laconic_history::{Evidence, Period, Slice, UsageRow};
 use laconic_util::words::percent;
 
 use crate::console::markup::{Element, meter, tag};
@@ -16,13 +16,13 @@ fn bytes(tally: &Tally) -> u64 {
 }
 
 /// The parts of `source` in the requests and in the bytes of `sum`.
-fn shares(source: &Use, sum: &Slice) -> [f64; 2] {
+fn shares(source: &UsageRow, sum: &Slice) -> [f64; 2] {
     let part = |of: fn(&Tally) -> u64| of(&source.tally) as f64 / of(&sum.total).max(1) as f64;
     [part(|tally| tally.requests).min(1.0), part(bytes).min(1.0)]
 }
 
-fn row(place: usize, source: &Use, sum: &Slice) -> Element {
-    let is_its_only_key = |key: &&Use| {
+fn row(place: usize, source: &UsageRow, sum: &Slice) -> Element {
+    let is_its_only_key = |key: &&UsageRow| {
         let is_own = key.who == source.who && key.what.starts_with(&source.what);
         is_own && key.tally.commits > 0 && key.tally.commits >= source.tally.commits
     };
@@ -49,7 +49,7 @@ pub fn culprits(evidence: &Evidence, period: Period) -> Option<Element> {
     let sum = Slice::sum(slices(evidence, period));
     // An earlier version knows only its clients.
     let sources = if sum.sources.is_empty() { &sum.clients } else { &sum.sources };
-    let largest = |source: &Use| shares(source, &sum).into_iter().fold(0.0, f64::max);
+    let largest = |source: &UsageRow| shares(source, &sum).into_iter().fold(0.0, f64::max);
     let mut sources = Vec::from_iter(sources.iter().filter(|source| largest(source) >= MIN_SHARE));
     sources.sort_by(|one, other| largest(other).total_cmp(&largest(one)));
     sources.truncate(MAX_ROWS);

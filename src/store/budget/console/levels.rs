@@ -1,19 +1,20 @@
 //! How full everything is that can pile up or run out.
 
-use laconic_doctor::{Diagnosis, LevelRow, about, stock_amount, stock_label};
-use laconic_history::{PrefixLimit, Stock};
+use laconic_doctor::{Diagnosis, LevelRow, about, resource_amount, resource_label};
+use laconic_history::{PrefixLimit, ResourceKind};
 use laconic_util::words::{capital, count, size};
 
 use crate::console::markup::{Element, meter, tag};
 
 /// The style's name for a level that a trouble is about.
 fn tone(row: &LevelRow, diagnosis: &Diagnosis) -> Option<&'static str> {
-    let blamed = diagnosis.troubles.iter().filter(|trouble| trouble.kind.stock() == Some(row.name));
+    let blamed =
+        diagnosis.troubles.iter().filter(|trouble| trouble.kind.resource_kind() == Some(row.name));
     blamed.map(|trouble| trouble.severity).max().map(crate::console::verdict::tone)
 }
 
 fn details(row: &LevelRow) -> String {
-    let amount = |value: f64| stock_amount(row.name, value);
+    let amount = |value: f64| resource_amount(row.name, value);
     let mut lines = vec![format!("highest at {}", row.member)];
     lines.extend(row.growth.map(|growth| format!("grows by {} a second", amount(growth))));
     lines.extend(row.full_in_seconds.map(|left| format!("full in about {}", about(left))));
@@ -26,9 +27,9 @@ fn details(row: &LevelRow) -> String {
 
 fn level(row: &LevelRow, diagnosis: &Diagnosis) -> Element {
     let LevelRow { name, value, limit, .. } = *row;
-    let amount = |value: u64| stock_amount(name, value as f64);
+    let amount = |value: u64| resource_amount(name, value as f64);
     let figure = match name {
-        Stock::Certificate => format!("{} left", about(limit.saturating_sub(value) as f64)),
+        ResourceKind::Certificate => format!("{} left", about(limit.saturating_sub(value) as f64)),
         _ if limit > 0 => format!("{} of {}", amount(value), amount(limit)),
         _ => amount(value),
     };
@@ -40,7 +41,7 @@ fn level(row: &LevelRow, diagnosis: &Diagnosis) -> Element {
     tag("div")
         .class("level")
         .explained(format!("level-{name:?}"), &details(row))
-        .with(tag("span").with(capital(stock_label(name))))
+        .with(tag("span").with(capital(resource_label(name))))
         .with(bar)
         .with(tag("span").class(format!("figure {tone}")).with(format!("{sign}{figure}")))
 }

@@ -94,7 +94,8 @@ pub fn overdue(evidence: &Evidence, grid: Grid, goal: Micros) -> Series {
 
 /// The part of the minimum of messages in `slice` that the members in `evidence` had to send.
 pub fn minimum_messages(evidence: &Evidence, slice: &Slice) -> u64 {
-    let peers = evidence.authority().into_iter().flat_map(|member| &member.state.members);
+    let peers =
+        evidence.authoritative_member().into_iter().flat_map(|member| &member.state.members);
     let voters = peers.filter(|(_, peer)| !peer.is_learner).map(|(rank, _)| *rank);
     let lacks_slice = |member: &MemberHistory| member.during(slice.period).is_empty();
     let missing = voters.clone().filter(|rank| evidence.member(*rank).is_none_or(lacks_slice));
@@ -115,5 +116,9 @@ pub fn peak(series: &Series) -> f64 {
 
 /// The ranks of the current members, also of those without a history.
 pub fn ranks(evidence: &Evidence) -> Vec<u8> {
-    evidence.authority().into_iter().flat_map(|it| it.state.members.keys().copied()).collect()
+    evidence
+        .authoritative_member()
+        .into_iter()
+        .flat_map(|it| it.state.members.keys().copied())
+        .collect()
 }

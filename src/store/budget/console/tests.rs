@@ -2,7 +2,7 @@
 
 use crate::Report;
 use laconic_history::counts::{Peer, Tally};
-use laconic_history::{Evidence, MemberHistory, Period, Slice, Use};
+use laconic_history::{Evidence, MemberHistory, Period, Slice, UsageRow};
 use laconic_raft::Micros;
 
 use crate::console::following::join;
@@ -20,11 +20,11 @@ fn seconds(from: u64, until: u64) -> Period {
 
 /// A slice with these requests under each prefix. The first prefix has all of them.
 fn slice(period: Period, prefixes: &[(&str, u64)]) -> Slice {
-    let row = |&(name, requests): &(&str, u64)| Use {
+    let row = |&(name, requests): &(&str, u64)| UsageRow {
         who: name.to_owned(),
         what: name.to_owned(),
         tally: Tally { requests, ..Tally::default() },
-        ..Use::default()
+        ..UsageRow::default()
     };
     let rows = Vec::from_iter(prefixes.iter().map(row));
     Slice {

@@ -39,7 +39,7 @@ fn plots(evidence: &Evidence, grid: Grid) -> [Plot; 4] {
     let area = |name, colour, series| Curve { name, colour, style: Style::Area, series };
     let line = |name, colour, series| Curve { name, colour, style: Style::Line, series };
     let rate = |amount: fn(&Slice) -> u64| rates(evidence, grid, amount);
-    let goal = evidence.authority().map(|member| member.latency_goal);
+    let goal = evidence.authoritative_member().map(|member| member.latency_goal);
     let goal = goal.unwrap_or(MemberHistory::DEFAULT_LATENCY_GOAL);
     let requests = vec![
         area("requests", "heartbeat", rate(|it| it.total.requests)),

@@ -44,7 +44,7 @@ pub fn common_name(certificate: &CertificateDer) -> Option<String> {
 
 /// When a certificate is valid, in seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Life {
+pub struct Validity {
     /// The first second.
     pub from: u64,
     /// The last second.
@@ -69,9 +69,9 @@ fn seconds(der: &[u8]) -> Option<u64> {
 }
 
 /// When `certificate` is valid.
-pub fn life(certificate: &CertificateDer) -> Option<Life> {
+pub fn validity(certificate: &CertificateDer) -> Option<Validity> {
     let [from, until] = &parts(&field(certificate, VALIDITY)?)?[..] else { return None };
-    Some(Life { from: seconds(from)?, until: seconds(until)? })
+    Some(Validity { from: seconds(from)?, until: seconds(until)? })
 }
 
 /// The public key of `certificate`, with its algorithm.

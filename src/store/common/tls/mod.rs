@@ -25,7 +25,8 @@ pub type Pair = (PathBuf, PathBuf);
 
 /// Fails if the certificate in the file `chain` has expired. A member would only hang up.
 pub fn check_not_expired(chain: &Path) -> Result<(), Failure> {
-    let end = files::certificates(chain)?.first().and_then(der::life).map(|life| life.until);
+    let end =
+        files::certificates(chain)?.first().and_then(der::validity).map(|validity| validity.until);
     match end.map(Micros::from_seconds).filter(|end| *end < unix_now()) {
         Some(end) => {
             Err(Failure::input(chain.display(), format!("expired at {}", time_of_day(end))))

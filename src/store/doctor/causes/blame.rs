@@ -10,7 +10,7 @@ use crate::model::suspect::{Occurrence, Resource, Suspect};
 use crate::model::symptoms::Symptom;
 
 /// An election, new connections and the backlog take at most this long after a fault has ended.
-const LONGEST_AFTERMATH: Micros = Micros::from_seconds(5);
+const MAX_RECOVERY_TIME: Micros = Micros::from_seconds(5);
 /// A queue makes a request wait for several delays of its resource.
 const QUEUEING: u64 = 4;
 
@@ -19,13 +19,13 @@ const QUEUEING: u64 = 4;
 enum PathPosition {
     /// Every such request passes it.
     OnThePath,
-    /// It takes the follower with this rank out of the quorums.
+    /// The suspect takes the follower with this rank out of the quorums.
     Follower(u8),
-    /// It is other clients' work.
+    /// The suspect is other clients' work.
     Load,
 }
 
-fn place(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
+fn path_position(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
     let is_here = |rank: &u8| *rank == symptom.member;
     let is_needed = |rank: &u8| is_here(rank) || symptom.leaders.contains(rank);
     let is_local = matches!(symptom.wait, Wait::Read | Wait::Send | Wait::Other);
@@ -57,17 +57,18 @@ fn place(resource: &Resource, symptom: &Symptom) -> Vec<PathPosition> {
 }
 
 /// The time in which an occurrence can hurt clients.
-fn reach(occurrence: &Occurrence) -> Period {
+fn impact_period(occurrence: &Occurrence) -> Period {
     occurrence
         .period
-        .widened(Micros(0), Micros(2 * occurrence.delay).clamp(SECOND, LONGEST_AFTERMATH))
+        .widened(Micros(0), Micros(2 * occurrence.delay).clamp(SECOND, MAX_RECOVERY_TIME))
 }
 
 /// How much of the symptom's delay `suspect` accounts for, if it was there and is large enough.
-fn strength(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
+fn explained_share(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
     let window = symptom.window();
-    let near =
-        || suspect.occurrences.iter().filter(|occurrence| reach(occurrence).overlaps(window));
+    let near = || {
+        suspect.occurrences.iter().filter(|occurrence| impact_period(occurrence).overlaps(window))
+    };
     let delay = near().map(|occurrence| occurrence.delay).max()?;
     let time: u64 = near().map(|occurrence| occurrence.period.length().0).sum();
     let is_enough = match suspect.severity {
@@ -87,12 +88,14 @@ fn strength(suspect: &Suspect, symptom: &Symptom) -> Option<u64> {
 fn causes_of_delay(suspects: &[Suspect], symptom: &Symptom) -> Vec<usize> {
     let mut fitting = Vec::new();
     for (index, suspect) in suspects.iter().enumerate() {
-        if let Some(strength) = strength(suspect, symptom) {
-            let places = place(&suspect.resource, symptom).into_iter();
-            fitting.extend(places.map(|place| (place, strength, index)));
+        if let Some(explained_share) = explained_share(suspect, symptom) {
+            let places = path_position(&suspect.resource, symptom).into_iter();
+            fitting.extend(places.map(|place| (place, explained_share, index)));
         }
     }
-    fitting.sort_by_key(|(_, strength, index)| (suspects[*index].severity.is_some(), *strength));
+    fitting.sort_by_key(|(_, explained_share, index)| {
+        (suspects[*index].severity.is_some(), *explained_share)
+    });
     let followers = BTreeSet::from_iter(fitting.iter().filter_map(|(place, ..)| match place {
         PathPosition::Follower(rank) => Some(*rank),
         _ => None,
@@ -133,7 +136,8 @@ fn cause_of_error(suspects: &[Suspect], symptom: &Symptom) -> Option<usize> {
         };
         let least = if kind == ErrorKind::LeaseLost { SECOND.0 } else { 0 };
         suspects.iter().position(|suspect| {
-            let is_on_path = place(&suspect.resource, symptom).contains(&PathPosition::OnThePath);
+            let is_on_path =
+                path_position(&suspect.resource, symptom).contains(&PathPosition::OnThePath);
             let is_large = suspect.severity.is_some() && suspect.longest_delay() >= least;
             is_on_path && is_large && suspect.was_seen_in(earlier)
         })
@@ -165,5 +169,5 @@ pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> 
 /// Whether `suspect` can still have hurt clients in `period`.
 pub fn reaches(suspect: &Suspect, period: Period) -> bool {
     suspect.resource != Resource::None
-        && suspect.occurrences.iter().any(|it| reach(it).overlaps(period))
+        && suspect.occurrences.iter().any(|it| impact_period(it).overlaps(period))
 }

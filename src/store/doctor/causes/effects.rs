@@ -12,7 +12,7 @@ use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
 
 /// What two suspects must have in common, besides their time.
 #[derive(Clone, Copy)]
-enum Common {
+enum SharedAttribute {
     Nothing,
     Client,
     Member,
@@ -21,37 +21,41 @@ enum Common {
 const BAD_NETWORK: &[Kind] =
     &[Kind::LossyLink, Kind::SaturatedLink, Kind::MtuMismatch, Kind::Partition];
 /// In each row, any of the first suspects says all that any of the second does.
-const IMPLIED: [(&[Kind], &[Kind], Common); 15] = [
-    (&[Kind::HugeRange], &[Kind::HugeRange], Common::Nothing),
-    (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], Common::Nothing),
-    (&[Kind::SaturatedLink], &[Kind::HeavyWriter, Kind::HotKey, Kind::HugeWrite], Common::Nothing),
-    (&[Kind::CertificateExpired], &[Kind::PeerUnreachable], Common::Nothing),
-    (&[Kind::StuckLock], &[Kind::LockQueue], Common::Nothing),
-    (&[Kind::OverdueLeases], &[Kind::LeaseLeak], Common::Nothing),
-    (&[Kind::FailingRetries], &[Kind::WriteConflicts], Common::Client),
-    (&[Kind::MtuMismatch], &[Kind::Partition], Common::Nothing),
-    (&[Kind::HugeRange, Kind::WriteConflicts], &[Kind::FloodingClient], Common::Client),
-    (&[Kind::HotKey], &[Kind::HeavyWriter], Common::Client),
-    (&[Kind::WriteConflicts], &[Kind::HotKey], Common::Client),
-    (&[Kind::WatcherLeak, Kind::LockQueue], &[Kind::WatchChurn], Common::Client),
-    (&[Kind::ConnectionLeak, Kind::LoginStorm], &[Kind::ConnectionChurn], Common::Client),
-    // A member with a bad network has it to its clients too.
-    (BAD_NETWORK, &[Kind::LossyClientLink], Common::Member),
-    (&[Kind::DistantMember, Kind::SaturatedLink], &[Kind::DistantClient], Common::Member),
+const IMPLIED: [(&[Kind], &[Kind], SharedAttribute); 15] = [
+    (&[Kind::HugeRange], &[Kind::HugeRange], SharedAttribute::Nothing),
+    (&[Kind::HotKey, Kind::HeavyWriter], &[Kind::HugeWrite], SharedAttribute::Nothing),
+    (
+        &[Kind::SaturatedLink],
+        &[Kind::HeavyWriter, Kind::HotKey, Kind::HugeWrite],
+        SharedAttribute::Nothing,
+    ),
+    (&[Kind::CertificateExpired], &[Kind::PeerUnreachable], SharedAttribute::Nothing),
+    (&[Kind::StuckLock], &[Kind::LockQueue], SharedAttribute::Nothing),
+    (&[Kind::OverdueLeases], &[Kind::LeaseLeak], SharedAttribute::Nothing),
+    (&[Kind::FailingRetries], &[Kind::WriteConflicts], SharedAttribute::Client),
+    (&[Kind::MtuMismatch], &[Kind::Partition], SharedAttribute::Nothing),
+    (&[Kind::HugeRange, Kind::WriteConflicts], &[Kind::FloodingClient], SharedAttribute::Client),
+    (&[Kind::HotKey], &[Kind::HeavyWriter], SharedAttribute::Client),
+    (&[Kind::WriteConflicts], &[Kind::HotKey], SharedAttribute::Client),
+    (&[Kind::WatcherLeak, Kind::LockQueue], &[Kind::WatchChurn], SharedAttribute::Client),
+    (&[Kind::ConnectionLeak, Kind::LoginStorm], &[Kind::ConnectionChurn], SharedAttribute::Client),
+    // A member's bad network affects the links to its clients too.
+    (BAD_NETWORK, &[Kind::LossyClientLink], SharedAttribute::Member),
+    (&[Kind::DistantMember, Kind::SaturatedLink], &[Kind::DistantClient], SharedAttribute::Member),
 ];
 
-impl Common {
+impl SharedAttribute {
     fn holds_for(self, cause: &Suspect, effect: &Suspect) -> bool {
         match self {
-            Common::Nothing => true,
-            Common::Client => cause.culprit.overlap(&effect.culprit),
-            Common::Member => cause.members.iter().any(|rank| effect.members == [*rank]),
+            SharedAttribute::Nothing => true,
+            SharedAttribute::Client => cause.culprit.overlap(&effect.culprit),
+            SharedAttribute::Member => cause.members.iter().any(|rank| effect.members == [*rank]),
         }
     }
 }
 
 fn is_implied(effect: &Suspect, cause: &Suspect) -> bool {
-    let fits = |(causes, effects, common): &(&[Kind], &[Kind], Common)| {
+    let fits = |(causes, effects, common): &(&[Kind], &[Kind], SharedAttribute)| {
         causes.contains(&cause.kind)
             && effects.contains(&effect.kind)
             && common.holds_for(cause, effect)
@@ -69,11 +73,11 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
     let member = &effect.culprit;
     let is_on_its_links = matches!(cause.resource, Resource::Links(_))
         && cause.severity.is_some()
-        && Common::Member.holds_for(cause, effect);
+        && SharedAttribute::Member.holds_for(cause, effect);
     match effect.kind {
         _ if is_implied(effect, cause) => Some(String::new()),
         Kind::SlowWatcher if cause.kind == Kind::WatchFanOut && cause.severity.is_some() => {
-            Common::Client
+            SharedAttribute::Client
                 .holds_for(cause, effect)
                 .then(|| format!("As a result, {}", effect.words))
         }
@@ -83,7 +87,7 @@ fn consequence(effect: &Suspect, cause: &Suspect) -> Option<String> {
             Some(if is_told { format!("As a result, {}", effect.words) } else { String::new() })
         }
         Kind::MassDeletion if cause.kind == Kind::HugeWrite => Some(effect.words.clone()),
-        // It is running, or its resource would be its process.
+        // The member is running, because otherwise the suspect's resource would be its process.
         Kind::MissingMember if is_on_its_links && effect.resource == Resource::None => {
             Some(format!("{member} does not answer at its client URL either."))
         }
@@ -107,7 +111,7 @@ fn absorb(cause: &mut Suspect, effect: Suspect, words: &str) {
     if effect.kind == Kind::MassDeletion {
         cause.advice.extend(&effect.advice);
     }
-    if effect.concern() > Some(Severity::Note) {
+    if effect.base_severity() > Some(Severity::Note) {
         cause.is_normal = false;
     }
     if cause.resource == Resource::None && !effect.may_be_load {
@@ -162,7 +166,7 @@ fn cause_of_change(
     fitting.max().map(|(.., index)| index)
 }
 
-fn lone_change(context: &Context, change: &ExplainedChange) -> Suspect {
+fn unexplained_leader_change(context: &Context, change: &ExplainedChange) -> Suspect {
     let at = Micros(change.at_us);
     let silence = Period::new(at.since(Micros(change.leaderless_us)), at + Micros(1));
     let delay = change.leaderless_us.max(change.waited_us);
@@ -192,7 +196,9 @@ fn add_changes(context: &Context, suspect: &mut Suspect, changes: &[&ExplainedCh
         count => format!("The leader changed {}.", counted(count as u64, "time", "times")),
     });
     suspect.severity = suspect.severity.or(Some(Severity::Warning));
-    let Some(state) = context.evidence.authority().map(|member| &member.state) else { return };
+    let Some(state) = context.evidence.authoritative_member().map(|member| &member.state) else {
+        return;
+    };
     if context.etcd().is_none() && state.goals.failover.is_none() && state.timeout < SECOND {
         let timeout = time(state.timeout.0);
         suspect.add(&format!("--election-timeout pins the timeout to only {timeout}."));
@@ -221,5 +227,5 @@ pub fn fold(context: &Context, suspects: &mut Vec<Suspect>) {
         add_changes(context, suspect, &Vec::from_iter(own.map(|(change, _)| change)));
     }
     let lone = changes.iter().zip(&causes).filter(|(_, cause)| cause.is_none());
-    suspects.extend(lone.map(|(change, _)| lone_change(context, change)));
+    suspects.extend(lone.map(|(change, _)| unexplained_leader_change(context, change)));
 }

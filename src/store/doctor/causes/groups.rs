@@ -42,7 +42,7 @@ impl Group {
         suspects
             .retain(|it| it.severity.is_some() || CLEARLY_LARGER * it.longest_delay() >= longest);
         suspects.sort_by_key(|it| {
-            Reverse((it.kind == Kind::SlowLeaderDisk, it.concern(), it.longest_delay()))
+            Reverse((it.kind == Kind::SlowLeaderDisk, it.base_severity(), it.longest_delay()))
         });
         Group {
             has_hurt: are_an_incident(context, &symptoms),
@@ -53,9 +53,9 @@ impl Group {
         }
     }
 
-    /// How much its suspects matter without their symptoms.
-    pub fn concern(&self) -> Option<Severity> {
-        self.suspects.iter().filter_map(Suspect::concern).max()
+    /// How much the group's suspects matter without their symptoms.
+    pub fn base_severity(&self) -> Option<Severity> {
+        self.suspects.iter().filter_map(Suspect::base_severity).max()
     }
 
     pub fn severity(&self) -> Severity {
@@ -64,14 +64,14 @@ impl Group {
         } else if self.has_hurt {
             Severity::Hurt
         } else {
-            self.concern().expect("it is worth a word")
+            self.base_severity().expect("it is worth a word")
         }
     }
 
     /// Whether an operator has done it on purpose.
     pub fn is_maintenance(&self) -> bool {
         let is_step = matches!(self.suspects[0].kind, Kind::Restart | Kind::Transfer);
-        is_step && self.concern() == Some(Severity::Note)
+        is_step && self.base_severity() == Some(Severity::Note)
     }
 
     fn span(&self) -> Period {
@@ -193,7 +193,8 @@ pub fn merge_recurrences(context: &Context, mut all: Vec<Group>) -> Vec<Group> {
     merged
 }
 
-/// The groups that are worth a word: of `suspects`, and of the delays that are `left` without one.
+/// The groups that are worth reporting: of `suspects`, and of the delays that are `left` without
+/// one.
 pub fn groups(
     context: &Context,
     suspects: Vec<Suspect>,
@@ -202,7 +203,7 @@ pub fn groups(
 ) -> Vec<Group> {
     let mut groups = simultaneous(context, suspects, expected);
     let mut slight = Vec::new();
-    for group in groups.extract_if(.., |group| !group.has_hurt && group.concern().is_none()) {
+    for group in groups.extract_if(.., |group| !group.has_hurt && group.base_severity().is_none()) {
         left.extend(group.symptoms);
         slight.extend(group.suspects);
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::{MemberHistory, Operation, Sign, Stock};
+use laconic_history::{ErrorCause, MemberHistory, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::groups::Group;
@@ -32,7 +32,7 @@ const LIMITS: [(&str, &[Kind]); 7] = [
 const WAITS_OF_A_WRITE: u64 = 3;
 
 /// A limit that is lower at some members than at others.
-struct Difference {
+struct LimitDifference {
     flag: &'static str,
     /// The ranks of those members, and the lowest of their values.
     low: Vec<u8>,
@@ -42,13 +42,14 @@ struct Difference {
 
 /// The value of `flag` at `member`, if it is known and a limit.
 fn value(context: &Context, member: &MemberHistory, flag: &str) -> Option<u64> {
-    let quota = || Some(context.so_far(member).last()?.levels.get(&Stock::Quota)?.limit);
+    let quota =
+        || Some(context.history_until_end(member).last()?.levels.get(&ResourceKind::Quota)?.limit);
     let value = if flag == QUOTA { quota() } else { member.flags.get(flag).copied() };
     value.filter(|value| *value > 0)
 }
 
-impl Difference {
-    fn of(context: &Context, flag: &'static str) -> Option<Difference> {
+impl LimitDifference {
+    fn of(context: &Context, flag: &'static str) -> Option<LimitDifference> {
         let values = context.peers().filter_map(|(rank, _)| {
             Some((rank, value(context, context.evidence.member(rank)?, flag)?))
         });
@@ -58,7 +59,7 @@ impl Difference {
         values.retain(|(_, value)| *value < highest);
         let lowest = values.iter().map(|(_, value)| *value).min()?;
         let low = values.into_iter().map(|(rank, _)| rank).collect();
-        Some(Difference { flag, low, lowest, highest })
+        Some(LimitDifference { flag, low, lowest, highest })
     }
 
     /// The highest value as the flag takes it. A negative quota is none, and counts as endless.
@@ -71,7 +72,7 @@ impl Difference {
     }
 
     fn words(&self, context: &Context) -> String {
-        let Difference { flag, lowest, .. } = self;
+        let LimitDifference { flag, lowest, .. } = self;
         let (names, highest) = (list(self.names(context)), self.highest_value());
         format!("{flag} is only {lowest} at {names}, but {highest} at the other members.")
     }
@@ -88,10 +89,10 @@ impl Difference {
             return true;
         }
         let errors = group.symptoms.iter().flat_map(|symptom| &symptom.failures);
-        let mut signs = errors.map(|failures| Sign::of(&failures.text));
+        let mut signs = errors.map(|failures| ErrorCause::of(&failures.text));
         let is_own_error = match self.flag {
-            OPERATIONS => signs.any(|sign| sign == Some(Sign::TooManyOperations)),
-            REQUEST_BYTES => signs.any(|sign| sign != Some(Sign::TooManyOperations)),
+            OPERATIONS => signs.any(|sign| sign == Some(ErrorCause::TooManyOperations)),
+            REQUEST_BYTES => signs.any(|sign| sign != Some(ErrorCause::TooManyOperations)),
             _ => true,
         };
 
@@ -104,8 +105,9 @@ impl Difference {
 
     /// Whether the highest quota has room for the store, so that nothing else must change.
     fn has_room(&self, context: &Context) -> bool {
-        let slices = context.members().filter_map(|member| context.so_far(member).last());
-        let mut levels = slices.filter_map(|slice| slice.levels.get(&Stock::Quota));
+        let slices =
+            context.members().filter_map(|member| context.history_until_end(member).last());
+        let mut levels = slices.filter_map(|slice| slice.levels.get(&ResourceKind::Quota));
         levels.all(|level| !FULL_QUOTA.is_reached(level.value, self.highest))
     }
 
@@ -118,7 +120,7 @@ impl Difference {
 
         suspect.culprit = self.names(context).into();
         suspect.members.clone_from(&self.low);
-        suspect.containment = None;
+        suspect.suggested_limit = None;
         suspect.advice = self.step(context).into();
         if suspect.kind == Kind::QuotaFull {
             suspect.advice.then(format!("Allow puts again with {DISARM}."));
@@ -196,7 +198,7 @@ pub fn blame(context: &Context, groups: &mut [Group]) -> Vec<Suspect> {
 
     let mut notes = Vec::new();
     for (flag, kinds) in LIMITS {
-        let Some(difference) = Difference::of(context, flag) else { continue };
+        let Some(difference) = LimitDifference::of(context, flag) else { continue };
         let is_effect = |group: &&mut Group| {
             kinds.contains(&group.suspects[0].kind) && difference.explains(context, group)
         };
@@ -212,7 +214,7 @@ pub fn blame(context: &Context, groups: &mut [Group]) -> Vec<Suspect> {
 }
 
 /// Makes a note of each distance that only a learner has, because no quorum waits for a learner.
-pub fn excuse_learners(context: &Context, suspects: &mut [Suspect]) {
+pub fn downgrade_distant_learners(context: &Context, suspects: &mut [Suspect]) {
     for suspect in suspects.iter_mut().filter(|suspect| suspect.kind == Kind::DistantMember) {
         let Resource::Links(pairs) = &suspect.resource else { continue };
         if pairs.iter().all(|(one, other)| context.is_learner(*one) || context.is_learner(*other)) {

@@ -1,43 +1,49 @@
-//! Finds what an operator or a script did just before a trouble that such an act can cause.
+//! Finds what an operator or a script did just before a trouble that such an action can cause.
 
 use std::collections::BTreeSet;
 
-use laconic_history::{Act, Event, Period};
+use laconic_history::{AdminAction, Event, Period};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
 use super::trouble::Trouble;
-use crate::model::baseline::{goes_on, is_loop};
+use crate::model::baseline::{is_loop, is_ongoing};
 use crate::model::context::{Context, GAP, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list, subject};
 use crate::model::suspect::{Severity, span};
 use crate::model::thresholds::MANY_MOVES;
 
-/// A client with a token or a cache notices an act only after a while.
-const LONGEST_LEAD: Micros = Micros::from_seconds(300);
+/// A client with a token or a cache notices an action only after a while.
+const MAX_TRIGGER_DELAY: Micros = Micros::from_seconds(300);
 
-/// The act that can cause this `kind` of trouble, and its words.
-fn trigger_of(kind: Kind) -> Option<(Act, &'static str)> {
+/// The action that can cause this `kind` of trouble, and its words.
+fn trigger_of(kind: Kind) -> Option<(AdminAction, &'static str)> {
     Some(match kind {
-        Kind::CompactedRevision => (Act::Compaction, "compacted the history"),
-        Kind::SaturatedLink => (Act::Backup, "began a backup"),
-        Kind::Transfer | Kind::OverdueLeases => (Act::LeaderMove, "moved the leadership"),
-        Kind::PeerUnreachable | Kind::MemberRemoved => (Act::MemberChange, "changed the members"),
-        Kind::WrongPassword | Kind::InvalidToken => {
-            (Act::UserChange, "changed a password or deleted a user")
+        Kind::CompactedRevision => (AdminAction::Compaction, "compacted the history"),
+        Kind::SaturatedLink => (AdminAction::Backup, "began a backup"),
+        Kind::Transfer | Kind::OverdueLeases => (AdminAction::LeaderMove, "moved the leadership"),
+        Kind::PeerUnreachable | Kind::MemberRemoved => {
+            (AdminAction::MemberChange, "changed the members")
         }
-        Kind::PermissionDenied => (Act::Revocation, "took a role or a permission away"),
-        Kind::NoCredentials => (Act::Lockdown, "turned authentication on"),
+        Kind::WrongPassword | Kind::InvalidToken => {
+            (AdminAction::UserChange, "changed a password or deleted a user")
+        }
+        Kind::PermissionDenied => (AdminAction::Revocation, "took a role or a permission away"),
+        Kind::NoCredentials => (AdminAction::Lockdown, "turned authentication on"),
         _ => return None,
     })
 }
 
 /// When each client has done `wanted` in `period`.
-fn acts<'a>(context: &Context<'a>, wanted: Act, period: Period) -> Vec<(Micros, &'a String)> {
+fn admin_actions<'a>(
+    context: &Context<'a>,
+    wanted: AdminAction,
+    period: Period,
+) -> Vec<(Micros, &'a String)> {
     let slices = context.members().flat_map(|member| member.during(period));
     let found = slices.flat_map(|slice| &slice.events).filter_map(|(at, event)| match event {
-        Event::Acted { who, act } if *act == wanted => Some((*at, who)),
+        Event::Acted { who, act: action } if *action == wanted => Some((*at, who)),
         _ => None,
     });
     found.collect()
@@ -45,14 +51,14 @@ fn acts<'a>(context: &Context<'a>, wanted: Act, period: Period) -> Vec<(Micros, 
 
 /// Adds to `trouble` who has set it off, if someone has.
 pub fn add_to(context: &Context, trouble: &mut Trouble) {
-    let Some((act, deed)) = trigger_of(trouble.kind) else { return };
+    let Some((action, deed)) = trigger_of(trouble.kind) else { return };
     let period = span(trouble.periods.iter().copied());
-    let lead = match act {
-        Act::LeaderMove => SECOND,
-        Act::Backup => GAP,
-        _ => LONGEST_LEAD,
+    let lead = match action {
+        AdminAction::LeaderMove => SECOND,
+        AdminAction::Backup => GAP,
+        _ => MAX_TRIGGER_DELAY,
     };
-    let acts = acts(context, act, period.widened(lead, Micros(0)));
+    let acts = admin_actions(context, action, period.widened(lead, Micros(0)));
     let clients = list(BTreeSet::from_iter(acts.iter().map(|(_, who)| subject(who).to_owned())));
     let times = span(acts.iter().map(|(at, _)| Period::new(*at, *at)));
     trouble.words += &match acts.len() {
@@ -72,7 +78,7 @@ pub fn add_to(context: &Context, trouble: &mut Trouble) {
     if trouble.kind == Kind::Transfer && is_repeated && !trouble.is_expected {
         trouble.severity = trouble.severity.max(Severity::Warning);
         trouble.is_ongoing =
-            goes_on(context, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
+            is_ongoing(context, &Vec::from_iter(acts.iter().map(|(at, _)| Period::new(*at, *at))));
         trouble.advise(&"Stop that client: requests wait during each move.".into());
     }
 }

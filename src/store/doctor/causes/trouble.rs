@@ -8,28 +8,28 @@ use serde::Serialize;
 
 use super::groups::Group;
 use crate::model::advice::Advice;
-use crate::model::baseline::{goes_on, is_present};
+use crate::model::baseline::{is_ongoing, is_present};
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::few;
 use crate::model::suspect::{Culprits, Resource, Severity, Suspect, runs, span};
 use crate::model::symptoms;
 use crate::model::symptoms::Symptom;
-use crate::workload::containment;
+use crate::workload::suggested_limits;
 
 /// One cause with all its effects.
 #[derive(Clone, Debug, Serialize)]
 pub struct Trouble {
-    /// Which kind it is. `docs/reference/troubles.md` lists them.
+    /// The kind of trouble. `docs/reference/troubles.md` lists them.
     #[serde(rename = "name")]
     pub kind: Kind,
-    /// Its kind and its culprit in one line.
+    /// The trouble's kind and its culprit in one line.
     pub headline: String,
     /// The members, the client or the controller that cause it; empty if that is not known.
     pub culprit: Culprits,
     /// What was seen.
     pub words: String,
-    /// How much it matters.
+    /// How much the trouble matters.
     pub severity: Severity,
     /// What clients have suffered from it; empty if nothing.
     pub effect: String,
@@ -41,24 +41,25 @@ pub struct Trouble {
     pub containment: Option<Vec<String>>,
     /// The members that it is about.
     pub members: Vec<String>,
-    /// When it was seen, in order. There is at least one.
+    /// When the trouble was seen, in order. There is at least one.
     pub periods: Vec<Period>,
-    /// Whether it may have begun later than its periods do.
+    /// Whether the trouble may have begun later than its periods do.
     pub has_unknown_start: bool,
     /// Whether the operator has declared it as expected.
     pub is_expected: bool,
-    /// Whether it lasted to the end of the period, or keeps coming back.
+    /// Whether the trouble lasted to the end of the period, or keeps coming back.
     pub is_ongoing: bool,
     /// Whether clients suffered from it up to the end of the period, or keep doing so.
     pub is_hurting: bool,
     /// The requests that failed because of it.
     pub failed: u64,
-    /// Those that were answered slowly.
+    /// The requests that were answered slowly because of the trouble.
     pub slow: u64,
-    /// Whether it has hurt clients only through a leader, and leadership has left that member.
+    /// Whether the trouble has hurt clients only through a leader, and leadership has left that
+    /// member.
     #[serde(skip)]
     pub is_bypassed: bool,
-    /// What it blames.
+    /// What the trouble blames.
     #[serde(skip)]
     pub resources: Vec<Resource>,
 }
@@ -67,7 +68,7 @@ pub struct Trouble {
 const MAX_SUBJECTS: usize = 3;
 
 /// The main suspect, and those that are about something else.
-fn told(group: &Group) -> impl Iterator<Item = &Suspect> {
+fn reported_suspects(group: &Group) -> impl Iterator<Item = &Suspect> {
     let mut subjects = BTreeSet::new();
     group.suspects.iter().filter(move |it| subjects.insert(&it.subject)).take(MAX_SUBJECTS)
 }
@@ -83,9 +84,11 @@ fn join<'a>(sentences: impl Iterator<Item = &'a String>) -> String {
 /// What was seen, and who else has the same.
 fn words(group: &Group, culprits: &Culprits) -> String {
     let main = &group.suspects[0];
-    let mut words = join(told(group).map(|suspect| &suspect.words));
+    let mut words = join(reported_suspects(group).map(|suspect| &suspect.words));
     let mut others = culprits.names().to_vec();
-    others.retain(|name| !told(group).any(|suspect| suspect.culprit.names().contains(name)));
+    others.retain(|name| {
+        !reported_suspects(group).any(|suspect| suspect.culprit.names().contains(name))
+    });
     // A transfer has no victims.
     if others.is_empty() || main.kind == Kind::Transfer {
         return words;
@@ -101,11 +104,13 @@ fn words(group: &Group, culprits: &Culprits) -> String {
 
 fn advice(group: &Group, is_over: bool) -> Advice {
     let mut advice = Advice::default();
-    for suspect in told(group) {
+    for suspect in reported_suspects(group) {
         advice.extend(&suspect.advice);
     }
-    for command in told(group).flat_map(|suspect| &suspect.containment).filter(|_| !is_over) {
-        advice.then(containment::step(command));
+    for command in
+        reported_suspects(group).flat_map(|suspect| &suspect.suggested_limit).filter(|_| !is_over)
+    {
+        advice.then(suggested_limits::step(command));
     }
     advice
 }
@@ -132,7 +137,7 @@ impl Trouble {
         let (within, outside): (Vec<_>, _) =
             seen.partition(|period| period.overlaps(context.period));
         let seen = if within.is_empty() { outside } else { within };
-        let lasts = if group.is_maintenance() { is_present } else { goes_on };
+        let lasts = if group.is_maintenance() { is_present } else { is_ongoing };
         let suffered = Vec::from_iter(symptoms.iter().map(|symptom| symptom.period));
         // etcd logs only the worst moments of a cause, so that lasts as long as its effects do.
         let is_ongoing =
@@ -158,7 +163,8 @@ impl Trouble {
         };
         let is_over = !is_ongoing && !is_suffered;
         let advice = advice(group, is_over);
-        let containment = told(group).find_map(|suspect| suspect.containment.as_ref());
+        let containment =
+            reported_suspects(group).find_map(|suspect| suspect.suggested_limit.as_ref());
         let containment = containment.map(|limit| limit.words.clone());
         Trouble {
             kind,
@@ -169,7 +175,7 @@ impl Trouble {
             words: words(group, &culprit),
             culprit,
             severity,
-            effect: join([&suspects[0].harm].into_iter().chain(&effect)),
+            effect: join([&suspects[0].impact].into_iter().chain(&effect)),
             advice: advice.to_string(),
             steps: advice.steps().to_vec(),
             containment: containment.filter(|_| !is_over),
@@ -192,7 +198,7 @@ impl Trouble {
         self.steps = advice.steps().to_vec();
     }
 
-    /// Whether it needs someone now.
+    /// Whether the trouble needs someone now.
     pub fn is_current(&self) -> bool {
         self.severity > Severity::Note && (self.is_ongoing || self.is_hurting)
     }

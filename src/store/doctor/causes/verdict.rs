@@ -1,4 +1,4 @@
-//! The answer in short.
+//! The summary of a diagnosis.
 
 use laconic_history::{MemberHistory, Period, Slice, time_of_day};
 use laconic_raft::Micros;
@@ -29,12 +29,12 @@ pub enum Status {
     Unknown,
 }
 
-/// The answer in short.
+/// The summary of a diagnosis.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
-    /// In one word.
+    /// The cluster's state in one word.
     pub status: Status,
-    /// In a few sentences.
+    /// The cluster's state in a few sentences.
     pub words: String,
     /// The time that the members remember of the period.
     pub period: Period,
@@ -42,7 +42,7 @@ pub struct Verdict {
     pub is_ongoing: bool,
     /// A request that takes longer than this is slow.
     pub latency_goal_us: u64,
-    /// The requests that ended in it.
+    /// The requests that ended in the period.
     pub requests: u64,
     /// The requests and connections that failed or were refused.
     pub failed: u64,
@@ -60,13 +60,21 @@ pub struct Verdict {
 }
 
 /// The slices of the period, without those from before `member` had joined.
-pub fn served<'a>(context: &Context, member: &'a MemberHistory) -> impl Iterator<Item = &'a Slice> {
+pub fn slices_since_join<'a>(
+    context: &Context,
+    member: &'a MemberHistory,
+) -> impl Iterator<Item = &'a Slice> {
     let slices = member.during(context.period).iter();
     slices.filter(|slice| !context.is_joining(member.state.rank, slice.period.until))
 }
 
 /// The first sentence.
-fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) -> &'static str {
+fn first_sentence(
+    context: &Context,
+    status: Status,
+    troubles: &[Trouble],
+    failed: u64,
+) -> &'static str {
     let is_hurting = troubles.iter().any(|trouble| trouble.is_hurting);
     let is_present = troubles.iter().any(|it| it.is_hurting && is_present(context, &it.periods));
     let mut causes = troubles.iter().filter(|it| it.severity == Severity::Hurt && it.is_ongoing);
@@ -109,9 +117,9 @@ fn lead(context: &Context, status: Status, troubles: &[Trouble], failed: u64) ->
         }
         Status::Healthy if has(Kind::SlowRequests) => "The logs show only a few slow requests.",
         Status::Healthy if failed > 0 => "The cluster has refused only a few wrong requests.",
-        Status::Healthy => {
-            context.etcd().map_or("The cluster is healthy.", |it| etcd::calm_lead(context, it))
-        }
+        Status::Healthy => context
+            .etcd()
+            .map_or("The cluster is healthy.", |it| etcd::healthy_first_sentence(context, it)),
     }
 }
 
@@ -154,7 +162,8 @@ fn figures(context: &Context, sum: &Slice) -> String {
 
 impl Verdict {
     pub(crate) fn of(context: &Context, troubles: &[Trouble]) -> Verdict {
-        let sum = Slice::sum(context.members().flat_map(|member| served(context, member)));
+        let sum =
+            Slice::sum(context.members().flat_map(|member| slices_since_join(context, member)));
         let failed = sum.total.failed.max(troubles.iter().map(|trouble| trouble.failed).sum());
         let is_ongoing = troubles.iter().any(|trouble| trouble.is_hurting);
         let is_inconclusive =
@@ -166,7 +175,7 @@ impl Verdict {
             _ if is_inconclusive && !troubles.iter().any(|it| it.is_expected) => Status::Unknown,
             Some(Severity::Note) | None => Status::Healthy,
         };
-        let mut words = lead(context, status, troubles, failed).to_owned();
+        let mut words = first_sentence(context, status, troubles, failed).to_owned();
         if context.period.length() > Micros(0) {
             words += &figures(context, &sum);
         }

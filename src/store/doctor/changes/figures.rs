@@ -1,6 +1,6 @@
 //! The figures that are compared with their past.
 
-use laconic_history::{Operation, Slice, Stock, Use};
+use laconic_history::{Operation, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{number, percent, size};
 use serde::Serialize;
 
@@ -18,15 +18,15 @@ pub enum Figure {
     ApplyTime,
     /// The share of the time in which a process was paused or throttled.
     Paused,
-    /// The CPUs that it used.
+    /// The CPUs that the process used.
     Cpu,
-    /// Its memory.
+    /// The memory of the process.
     Memory,
-    /// The share of the time in which the links to it were closed.
+    /// The share of the time in which the links to a member were closed.
     LinkDown,
-    /// The kernel's round trip to it.
+    /// The kernel's round trip to a member.
     RoundTrip,
-    /// The segments that TCP had to send to it again.
+    /// The segments that TCP had to send to a member again.
     Retransmissions,
     /// The share of the quota that the store has.
     Quota,
@@ -81,18 +81,18 @@ pub enum Group {
 }
 
 /// What a comparison needs to know of a figure.
-pub struct Nature {
+pub struct FigureProperties {
     pub label: &'static str,
     pub group: Group,
     pub unit: Unit,
     /// A value below this says nothing. It is added to both values before they are divided.
-    pub floor: f64,
+    pub noise_floor: f64,
 }
 
 impl Figure {
-    pub(super) const fn nature(self) -> Nature {
-        const fn of(label: &'static str, group: Group, unit: Unit, floor: f64) -> Nature {
-            Nature { label, group, unit, floor }
+    pub(super) const fn properties(self) -> FigureProperties {
+        const fn of(label: &'static str, group: Group, unit: Unit, floor: f64) -> FigureProperties {
+            FigureProperties { label, group, unit, noise_floor: floor }
         }
         use Group::{Levels, Load, Resources};
         use Unit::*;
@@ -112,7 +112,7 @@ impl Figure {
             Figure::Watchers => of("Watchers", Levels, Count, 10.0),
             Figure::Connections => of("Connections", Levels, Count, 10.0),
             Figure::Requests => of("Requests", Load, PerSecond, 0.3),
-            // This doctor opens some too.
+            // The doctor opens some connections too.
             Figure::Connects => of("New connections", Load, PerSecond, 2.0),
             Figure::Events => of("Events", Load, PerSecond, 1.0),
             Figure::BytesWritten => of("Bytes written", Load, BytesPerSecond, 20e3),
@@ -159,7 +159,7 @@ impl Subject<'_> {
         is_nested && shares_client && shares_operation
     }
 
-    /// How many of its names are given.
+    /// How many of the subject's names are given.
     pub fn precision(&self) -> usize {
         [self.client, self.operation.name(), self.prefix]
             .iter()
@@ -180,10 +180,10 @@ pub enum Sample {
 fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sample)) {
     let all = Subject::default();
     add(Figure::Requests, all, Sample::Amount(slice.total.requests as f64));
-    for Use { who, operation, what, tally, .. } in &slice.sources {
+    for UsageRow { who, operation, what, tally, .. } in &slice.sources {
         let counted = match operation {
             Operation::Connect => Figure::Connects,
-            // Its keep-alives count by themselves.
+            // The keep-alives on this stream are counted separately.
             Operation::KeepAliveStream => continue,
             _ => Figure::Requests,
         };
@@ -216,7 +216,11 @@ fn of_load<'a>(slice: &'a Slice, add: &mut impl FnMut(Figure, Subject<'a>, Sampl
 }
 
 /// Calls `add` with each figure in a `slice` of the member with this `rank`.
-pub fn each<'a>(rank: u8, slice: &'a Slice, mut add: impl FnMut(Figure, Subject<'a>, Sample)) {
+pub fn for_each_figure<'a>(
+    rank: u8,
+    slice: &'a Slice,
+    mut add: impl FnMut(Figure, Subject<'a>, Sample),
+) {
     of_load(slice, &mut add);
     let all = Subject::default();
     let own = Subject { member: Some(rank), ..all };
@@ -236,16 +240,18 @@ pub fn each<'a>(rank: u8, slice: &'a Slice, mut add: impl FnMut(Figure, Subject<
             add(Figure::RoundTrip, peer, held(link.tcp_round_trip_us as f64));
         }
     }
-    for (stock, level) in &slice.levels {
+    for (resource_kind, level) in &slice.levels {
         let value = level.value as f64;
-        match stock {
-            Stock::Memory => add(Figure::Memory, own, held(value)),
-            Stock::Quota => add(Figure::Quota, all, held(value / level.limit.max(1) as f64)),
-            Stock::Keys => add(Figure::Keys, all, held(value)),
-            Stock::Leases => add(Figure::Leases, all, held(value)),
+        match resource_kind {
+            ResourceKind::Memory => add(Figure::Memory, own, held(value)),
+            ResourceKind::Quota => add(Figure::Quota, all, held(value / level.limit.max(1) as f64)),
+            ResourceKind::Keys => add(Figure::Keys, all, held(value)),
+            ResourceKind::Leases => add(Figure::Leases, all, held(value)),
             // A restart moves these to the other members, so only their sum says anything.
-            Stock::Watchers => add(Figure::Watchers, all, Sample::Amount(value * seconds)),
-            Stock::Connections => add(Figure::Connections, all, Sample::Amount(value * seconds)),
+            ResourceKind::Watchers => add(Figure::Watchers, all, Sample::Amount(value * seconds)),
+            ResourceKind::Connections => {
+                add(Figure::Connections, all, Sample::Amount(value * seconds))
+            }
             _ => {}
         }
     }

@@ -6,7 +6,7 @@ mod figures;
 mod series;
 mod shift;
 
-use laconic_history::{Ending, Event, MemberHistory, Operation, Period, time_of_day};
+use laconic_history::{Event, ExitKind, MemberHistory, Operation, Period, time_of_day};
 use laconic_raft::Micros;
 use serde::Serialize;
 
@@ -14,8 +14,8 @@ use crate::model::context::{Context, MINUTE};
 use crate::model::phrases::{about, few, under};
 pub use figures::{Figure, Unit};
 use figures::{Group, Subject};
-use series::{AllSeries, Axis};
-use shift::{MIN_STEPS, MIN_STEPS_BEFORE, Search, Shift};
+use series::{AllSeries, TimeAxis};
+use shift::{MIN_STEPS, MIN_STEPS_BEFORE, Shift, ShiftSearch};
 
 const MAX_CHANGES: usize = 5;
 const MAX_PER_GROUP: usize = 3;
@@ -27,7 +27,7 @@ const FULL_TABLE: usize = 12;
 /// A figure that differs much from before.
 #[derive(Clone, Debug, Serialize)]
 pub struct Change {
-    /// Which one.
+    /// The figure that has changed.
     pub figure: Figure,
     /// The members that it is about. The values are those of the first.
     pub members: Vec<String>,
@@ -41,15 +41,15 @@ pub struct Change {
     pub error: String,
     /// The unit of the values.
     pub unit: Unit,
-    /// Its mean before.
+    /// The figure's mean before.
     pub before: f64,
-    /// Its mean in `period`.
+    /// The figure's mean in `period`.
     pub after: f64,
-    /// When it differed.
+    /// When the figure differed.
     pub period: Period,
-    /// Whether it still does.
+    /// Whether the figure still differs.
     pub is_ongoing: bool,
-    /// Whether it did the same a day earlier.
+    /// Whether the figure did the same a day earlier.
     pub is_daily: bool,
     /// All of this in a sentence.
     pub words: String,
@@ -63,7 +63,7 @@ fn has_lost_history(member: &MemberHistory, period: Period) -> bool {
         slices.map(|it| it.until.min(period.until).since(it.from.max(period.from)).0).sum();
     let later = member.during(Period::new(period.from, Micros::NEVER)).iter();
     let is_abrupt = |event: &Event| {
-        matches!(event, Event::Started { after: Ending::Crash | Ending::Unknown, .. })
+        matches!(event, Event::Started { after: ExitKind::Crash | ExitKind::Unknown, .. })
     };
     2 * known < period.length().0
         && later.flat_map(|slice| &slice.events).any(|(_, it)| is_abrupt(it))
@@ -79,14 +79,14 @@ struct Candidate<'a> {
 
 impl Candidate<'_> {
     const fn group(&self) -> Group {
-        self.figure.nature().group
+        self.figure.properties().group
     }
 
     fn score(&self) -> f64 {
         self.shift.score * (1.0 + BONUS_PER_NAME * self.subject.precision() as f64)
     }
 
-    /// Whether it adds nothing to `other`, except perhaps a member.
+    /// Whether the change adds nothing to `other`, except perhaps a member.
     fn repeats(&self, other: &Candidate) -> bool {
         let (own, others) = (&self.shift.steps, &other.shift.steps);
         let is_simultaneous = own.start < others.end && others.start < own.end;
@@ -98,7 +98,7 @@ impl Candidate<'_> {
     }
 
     /// Whether a load may only seem to change, because the evidence lacks a part of it.
-    fn is_doubtful(&self, context: &Context, axis: &Axis, all: &AllSeries) -> bool {
+    fn is_doubtful(&self, context: &Context, axis: &TimeAxis, all: &AllSeries) -> bool {
         let Shift { past, steps, before, after, .. } = &self.shift;
         let is_summed = self.group() == Group::Load
             || matches!(self.figure, Figure::Watchers | Figure::Connections);
@@ -123,7 +123,7 @@ impl Candidate<'_> {
 
     fn subject_words(&self, members: &[String]) -> String {
         let Subject { client, operation, prefix, error, .. } = self.subject;
-        let mut words = self.figure.nature().label.to_owned();
+        let mut words = self.figure.properties().label.to_owned();
         if let Some(member) = members.first() {
             words += &format!(" {member}");
         }
@@ -141,9 +141,9 @@ impl Candidate<'_> {
         words
     }
 
-    fn into_change(self, context: &Context, axis: &Axis) -> Change {
+    fn into_change(self, context: &Context, axis: &TimeAxis) -> Change {
         let Shift { before, after, .. } = self.shift;
-        let unit = self.figure.nature().unit;
+        let unit = self.figure.properties().unit;
         let members = Vec::from_iter(self.members.iter().map(|rank| context.name(*rank)));
         let period = axis.period(&self.shift.steps);
         let is_ongoing = self.shift.steps.end == axis.steps();
@@ -180,13 +180,13 @@ impl Candidate<'_> {
 }
 
 /// The shift of each series that has one, the largest first.
-fn candidates<'a>(context: &Context<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
+fn candidates<'a>(context: &Context<'a>, axis: &TimeAxis) -> Vec<Candidate<'a>> {
     let all = series::all(context, axis);
     // Whoever asks about an incident may miss its first moments.
     let steps = axis.during(context.period.widened(MINUTE, MINUTE));
     let mut found = Vec::new();
     for (&(figure, subject), series) in &all {
-        let search = Search { axis, series, nature: figure.nature() };
+        let search = ShiftSearch { axis, series, properties: figure.properties() };
         let Some(shift) = search.largest(steps.clone()) else { continue };
         if axis.period(&shift.steps).overlaps(context.period) {
             let is_daily = search.is_daily(&shift);
@@ -204,11 +204,11 @@ fn candidates<'a>(context: &Context<'a>, axis: &Axis) -> Vec<Candidate<'a>> {
 
 /// The largest changes in the period; `None` if the members remember too little.
 pub fn largest(context: &Context) -> Option<Vec<Change>> {
-    let axis = Axis::new(context);
+    let axis = TimeAxis::new(context);
     if axis.steps() < MIN_STEPS_BEFORE + MIN_STEPS {
         return None;
     }
-    // Each has its place within its group.
+    // Each change is ranked within its group.
     let mut chosen = Vec::<(usize, Candidate)>::new();
     for candidate in candidates(context, &axis) {
         let place = chosen.iter().filter(|(_, it)| it.group() == candidate.group()).count();

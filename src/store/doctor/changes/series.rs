@@ -21,14 +21,14 @@ const MAX_ERRORS: usize = 100;
 const MAX_STEPS: usize = 500;
 
 /// Steps of time up to the end of the period. The older ones are longer.
-pub struct Axis {
+pub struct TimeAxis {
     /// The start of each step, and the end of the last.
     edges: Vec<Micros>,
 }
 
-impl Axis {
-    /// It reaches a day and some hours before the period.
-    pub fn new(context: &Context) -> Axis {
+impl TimeAxis {
+    /// The axis reaches a day and some hours before the period.
+    pub fn new(context: &Context) -> TimeAxis {
         let end = context.period.until;
         let known = context.evidence.period().from + WARM_UP;
         let start = context.period.from.since(DAY + HOUR + HOUR).max(known);
@@ -40,7 +40,7 @@ impl Axis {
             edges.push(edge);
         }
         edges.reverse();
-        Axis { edges }
+        TimeAxis { edges }
     }
 
     pub const fn steps(&self) -> usize {
@@ -76,7 +76,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// Its mean in these `steps`, unless nothing was measured in them.
+    /// The figure's mean in these `steps`, unless nothing was measured in them.
     pub fn mean(&self, steps: &Range<usize>) -> Option<f64> {
         let weight = self.weights[steps.end] - self.weights[steps.start];
         (weight > 0.5).then(|| (self.amounts[steps.end] - self.amounts[steps.start]) / weight)
@@ -92,7 +92,7 @@ fn running_sums(values: &[f64]) -> Vec<f64> {
 }
 
 /// For how many seconds of each step some member has a history. A gap is no time without requests.
-fn uptime(context: &Context, axis: &Axis) -> Vec<f64> {
+fn uptime(context: &Context, axis: &TimeAxis) -> Vec<f64> {
     let mut longest = vec![0.0_f64; axis.steps()];
     for member in context.members() {
         let mut own = vec![0.0; axis.steps()];
@@ -120,7 +120,7 @@ fn class_of<'a>(error: &'a str, known: &mut Vec<&'a str>) -> &'a str {
 
 pub type AllSeries<'a> = FxHashMap<(Figure, Subject<'a>), Series>;
 
-pub fn all<'a>(context: &Context<'a>, axis: &Axis) -> AllSeries<'a> {
+pub fn all<'a>(context: &Context<'a>, axis: &TimeAxis) -> AllSeries<'a> {
     let whole = axis.period(&(0..axis.steps()));
     let slices = context
         .members()
@@ -139,7 +139,7 @@ pub fn all<'a>(context: &Context<'a>, axis: &Axis) -> AllSeries<'a> {
                 values[*step] += value * part;
             }
         };
-        figures::each(rank, slice, |figure, mut subject, sample| {
+        figures::for_each_figure(rank, slice, |figure, mut subject, sample| {
             if figure == Figure::Errors {
                 subject.error = class_of(subject.error, &mut errors);
             }

@@ -5,9 +5,9 @@ use std::ops::Range;
 use laconic_history::Period;
 use laconic_raft::Micros;
 
-use super::figures::{Group, Nature};
-use super::series::{Axis, Series};
-use crate::model::context::{DAY, HOUR, LEAD};
+use super::figures::{FigureProperties, Group};
+use super::series::{Series, TimeAxis};
+use crate::model::context::{DAY, HOUR, LOOKBACK};
 
 /// A change needs this many steps before it, and this many of its own.
 pub const MIN_STEPS_BEFORE: usize = 6;
@@ -15,7 +15,7 @@ pub const MIN_STEPS: usize = 2;
 /// A figure must grow or shrink by this factor.
 const MIN_RATIO: f64 = 2.5;
 /// Two values within this factor are alike.
-const ALIKE: f64 = 1.5;
+const SIMILAR_RATIO: f64 = 1.5;
 
 /// A time in which a series has another mean than before.
 #[derive(Clone)]
@@ -25,7 +25,7 @@ pub struct Shift {
     pub past: Range<usize>,
     pub before: f64,
     pub after: f64,
-    /// It grows with the ratio of the means, and with the steps on both sides.
+    /// The score grows with the ratio of the means, and with the steps on both sides.
     pub score: f64,
 }
 
@@ -36,15 +36,15 @@ impl Shift {
 }
 
 /// One series, and what is needed to read it.
-pub struct Search<'a> {
-    pub axis: &'a Axis,
+pub struct ShiftSearch<'a> {
+    pub axis: &'a TimeAxis,
     pub series: &'a Series,
-    pub nature: Nature,
+    pub properties: FigureProperties,
 }
 
-impl Search<'_> {
+impl ShiftSearch<'_> {
     fn ratio(&self, value: f64, base: f64) -> f64 {
-        (value + self.nature.floor) / (base + self.nature.floor)
+        (value + self.properties.noise_floor) / (base + self.properties.noise_floor)
     }
 
     fn shift(&self, past: Range<usize>, steps: Range<usize>) -> Option<Shift> {
@@ -52,7 +52,7 @@ impl Search<'_> {
         let after = self.series.mean(&steps)?;
         let ratio = self.ratio(after, before);
         // Fewer errors or a faster disk explain no trouble.
-        let may_fall = matches!(self.nature.group, Group::Load | Group::Levels);
+        let may_fall = matches!(self.properties.group, Group::Load | Group::Levels);
         if ratio < MIN_RATIO && !(may_fall && ratio * MIN_RATIO <= 1.0) {
             return None;
         }
@@ -63,7 +63,7 @@ impl Search<'_> {
     /// The steps before `start` that say what is normal.
     fn past_of(&self, start: usize) -> Range<usize> {
         let time = self.axis.period(&(start..start)).from;
-        let first = self.axis.during(Period::new(time.since(LEAD), time)).start;
+        let first = self.axis.during(Period::new(time.since(LOOKBACK), time)).start;
         first.min(start - MIN_STEPS_BEFORE)..start
     }
 
@@ -72,14 +72,14 @@ impl Search<'_> {
         let past = self.past_of(start);
         let before = self.series.mean(&past)?;
         let first = self.ratio(values[start]?, before);
-        if (1.0 / ALIKE..ALIKE).contains(&first) {
+        if (1.0 / SIMILAR_RATIO..SIMILAR_RATIO).contains(&first) {
             return None;
         }
         let differs = |step: &usize| {
             let ratio = values[*step].map_or(1.0, |value| self.ratio(value, before));
-            if first > 1.0 { ratio >= ALIKE } else { ratio * ALIKE <= 1.0 }
+            if first > 1.0 { ratio >= SIMILAR_RATIO } else { ratio * SIMILAR_RATIO <= 1.0 }
         };
-        // It ends where the series is as before, or not at all.
+        // The shift ends where the series is as before, or not at all.
         let last = values.len() - 1;
         let ends =
             (start..=last).filter(|step| differs(step) && (*step == last || !differs(&(step + 1))));
@@ -106,10 +106,10 @@ impl Search<'_> {
             let share = (length.as_seconds() / self.axis.period(&window).seconds()).min(1.0);
             let diluted = shift.before + (shift.after - shift.before) * share;
             if shift.is_rise() {
-                let is_visible = diluted >= ALIKE * ALIKE * shift.before;
-                ALIKE * mean >= if is_visible { diluted } else { shift.after }
+                let is_visible = diluted >= SIMILAR_RATIO * SIMILAR_RATIO * shift.before;
+                SIMILAR_RATIO * mean >= if is_visible { diluted } else { shift.after }
             } else {
-                self.ratio(mean, shift.after) <= ALIKE
+                self.ratio(mean, shift.after) <= SIMILAR_RATIO
             }
         })
     }
@@ -135,7 +135,7 @@ impl Search<'_> {
         let is_swing = self.has_occurred(&largest, self.axis.period(&largest.past));
         // The end of a burst is no fall.
         let lows = values[largest.past.clone()].iter().flatten();
-        let lows = lows.filter(|value| self.ratio(**value, largest.after) <= ALIKE).count();
+        let lows = lows.filter(|value| self.ratio(**value, largest.after) <= SIMILAR_RATIO).count();
         let is_return = !largest.is_rise() && 2 * lows > largest.past.len();
         (!is_swing && !is_return).then_some(largest)
     }

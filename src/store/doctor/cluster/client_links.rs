@@ -15,13 +15,13 @@ use crate::model::suspect::{Occurrence, Resource, Suspect, runs, span, warning_i
 use crate::model::thresholds::{CLIENT_LINK_LOSS, CLIENT_LINK_SECONDS, IDLE_CUTS};
 
 /// A busy machine repeats a segment now and then, even on loopback.
-const LEAST_REPEATS: u64 = 8;
+const MIN_RETRANSMISSIONS: u64 = 8;
 
 /// What the member with this rank has measured in a period.
 type Measured<'a> = (u8, Period, &'a Link);
 
 /// Whether the links of `run` show something for long, and for a third of its time.
-fn lasts(run: &[Measured], shows: impl Fn(&Link) -> bool) -> bool {
+fn is_sustained(run: &[Measured], shows: impl Fn(&Link) -> bool) -> bool {
     let periods = BTreeSet::from_iter(run.iter().filter(|it| shows(it.2)).map(|it| it.1));
     let whole = span(periods.iter().copied()).seconds();
     let seconds = periods.iter().map(|period| period.seconds()).sum::<f64>().min(whole);
@@ -34,13 +34,13 @@ fn suspect(context: &Context, client: &str, run: &[Measured]) -> Option<Suspect>
     let period = span(run.iter().map(|(_, period, _)| *period));
     let ranks = BTreeSet::from_iter(run.iter().map(|(rank, ..)| *rank));
     let members = list(ranks.iter().map(|rank| context.name(*rank)));
-    let is_lossy = lasts(run, |link| link.tcp_retransmissions > 0)
-        && all.tcp_retransmissions >= LEAST_REPEATS
+    let is_lossy = is_sustained(run, |link| link.tcp_retransmissions > 0)
+        && all.tcp_retransmissions >= MIN_RETRANSMISSIONS
         && CLIENT_LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
     let (kind, seen) = if is_lossy {
         let repeats = counted(all.tcp_retransmissions, "segment", "segments");
         (Kind::LossyClientLink, format!("loses packets: TCP had to repeat {repeats}"))
-    } else if lasts(run, |link| link.is_far_for_a_client(Micros(context.goal))) {
+    } else if is_sustained(run, |link| link.is_far_for_a_client(Micros(context.goal))) {
         (
             Kind::DistantClient,
             format!("is slow: a round trip takes up to {}", time(all.tcp_round_trip_us)),

@@ -15,7 +15,8 @@ use crate::model::kind::Kind;
 use crate::model::phrases::{byte_rate, list, rejection, time, top_writer};
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs, runs_within, span, warning_if};
 use crate::model::thresholds::{
-    Delay, FAR, LINK_LOSS, LINK_SECONDS, LONG_SILENCE, MANY_CLOSES, STUCK_CONNECTIONS,
+    DISTANT_ROUND_TRIP, Delay, LINK_LOSS, LINK_SECONDS, LONG_SILENCE, MANY_CLOSES,
+    STUCK_CONNECTIONS,
 };
 
 /// TCP waits at least this long before it sends again.
@@ -39,7 +40,7 @@ enum Fault {
 }
 
 /// What the member `from` has measured on its link to `to`.
-struct Measured<'a> {
+struct LinkSample<'a> {
     from: u8,
     to: u8,
     slice: &'a Slice,
@@ -48,7 +49,7 @@ struct Measured<'a> {
 }
 
 /// One fault between two members.
-struct Faulty {
+struct FaultyLink {
     fault: Fault,
     /// The sender of the worse direction, and its receiver.
     from: u8,
@@ -61,20 +62,25 @@ struct Faulty {
     occurrences: Vec<Occurrence>,
 }
 
-fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option<Measured<'a>> {
+fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option<LinkSample<'a>> {
     let link = &slice.links[&to];
     let is_broken = link.down_us + link.closes > 0;
     let delay = [
         link.longest_probe_us,
         if link.tcp_retransmissions > 0 { RETRANSMISSION_US } else { 0 },
         if is_broken { CLOSE_US } else { 0 },
-        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES { context.us(FAR) } else { 0 },
+        if link.backlog_bytes >= Link::LONG_BACKLOG_BYTES {
+            context.us(DISTANT_ROUND_TRIP)
+        } else {
+            0
+        },
     ];
-    let delay = delay.into_iter().max().filter(|delay| *delay >= context.us(FAR))?;
+    let delay = delay.into_iter().max().filter(|delay| *delay >= context.us(DISTANT_ROUND_TRIP))?;
     let mut occurrence = Occurrence::of_delay(slice.period, link.longest_probe_us);
     let earlier = occurrence.period.widened(if is_broken { REDIAL } else { Micros(0) }, Micros(0));
     // A paused receiver delays its acknowledgements, and the sender then repeats a segment.
-    let explained = if is_broken { delay } else { link.longest_probe_us.max(context.us(FAR)) };
+    let explained =
+        if is_broken { delay } else { link.longest_probe_us.max(context.us(DISTANT_ROUND_TRIP)) };
     let is_excused = |rank| {
         let turns = context.during(rank, earlier).iter().map(|it| it.processor.longest_turn_us);
         context.lacked_cpu(rank, earlier, explained) || 2 * turns.max().unwrap_or(0) >= explained
@@ -90,11 +96,11 @@ fn measured<'a>(context: &Context, from: u8, to: u8, slice: &'a Slice) -> Option
     if is_excused(from) || is_excused(to) || (is_judged && (is_away(from) || is_away(to))) {
         return None;
     }
-    occurrence.delay = if link.down_us > 0 { Occurrence::ENDLESS } else { delay };
-    Some(Measured { from, to, slice, link, occurrence })
+    occurrence.delay = if link.down_us > 0 { Occurrence::UNBOUNDED_DELAY } else { delay };
+    Some(LinkSample { from, to, slice, link, occurrence })
 }
 
-fn seconds_with(run: &[Measured], shows: impl Fn(&Link) -> bool) -> f64 {
+fn seconds_with(run: &[LinkSample], shows: impl Fn(&Link) -> bool) -> f64 {
     let directions = BTreeSet::from_iter(run.iter().map(|one| one.from));
     let seconds = |from| {
         let own = run.iter().filter(|one| one.from == from && shows(one.link));
@@ -104,7 +110,7 @@ fn seconds_with(run: &[Measured], shows: impl Fn(&Link) -> bool) -> f64 {
 }
 
 /// The fault of a link that has kept delivering, if its figures fit one.
-fn degradation(context: &Context, run: &[Measured]) -> Option<Fault> {
+fn degradation(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let is_losing = |link: &Link| link.tcp_retransmissions > 0 && link.tcp_delivered_bytes > 0;
     let mut all = Link::default();
     let period = span(run.iter().map(|one| one.slice.period));
@@ -115,11 +121,12 @@ fn degradation(context: &Context, run: &[Measured]) -> Option<Fault> {
     let is_lossy = seconds_with(run, is_losing) >= LINK_SECONDS
         && LINK_LOSS.is_reached(all.tcp_retransmissions, all.tcp_segments);
     // A full link loses packets too, but only after its queue has made the round trip long.
-    let has_queue = all.tcp_round_trip_us >= context.us(FAR) || !is_lossy;
-    let far_seconds = seconds_with(run, |link| link.fastest_probe_us >= context.us(FAR));
+    let has_queue = all.tcp_round_trip_us >= context.us(DISTANT_ROUND_TRIP) || !is_lossy;
+    let far_seconds =
+        seconds_with(run, |link| link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP));
     if seconds_with(run, Link::is_full) >= LINK_SECONDS
         && has_queue
-        && all.longest_probe_us >= context.us(FAR)
+        && all.longest_probe_us >= context.us(DISTANT_ROUND_TRIP)
     {
         Some(Fault::Saturated)
     } else if is_lossy {
@@ -132,7 +139,7 @@ fn degradation(context: &Context, run: &[Measured]) -> Option<Fault> {
 }
 
 /// The fault of a link that has stopped delivering, if its figures fit one.
-fn outage(context: &Context, run: &[Measured]) -> Option<Fault> {
+fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     // Otherwise the peer itself may have been the one that stopped.
     run.iter().find(|one| was_running(context, one.to, one.slice.period))?;
     let mut all = Link::default();
@@ -140,7 +147,7 @@ fn outage(context: &Context, run: &[Measured]) -> Option<Fault> {
     // If the kernel saw no loss, a short silence is more likely a busy thread than the network.
     let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
     // A machine without free CPU acknowledges late, so TCP repeats a segment without any loss.
-    let is_starved = |one: &Measured| {
+    let is_starved = |one: &LinkSample| {
         [one.from, one.to].iter().any(|rank| context.was_held_back(*rank, one.slice.period))
     };
     let is_doubtful = has_clean_tcp || (all.tcp_segments > 0 && run.iter().any(is_starved));
@@ -159,13 +166,12 @@ fn outage(context: &Context, run: &[Measured]) -> Option<Fault> {
     }
 }
 
-fn faulty(context: &Context, fault: Fault, run: &[Measured]) -> Faulty {
+fn faulty(context: &Context, fault: Fault, run: &[LinkSample]) -> FaultyLink {
     let mut directions = BTreeMap::<(u8, u8), (Link, f64)>::new();
     // The first and the last second of a distance also have fast probes.
-    for one in run
-        .iter()
-        .filter(|it| fault != Fault::Distant || it.link.fastest_probe_us >= context.us(FAR))
-    {
+    for one in run.iter().filter(|it| {
+        fault != Fault::Distant || it.link.fastest_probe_us >= context.us(DISTANT_ROUND_TRIP)
+    }) {
         let (link, seconds) = directions.entry((one.from, one.to)).or_default();
         link.merge(one.link);
         *seconds += one.slice.period.seconds();
@@ -180,12 +186,12 @@ fn faulty(context: &Context, fault: Fault, run: &[Measured]) -> Faulty {
     });
     let ((from, to), (link, seconds)) = worse.expect("a run is not empty");
     let occurrences = run.iter().map(|one| one.occurrence).collect();
-    Faulty { fault, from, to, is_one_way, link, seconds, occurrences }
+    FaultyLink { fault, from, to, is_one_way, link, seconds, occurrences }
 }
 
 /// Whether new connections always open, and then get stuck for good. Mere loss stops a handshake as
 /// often as anything else, and a full link keeps delivering.
-fn drops_large_packets(context: &Context, run: &[Measured]) -> bool {
+fn drops_large_packets(context: &Context, run: &[LinkSample]) -> bool {
     let mut all = Link::default();
     run.iter().for_each(|one| all.merge(one.link));
     let is_stuck = |link: &Link| {
@@ -200,11 +206,11 @@ fn drops_large_packets(context: &Context, run: &[Measured]) -> bool {
 }
 
 /// The faults in one incident between two members.
-fn faults(context: &Context, run: Vec<Measured>) -> Vec<Faulty> {
+fn faults(context: &Context, run: Vec<LinkSample>) -> Vec<FaultyLink> {
     if drops_large_packets(context, &run) {
         return vec![faulty(context, Fault::DropsLargePackets, &run)];
     }
-    let is_stopped = |one: &Measured| {
+    let is_stopped = |one: &LinkSample| {
         one.link.down_us + one.link.closes > 0
             || one.link.longest_probe_us >= context.us(LONG_SILENCE)
     };
@@ -224,7 +230,7 @@ fn faults(context: &Context, run: Vec<Measured>) -> Vec<Faulty> {
 }
 
 /// What the figures of a cut link say about its cause.
-fn why_cut(context: &Context, link: &Link) -> String {
+fn partition_cause(context: &Context, link: &Link) -> String {
     if context.etcd().is_some() {
         "A firewall, a wrong peer URL, a rejected certificate and a frozen member all look like \
          that."
@@ -242,11 +248,11 @@ fn why_cut(context: &Context, link: &Link) -> String {
 /// member that is at one end of several such links, and of all.
 fn explain(
     context: &Context,
-    worst: &Faulty,
+    worst: &FaultyLink,
     links: &str,
     odd: Option<u8>,
 ) -> (Kind, String, String) {
-    let Faulty { link, seconds, .. } = worst;
+    let FaultyLink { link, seconds, .. } = worst;
     let (from, to) = (context.name(worst.from), context.name(worst.to));
     let check =
         format!("Check the network {links}: firewall (peer port), routes, MTU and proxies.");
@@ -273,7 +279,7 @@ fn explain(
         }
         Fault::Cut => {
             let silent = time((link.down_us + link.longest_probe_us).min((seconds * 1e6) as u64));
-            let why = why_cut(context, link);
+            let why = partition_cause(context, link);
             (Kind::Partition, format!("The network was cut {links} for {silent}. {why}"), check)
         }
         Fault::Flapping => {
@@ -315,7 +321,7 @@ fn explain(
 }
 
 /// One suspect for the same fault on several links at the same time.
-fn suspect(context: &Context, mut all: Vec<Faulty>) -> Suspect {
+fn suspect(context: &Context, mut all: Vec<FaultyLink>) -> Suspect {
     all.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     let pairs = BTreeSet::from_iter(all.iter().map(|it| (it.from.min(it.to), it.from.max(it.to))));
     let mut members = Vec::from_iter(BTreeSet::from_iter(pairs.iter().flat_map(|(a, b)| [*a, *b])));
@@ -397,7 +403,7 @@ fn suspect(context: &Context, mut all: Vec<Faulty>) -> Suspect {
 }
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
-    let mut pairs = BTreeMap::<(u8, u8), Vec<Measured>>::new();
+    let mut pairs = BTreeMap::<(u8, u8), Vec<LinkSample>>::new();
     for member in context.members() {
         let from = member.state.rank;
         for slice in context.around(member) {
@@ -409,12 +415,12 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
         }
     }
     let incidents = pairs.into_values().flat_map(|all| runs(all, |one| one.slice.period));
-    let mut by_fault = BTreeMap::<Fault, Vec<Faulty>>::new();
+    let mut by_fault = BTreeMap::<Fault, Vec<FaultyLink>>::new();
     for faulty in incidents.flat_map(|run| faults(context, run)) {
         by_fault.entry(faulty.fault).or_default().push(faulty);
     }
     let period =
-        |faulty: &Faulty| -> Period { span(faulty.occurrences.iter().map(|it| it.period)) };
+        |faulty: &FaultyLink| -> Period { span(faulty.occurrences.iter().map(|it| it.period)) };
     let together = by_fault.into_values().flat_map(|all| runs_within(SECOND, all, period));
     together.map(|all| suspect(context, all)).collect()
 }

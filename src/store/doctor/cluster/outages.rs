@@ -131,7 +131,7 @@ fn past(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     };
     for suspect in suspects.iter().filter(|it| !begins_log(it)) {
         let Resource::Process(rank) = suspect.resource else { continue };
-        let own = suspect.occurrences.iter().filter(|it| it.delay == Occurrence::ENDLESS);
+        let own = suspect.occurrences.iter().filter(|it| it.delay == Occurrence::UNBOUNDED_DELAY);
         absences.extend(own.filter(|_| is_voter(rank)).map(|it| (rank, it.period)));
     }
     // Each outage begins when a member goes down, and ends when one of those that are down is back.

@@ -12,7 +12,7 @@ use crate::model::suspect::{Resource, Suspect, span};
 use crate::model::thresholds::{CLOCK_SKEW_SECONDS, MANY_SNAPSHOTS};
 
 fn impossible_goal(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let leader = &context.evidence.authority()?.state;
+    let leader = &context.evidence.authoritative_member()?.state;
     let (delays, plan) = leader.plan?;
     let goal = leader.goals.failover.filter(|goal| plan.failover > *goal)?;
     let (goal, needed) = (time(goal.0), time(plan.failover.0));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::{Period, Sign};
+use laconic_history::{ErrorCause, Period};
 
 use crate::etcd::procedures::Procedure;
 use crate::model::context::Context;
@@ -20,15 +20,16 @@ struct Refusal<'a> {
     error: &'a str,
 }
 
-fn signs<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
+fn refusals<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
     let mut found = Vec::new();
     for member in context.members() {
         let seen_by = member.state.rank;
         for slice in member.during(context.period) {
             let calls = slice.links.iter().map(|(to, link)| (Some(*to), &link.error));
             let called = slice.errors.iter().map(|failures| (None, &failures.text));
-            let refusals =
-                calls.chain(called).filter(|(_, error)| Sign::of(error) == Some(Sign::Split));
+            let refusals = calls
+                .chain(called)
+                .filter(|(_, error)| ErrorCause::of(error) == Some(ErrorCause::Split));
             let period = slice.period;
             found.extend(refusals.map(|(called, error)| Refusal {
                 period,
@@ -41,13 +42,13 @@ fn signs<'a>(context: &Context<'a>) -> Vec<Refusal<'a>> {
     found
 }
 
-fn from_signs(context: &Context, signs: &[Refusal]) -> Option<Suspect> {
-    let error = signs.last()?.error;
-    let strays = BTreeSet::from_iter(signs.iter().filter_map(|sign| sign.called));
-    let witnesses = BTreeSet::from_iter(signs.iter().map(|sign| sign.seen_by));
+fn from_refusals(context: &Context, refusals: &[Refusal]) -> Option<Suspect> {
+    let error = refusals.last()?.error;
+    let strays = BTreeSet::from_iter(refusals.iter().filter_map(|refusal| refusal.called));
+    let witnesses = BTreeSet::from_iter(refusals.iter().map(|refusal| refusal.seen_by));
     let members = if strays.is_empty() { &witnesses } else { &strays };
     let names = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
-    let period = span(signs.iter().map(|sign| sign.period));
+    let period = span(refusals.iter().map(|refusal| refusal.period));
     let mut suspect = Suspect::warning(Kind::SplitCluster, names.clone(), period);
     suspect.members = members.iter().copied().collect();
     let names = list(names);
@@ -66,7 +67,7 @@ fn from_signs(context: &Context, signs: &[Refusal]) -> Option<Suspect> {
 
 /// Adds a split. It replaces the suspects that only see a member that does not answer.
 pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
-    let mut split = from_signs(context, &signs(context));
+    let mut split = from_refusals(context, &refusals(context));
     if context.is_now() && !context.evidence.foreign.is_empty() {
         let urls = context.evidence.foreign.join(", ");
         let new = || {

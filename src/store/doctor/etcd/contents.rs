@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use laconic_history::{Contents, Stored};
+use laconic_history::{SnapshotContents, StorageUsage};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, counted, size};
 
@@ -13,11 +13,11 @@ const FEW_ROWS: usize = 3;
 
 fn sizes(
     first: &'static str,
-    rows: &[Stored],
-    name: fn(&Stored) -> &String,
+    rows: &[StorageUsage],
+    name: fn(&StorageUsage) -> &String,
     most: usize,
 ) -> Vec<Block> {
-    let row = |row: &Stored| {
+    let row = |row: &StorageUsage| {
         vec![name(row).clone(), count(row.keys), size(row.live_bytes), size(row.old_bytes)]
     };
     let rows = Vec::from_iter(rows.iter().take(most).map(row));
@@ -31,13 +31,13 @@ fn sizes(
 }
 
 /// The rewritten keys with the most bytes, and the one with the most writes.
-fn writers(contents: &Contents, most: usize) -> Vec<String> {
+fn writers(contents: &SnapshotContents, most: usize) -> Vec<String> {
     let mut keys = Vec::from_iter(contents.keys.iter().filter(|row| row.writes > 1));
     keys.sort_by_key(|row| Reverse(row.written_bytes));
     let busiest = keys.iter().copied().rev().max_by_key(|row| row.writes);
     keys.truncate(most);
     keys.extend(busiest.filter(|busiest| keys.iter().all(|row| 2 * row.writes < busiest.writes)));
-    let line = |row: &Stored| {
+    let line = |row: &StorageUsage| {
         let who = subject(&row.who);
         let times = counted(row.writes, "time", "times");
         format!("{who} wrote {} {times}, with {} in all.", row.what, size(row.written_bytes))
@@ -46,9 +46,9 @@ fn writers(contents: &Contents, most: usize) -> Vec<String> {
 }
 
 /// What fills the store. Unless it `is_full`, each table has only a few rows.
-pub fn document(contents: &Contents, is_full: bool) -> Vec<Block> {
+pub fn document(contents: &SnapshotContents, is_full: bool) -> Vec<Block> {
     let most = if is_full { usize::MAX } else { FEW_ROWS };
-    let Stored { live_bytes, old_bytes, writes, written_bytes, .. } = contents.total;
+    let StorageUsage { live_bytes, old_bytes, writes, written_bytes, .. } = contents.total;
     let mut summary =
         format!("Current values take {}, and old versions {}.", size(live_bytes), size(old_bytes));
     if let Some(free) = contents.free_bytes {

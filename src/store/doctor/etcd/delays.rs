@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::part;
-use laconic_history::{Etcd, Period, Step, Totals};
+use laconic_history::{Etcd, MetricTotals, Period, Step};
 use laconic_raft::Micros;
 use laconic_util::words::{count, percent, size};
 
@@ -18,7 +18,7 @@ use crate::model::symptoms::Symptom;
 use crate::model::thresholds::{LOGGED_DELAYS, LONG_SYNC_SHARE, SLOW_SYNC};
 
 /// Slow syncs since the start matter if they have taken this long together.
-const MIN_SPELL_US: u64 = 5_000_000;
+const MIN_SLOW_SYNC_TIME_US: u64 = 5_000_000;
 /// A commit of the database writes more than the WAL does, and syncs twice.
 const SYNCS_IN_COMMIT: u64 = 4;
 /// A response of this size takes a notable time by itself.
@@ -124,18 +124,18 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
     } else {
         // An excerpt has no calm time that would show these requests to be rare.
         suspect.severity = Some(if etcd.is_excerpt() { Severity::Warning } else { Severity::Note });
-        suspect.harm = symptoms::words(context, &run);
+        suspect.impact = symptoms::words(context, &run);
     }
     suspect
 }
 
 /// A disk that was slow at some time since its member's start.
-fn slow_spell(context: &Context, rank: u8, totals: &Totals) -> Option<Suspect> {
-    let Totals { at, syncs, long_syncs, commits } = totals;
+fn slow_disk_in_totals(context: &Context, rank: u8, totals: &MetricTotals) -> Option<Suspect> {
+    let MetricTotals { at, syncs, long_syncs, commits } = totals;
     let is_always_slow = [(syncs, 1), (commits, SYNCS_IN_COMMIT)].iter().any(|(work, factor)| {
-        work.mean_us() >= factor * context.us(SLOW_SYNC) && work.time_us >= MIN_SPELL_US
+        work.mean_us() >= factor * context.us(SLOW_SYNC) && work.time_us >= MIN_SLOW_SYNC_TIME_US
     });
-    if !is_always_slow && long_syncs.time_us < MIN_SPELL_US {
+    if !is_always_slow && long_syncs.time_us < MIN_SLOW_SYNC_TIME_US {
         return None;
     }
 
@@ -153,7 +153,8 @@ fn slow_spell(context: &Context, rank: u8, totals: &Totals) -> Option<Suspect> {
     }
     if long_syncs.count > 0 {
         let (long, all) = (count(long_syncs.count), count(syncs.count));
-        suspect.add(&format!("{long} of {all} syncs took over {}.", time(Totals::LONG_SYNC_US)));
+        suspect
+            .add(&format!("{long} of {all} syncs took over {}.", time(MetricTotals::LONG_SYNC_US)));
     }
     suspect.advice = Advice::from([TEST_DISK, "Give the doctor the log, which shows the times."]);
 
@@ -164,13 +165,14 @@ fn slow_spell(context: &Context, rank: u8, totals: &Totals) -> Option<Suspect> {
 }
 
 /// Adds the slow disks in the totals, unless one of the `suspects` already blames that member.
-pub fn add_slow_spells(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
+pub fn add_slow_disks_from_totals(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
     for (rank, totals) in &etcd.totals {
         let is_blamed =
-            |it: &Suspect| it.members.contains(rank) && it.concern() > Some(Severity::Note);
+            |it: &Suspect| it.members.contains(rank) && it.base_severity() > Some(Severity::Note);
         if !suspects.iter().any(is_blamed) {
             suspects.extend(
-                slow_spell(context, *rank, totals).filter(|it| it.was_seen_in(context.period)),
+                slow_disk_in_totals(context, *rank, totals)
+                    .filter(|it| it.was_seen_in(context.period)),
             );
         }
     }

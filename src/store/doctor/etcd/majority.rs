@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use laconic_history::{Etcd, Event, Period, Remark};
+use laconic_history::{Etcd, Event, LoggedMessage, Period};
 
 use super::messages::{Effect, Row};
 use super::procedures::Procedure;
-use super::remarks::{during, goes_on, have_others_a_leader, period_of, quotation};
+use super::remarks::{during, have_others_a_leader, period_of, quotation, still_holds};
 use crate::model::advice::Advice;
 use crate::model::context::{Context, GAP};
 use crate::model::kind::Kind;
@@ -18,8 +18,8 @@ const CHECK_NETWORK: &str = "Check the peer URLs, and that no firewall blocks th
 
 /// What the lines of one outage prove.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Finding {
-    /// They cover less time than an election or a restart of all members may take.
+enum OutageKind {
+    /// The lines cover less time than an election or a restart of all members may take.
     Brief,
     /// The cluster waits for members that have never started.
     Forming,
@@ -32,40 +32,40 @@ enum Finding {
 struct Outage<'a> {
     period: Period,
     /// The remark that ends last.
-    last: &'a Remark,
+    last: &'a LoggedMessage,
     /// The ranks of those members.
     stuck: BTreeSet<u8>,
-    finding: Finding,
+    finding: OutageKind,
 }
 
 /// Whether `remark` shows more than an ordinary election. A member finds no leader after its
 /// removal.
-fn is_outage(context: &Context, remark: &Remark) -> bool {
+fn is_outage(context: &Context, remark: &LoggedMessage) -> bool {
     let fits = |row: &Row| row.effect == Effect::Leaderless && remark.count >= row.min_lines;
     let has_lasted = remark.period.length() >= GAP && remark.count > 2;
     let mut removals = context.evidence.removals();
     let is_removed =
         removals.any(|(at, rank, _)| rank == remark.rank && at < remark.period.until + GAP);
-    Row::of(remark).is_some_and(fits) && (has_lasted || goes_on(context, remark)) && !is_removed
+    Row::of(remark).is_some_and(fits) && (has_lasted || still_holds(context, remark)) && !is_removed
 }
 
 impl<'a> Outage<'a> {
-    fn of(context: &Context, run: &[&'a Remark]) -> Outage<'a> {
+    fn of(context: &Context, run: &[&'a LoggedMessage]) -> Outage<'a> {
         let last = run.iter().max_by_key(|it| (it.is_open, it.period.until)).expect("it has one");
-        let is_forming = |remark: &Remark| remark.row.as_deref() == Some(Row::FORMING);
-        let proves_loss = |remark: &&Remark| {
+        let is_forming = |remark: &LoggedMessage| remark.row.as_deref() == Some(Row::FORMING);
+        let proves_loss = |remark: &&LoggedMessage| {
             remark.period.length() >= GAP && !is_forming(remark) && !context.is_learner(remark.rank)
         };
 
         let longest = run.iter().max_by_key(|it| it.period.length()).expect("it has one");
         let finding = if longest.period.length() < GAP {
-            Finding::Brief
+            OutageKind::Brief
         } else if run.iter().all(|it| it.is_open) && have_others_a_leader(context, last) {
-            Finding::CutOff
+            OutageKind::CutOff
         } else if run.iter().any(proves_loss) {
-            Finding::LostMajority
+            OutageKind::LostMajority
         } else {
-            Finding::Forming
+            OutageKind::Forming
         };
         Outage {
             period: span(run.iter().map(|remark| period_of(context, remark))),
@@ -104,23 +104,23 @@ impl<'a> Outage<'a> {
         is_barrier && suspect.was_seen_in(end)
     }
 
-    /// Whether it may be no more than the first seconds of a start or of a join.
+    /// Whether the outage may be no more than the first seconds of a start or of a join.
     fn is_early(&self, context: &Context) -> bool {
         let slices = context.during(self.last.rank, self.last.period.widened(GAP, GAP));
         let mut events = slices.iter().flat_map(|slice| &slice.events);
         let has_started = events.any(|(_, event)| matches!(event, Event::Started { .. }));
         let is_forming = self.last.row.as_deref() == Some(Row::FORMING);
-        self.finding == Finding::Brief && (has_started || is_forming)
+        self.finding == OutageKind::Brief && (has_started || is_forming)
     }
 
     /// The steps if no cause is known. Nothing may be forced while other members may exist.
     fn advice(&self, context: &Context, missing: Vec<String>) -> Advice {
         let are_all_running = missing.is_empty() && context.peers().count() > 1;
         let others = if missing.is_empty() { "the other members".into() } else { list(missing) };
-        if !goes_on(context, self.last) {
+        if !still_holds(context, self.last) {
             return "Look in the logs of the other members for why they were away.".into();
         }
-        if self.finding == Finding::CutOff || are_all_running {
+        if self.finding == OutageKind::CutOff || are_all_running {
             return CHECK_NETWORK.into();
         }
 
@@ -128,7 +128,7 @@ impl<'a> Outage<'a> {
             format!("Start {others}. Each member must keep its own data directory."),
             format!("If they already run, they may have a majority of their own. {CHECK_NETWORK}"),
         ]);
-        if self.finding == Finding::LostMajority {
+        if self.finding == OutageKind::LostMajority {
             advice.extend(&Procedure::Recover.advice(context, self.last.rank));
         } else {
             advice.then("If that does not help, give the doctor a later log of each member.");
@@ -145,12 +145,12 @@ impl<'a> Outage<'a> {
         let missing_names = Vec::from_iter(missing.iter().map(|rank| context.name(*rank)));
         let stuck = Vec::from_iter(self.stuck.iter().copied());
         let (kind, members, remark) = match self.finding {
-            Finding::Brief => {
+            OutageKind::Brief => {
                 (Kind::NoLeader, stuck, "The input is too short to show whether that lasted.")
             }
-            Finding::Forming => (Kind::NoLeader, stuck, "A majority has not joined yet."),
-            Finding::CutOff => (Kind::Partition, stuck, "The other members still had a leader."),
-            Finding::LostMajority => (Kind::LostMajority, missing, ""),
+            OutageKind::Forming => (Kind::NoLeader, stuck, "A majority has not joined yet."),
+            OutageKind::CutOff => (Kind::Partition, stuck, "The other members still had a leader."),
+            OutageKind::LostMajority => (Kind::LostMajority, missing, ""),
         };
 
         let culprits = Vec::from_iter(members.iter().map(|rank| context.name(*rank)));
@@ -158,7 +158,7 @@ impl<'a> Outage<'a> {
         suspect.members = members;
         suspect.severity = Some(Severity::Hurt);
         suspect.resource = Resource::Links(self.stuck.iter().map(|rank| (*rank, *rank)).collect());
-        suspect.harm = self.harm(context);
+        suspect.impact = self.harm(context);
         suspect.words =
             format!("{} reached no majority, and had no leader.", list(self.names(context)));
         suspect.add(&quotation(context, self.last));
@@ -172,9 +172,9 @@ impl<'a> Outage<'a> {
             Some(kind) => format!("Follow the steps for {kind}, which is the likely cause.").into(),
             None => self.advice(context, missing_names),
         };
-        let may_be_over = self.finding == Finding::Brief
+        let may_be_over = self.finding == OutageKind::Brief
             || context.etcd().is_some_and(|etcd| etcd.hides_recovery);
-        if goes_on(context, self.last) && may_be_over {
+        if still_holds(context, self.last) && may_be_over {
             suspect.advice.first(
                 "Check with `etcdctl endpoint health` that the outage goes on, because this input \
                  may lack its end.",
@@ -186,7 +186,7 @@ impl<'a> Outage<'a> {
     /// Makes the outage an effect of its `cause`.
     fn add_to(&self, context: &Context, cause: &mut Suspect) {
         cause.severity = Some(Severity::Hurt);
-        cause.harm = self.harm(context);
+        cause.impact = self.harm(context);
         cause.add(&format!("{} had no leader.", list(self.names(context))));
     }
 }
@@ -216,7 +216,9 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
         suspects.retain(|it| !is_part(it) || is_sampled(it));
 
         match suspects.iter_mut().find(|suspect| outage.is_caused_by(suspect)) {
-            Some(cause) if outage.finding != Finding::LostMajority => outage.add_to(context, cause),
+            Some(cause) if outage.finding != OutageKind::LostMajority => {
+                outage.add_to(context, cause)
+            }
             cause => {
                 let cause = cause.map(|cause| cause.kind);
                 suspects.push(outage.suspect(context, cause));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, Stock};
+use laconic_history::{Divergence, Etcd, Event, MemberHistory, Period, ResourceKind};
 use laconic_raft::Micros;
 use laconic_util::words::count;
 
@@ -51,7 +51,7 @@ fn divergence(context: &Context, etcd: &Etcd) -> Option<Suspect> {
     suspect.members = ranks;
     suspect.severity = Some(Severity::Hurt);
     suspect.subject = "divergence".to_owned();
-    suspect.harm = "What a client reads depends on the member that it asks.".into();
+    suspect.impact = "What a client reads depends on the member that it asks.".into();
     suspect.words = format!(
         "The members have diverged. In {samples} samples, {} had applied all entries that {} had, \
          and still had a lower revision: last {} against {}.",
@@ -66,9 +66,9 @@ fn divergence(context: &Context, etcd: &Etcd) -> Option<Suspect> {
 
 /// A member that stays far behind, unless one of the `suspects` is about it. That one says so then.
 fn backlog(context: &Context, member: &MemberHistory, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let levels = context.so_far(member).iter().rev();
-    let levels =
-        levels.map_while(|slice| Some((slice.period, slice.levels.get(&Stock::Backlog)?.value)));
+    let levels = context.history_until_end(member).iter().rev();
+    let levels = levels
+        .map_while(|slice| Some((slice.period, slice.levels.get(&ResourceKind::Backlog)?.value)));
     let behind = Vec::from_iter(levels.take_while(|(_, entries)| *entries >= BACKLOG_ENTRIES));
     let ((_, last), (_, first)) = (behind.first()?, behind.last()?);
     let period = span(behind.iter().map(|(period, _)| *period));

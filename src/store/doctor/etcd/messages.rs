@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
-use laconic_history::{LogLevel, Remark};
+use laconic_history::{LogLevel, LoggedMessage};
 use serde::Deserialize;
 
 use super::procedures::Procedure;
@@ -19,15 +19,16 @@ const MIN_PART_BYTES: usize = 6;
 pub enum Effect {
     /// A healthy member logs it too.
     Harmless,
-    /// It has many causes, so it is a trouble only if no other trouble explains it.
+    /// The message has many causes, so it is a trouble only if no other trouble explains it.
     Hint,
-    /// It names a cause by itself.
+    /// The message names a cause by itself.
     Fault,
     /// The member has no leader.
     Leaderless,
     /// The process ends, whatever the level of the line is.
     Stop,
-    /// It says why a process ends. In a line that is not fatal, these words mean something else.
+    /// The message says why a process ends. In a line that is not fatal, these words mean something
+    /// else.
     Ending,
 }
 
@@ -39,7 +40,7 @@ pub struct Row {
     pub name: String,
     /// The versions of etcd that write some of these messages.
     pub versions: String,
-    /// What they say about their member.
+    /// What the messages say about their member.
     pub effect: Effect,
     /// Parts of "message: error". One `*` may stand for any text. Case matters only after it.
     pub(crate) patterns: Vec<String>,
@@ -52,7 +53,8 @@ pub struct Row {
     /// Whether each line is a request that has failed.
     #[serde(default)]
     pub is_failed_request: bool,
-    /// Whether they refuse a change of the members, and so mean nothing once a change succeeds.
+    /// Whether the messages refuse a change of the members, and so mean nothing once a change
+    /// succeeds.
     #[serde(default)]
     pub refuses_change: bool,
     /// The trouble that they are reported as.
@@ -75,14 +77,14 @@ static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
 });
 
 /// Finds all patterns at once.
-struct Finder {
+struct PatternMatcher {
     /// The part of each pattern before its `*`.
     starts: AhoCorasick,
     /// The row and the rest of each pattern.
     rests: Vec<(&'static Row, &'static str)>,
 }
 
-static FINDER: LazyLock<Finder> = LazyLock::new(|| {
+static MATCHER: LazyLock<PatternMatcher> = LazyLock::new(|| {
     let (mut starts, mut rests) = (Vec::new(), Vec::new());
     for row in Row::all() {
         for pattern in &row.patterns {
@@ -93,7 +95,7 @@ static FINDER: LazyLock<Finder> = LazyLock::new(|| {
     }
 
     let starts = AhoCorasick::builder().ascii_case_insensitive(true).build(starts);
-    Finder { starts: starts.expect("the patterns are few"), rests }
+    PatternMatcher { starts: starts.expect("the patterns are few"), rests }
 });
 
 impl Row {
@@ -109,7 +111,7 @@ impl Row {
     }
 
     /// The row of `remark`, if it has one.
-    pub fn of(remark: &Remark) -> Option<&'static Row> {
+    pub fn of(remark: &LoggedMessage) -> Option<&'static Row> {
         Row::named(remark.row.as_ref()?)
     }
 
@@ -137,11 +139,11 @@ impl Row {
 
     /// The first row that fits a line with this `text` and `level`.
     pub fn find(text: &str, level: LogLevel) -> Option<&'static Row> {
-        let fitting = FINDER.starts.find_overlapping_iter(text).filter(|found| {
-            let (row, rest) = FINDER.rests[found.pattern().as_usize()];
+        let fitting = MATCHER.starts.find_overlapping_iter(text).filter(|found| {
+            let (row, rest) = MATCHER.rests[found.pattern().as_usize()];
             row.applies_at(level) && text[found.end()..].contains(rest)
         });
-        fitting.map(|found| found.pattern().as_usize()).min().map(|first| FINDER.rests[first].0)
+        fitting.map(|found| found.pattern().as_usize()).min().map(|first| MATCHER.rests[first].0)
     }
 
     fn applies_at(&self, level: LogLevel) -> bool {

@@ -18,11 +18,11 @@ pub mod remarks;
 pub mod timers;
 pub mod unseen;
 
-use laconic_history::{Ending, Etcd, Period, time_of_day};
+use laconic_history::{Etcd, ExitKind, Period, time_of_day};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, size};
 
-use crate::members::restarts::last_words;
+use crate::members::restarts::reported_exit;
 use crate::model::context::Context;
 use crate::model::phrases::{about, list, time};
 use crate::model::suspect::Suspect;
@@ -32,12 +32,12 @@ pub fn add_suspects(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>)
     members::add_suspects(context, etcd, suspects);
     remarks::add_causes(context, etcd, suspects);
     majority::add_suspects(context, etcd, suspects);
-    delays::add_slow_spells(context, etcd, suspects);
+    delays::add_slow_disks_from_totals(context, etcd, suspects);
     timers::quote(context, suspects);
 }
 
 /// The first sentence of a verdict without trouble. A source that sees little cannot prove health.
-pub fn calm_lead(context: &Context, etcd: &Etcd) -> &'static str {
+pub fn healthy_first_sentence(context: &Context, etcd: &Etcd) -> &'static str {
     // A few of the doctor's own calls can count as requests.
     let is_unused = |sampled| context.sum(sampled).total.requests <= context.peers().count() as u64;
     match (etcd.sampled.is_some(), etcd.logged.is_empty(), etcd.contents.is_some()) {
@@ -93,7 +93,8 @@ pub fn figures(context: &Context, etcd: &Etcd) -> String {
             time_of_day(covered.from),
         );
     }
-    let was_stopped = |rank: &&u8| matches!(last_words(context, **rank), Some((_, Ending::Stop)));
+    let was_stopped =
+        |rank: &&u8| matches!(reported_exit(context, **rank), Some((_, ExitKind::Stop)));
     let stopped = list(etcd.logged.iter().filter(was_stopped).map(|rank| context.name(*rank)));
     if !stopped.is_empty() && etcd.sampled.is_none() {
         words += &format!(

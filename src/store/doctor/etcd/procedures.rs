@@ -1,7 +1,7 @@
 //! The steps that several of etcd's troubles share. A step that changes something comes after its
 //! precondition, and a value that the doctor does not know stays a word in capitals.
 
-use laconic_history::Setup;
+use laconic_history::MemberSetup;
 use laconic_history::counts::bytes_of;
 use serde::Deserialize;
 
@@ -99,7 +99,7 @@ impl Procedure {
         }
     }
 
-    /// Its steps for the member with this `rank`.
+    /// The procedure's steps for the member with this `rank`.
     pub(crate) fn advice(self, context: &Context, rank: u8) -> Advice {
         let is_single = context.etcd().is_some_and(|etcd| etcd.is_single);
         let steps = match self {
@@ -112,7 +112,7 @@ impl Procedure {
 }
 
 /// `text` with values in place of its names in braces. A value is never searched for names.
-pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &Setup) -> String {
+pub fn fill(text: &str, member: &str, peer: Option<&str>, setup: &MemberSetup) -> String {
     let word = |value: &Option<String>, unknown: &str| match value {
         Some(value) if !value.starts_with('-') => quoted(&bytes_of(value)),
         _ => unknown.to_owned(),

@@ -3,7 +3,7 @@
 
 use laconic_history::counts::part;
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{Contents, Etcd, MemberHistory, Stock, Stored};
+use laconic_history::{Etcd, MemberHistory, ResourceKind, SnapshotContents, StorageUsage};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted, percent, size};
 
@@ -31,9 +31,10 @@ pub fn is_compacted_regularly(context: &Context, etcd: &Etcd) -> bool {
 
 /// The key and the controller that have written most since the last compaction, if they stand out.
 /// The leases of Kubernetes are renewed all the time, so they are never the change.
-fn main_writer(contents: &Contents) -> Option<&Stored> {
-    let is_main =
-        |row: &&Stored| MAIN_WRITER.is_reached(row.written_bytes, contents.total.written_bytes);
+fn main_writer(contents: &SnapshotContents) -> Option<&StorageUsage> {
+    let is_main = |row: &&StorageUsage| {
+        MAIN_WRITER.is_reached(row.written_bytes, contents.total.written_bytes)
+    };
     let renewed = contents.prefixes.iter().filter(|row| is_lease_of_kubernetes(&row.what));
     if MAIN_PART
         .is_reached(renewed.map(|row| row.written_bytes).sum(), contents.total.written_bytes)
@@ -44,8 +45,8 @@ fn main_writer(contents: &Contents) -> Option<&Stored> {
     rewritten.or_else(|| contents.controllers.iter().find(is_main))
 }
 
-fn add_contents(suspect: &mut Suspect, contents: &Contents) {
-    let Stored { live_bytes, old_bytes, written_bytes, .. } = contents.total;
+fn add_contents(suspect: &mut Suspect, contents: &SnapshotContents) {
+    let StorageUsage { live_bytes, old_bytes, written_bytes, .. } = contents.total;
     suspect.add(&format!(
         "Current values take {}, and old versions {}.",
         size(live_bytes),
@@ -90,7 +91,7 @@ fn history_words(context: &Context, etcd: &Etcd, revisions: u64, keys: u64) -> S
 }
 
 /// The client URLs of the members that answer now.
-fn answering(context: &Context) -> Vec<String> {
+fn reachable_urls(context: &Context) -> Vec<String> {
     let answers = |rank: u8| {
         let is_absent = context.evidence.absent.iter().any(|absent| absent.rank == rank);
         context.is_now() && !is_absent && !context.during(rank, context.end()).is_empty()
@@ -113,7 +114,7 @@ fn preconditions(context: &Context, file_bytes: u64) -> Advice {
          database{amount}. If not, first make room outside the data directory: a defragmentation \
          on a full disk fails, and can crash etcd."
     );
-    let etcdctl = match &answering(context)[..] {
+    let etcdctl = match &reachable_urls(context)[..] {
         urls @ [_, ..] if context.peers().count() > 1 => etcdctl_at(&urls[..1]),
         _ => "etcdctl".to_owned(),
     };
@@ -124,7 +125,7 @@ fn preconditions(context: &Context, file_bytes: u64) -> Advice {
 
 /// The step that defragments. `--cluster` would wait for a member that is down.
 fn defragmentation(context: &Context) -> String {
-    let urls = answering(context);
+    let urls = reachable_urls(context);
     let (command, place) = match urls.len() {
         0 => ("etcdctl defrag".to_owned(), ", at each member that answers"),
         all if all == context.peers().count() => ("etcdctl defrag --cluster".to_owned(), ""),
@@ -137,7 +138,7 @@ fn defragmentation(context: &Context) -> String {
 }
 
 /// How to raise this `quota`, which is 0 if it is unknown.
-fn raising(quota: u64) -> String {
+fn raise_quota_step(quota: u64) -> String {
     let change = match quota {
         0 => "raise --quota-backend-bytes".to_owned(),
         _ => format!("set `--quota-backend-bytes={}`", quota.saturating_mul(2)),
@@ -152,7 +153,7 @@ fn step_for_live_data(etcd: &Etcd, quota: u64) -> String {
     format!(
         "A compaction alone may free little, so {}. Or delete what is not needed, beginning with \
          the keys that `etcdctl get --prefix --keys-only --limit=20 {prefix}` shows.",
-        raising(quota)
+        raise_quota_step(quota)
     )
 }
 
@@ -161,7 +162,7 @@ fn add_lasting_steps(context: &Context, etcd: &Etcd, suspect: &mut Suspect, quot
     if etcd.contents.is_none() {
         suspect.advice.then(format!(
             "If the file is still large, delete keys and repeat these steps. Or {}.",
-            raising(quota)
+            raise_quota_step(quota)
         ));
     }
     suspect.advice.then(if is_compacted_regularly(context, etcd) {
@@ -179,17 +180,18 @@ pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspe
         suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();
         return;
     }
-    let levels = context.so_far(member).last().map(|slice| &slice.levels);
-    let level = |stock| levels?.get(&stock);
-    let value = |stock| level(stock).map(|level| level.value);
-    let file = value(Stock::Quota).unwrap_or(0);
-    let free = value(Stock::FreePages).unwrap_or(0);
+    let levels = context.history_until_end(member).last().map(|slice| &slice.levels);
+    let level = |resource_kind| levels?.get(&resource_kind);
+    let value = |resource_kind| level(resource_kind).map(|level| level.value);
+    let file = value(ResourceKind::Quota).unwrap_or(0);
+    let free = value(ResourceKind::FreePages).unwrap_or(0);
     if NOTABLE.is_reached(free, file) {
         suspect.add(&format!("{} of the file is free pages.", percent(part(free, file))));
     }
     let is_mostly_free = MAIN_PART.is_reached(free, file);
     if !is_mostly_free {
-        if let Some((revisions, keys)) = value(Stock::History).zip(value(Stock::Keys)) {
+        if let Some((revisions, keys)) = value(ResourceKind::History).zip(value(ResourceKind::Keys))
+        {
             suspect.add(&history_words(context, etcd, revisions, keys));
         }
         if let Some(contents) = &etcd.contents {
@@ -198,18 +200,19 @@ pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspe
     }
 
     let quota = context.largest_quota();
-    let is_live_data = match (&etcd.contents, value(Stock::History).zip(value(Stock::Keys))) {
-        (Some(contents), _) => contents.total.live_bytes > contents.total.old_bytes,
-        (None, Some((revisions, keys))) => !LONG_HISTORY.is_reached(revisions, keys),
-        (None, None) => false,
-    };
+    let is_live_data =
+        match (&etcd.contents, value(ResourceKind::History).zip(value(ResourceKind::Keys))) {
+            (Some(contents), _) => contents.total.live_bytes > contents.total.old_bytes,
+            (None, Some((revisions, keys))) => !LONG_HISTORY.is_reached(revisions, keys),
+            (None, None) => false,
+        };
     let is_full = suspect.kind == Kind::QuotaFull;
     suspect.advice = preconditions(context, file);
     if is_live_data && !is_mostly_free {
         suspect.advice.then(step_for_live_data(etcd, quota));
     }
     // A second compaction of the same revision fails.
-    if value(Stock::History) != Some(0) && (is_full || !is_mostly_free) {
+    if value(ResourceKind::History) != Some(0) && (is_full || !is_mostly_free) {
         let compact = format!("etcdctl compact --physical --command-timeout=10m {REVISION}");
         suspect.advice.then(format!("Drop the old versions with `{compact}`."));
     }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use laconic_history::{ErrorKind, Etcd, LogLevel, Period, Remark};
+use laconic_history::{ErrorKind, Etcd, LogLevel, LoggedMessage, Period};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 use serde::Serialize;
@@ -17,27 +17,27 @@ use crate::model::suspect::{Occurrence, Resource, Severity, Suspect};
 use crate::model::thresholds::UNKNOWN_WARNINGS;
 
 /// The remarks of the period.
-pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a Remark> {
+pub fn during<'a>(context: &Context, etcd: &'a Etcd) -> impl Iterator<Item = &'a LoggedMessage> {
     etcd.remarks.iter().filter(|remark| period_of(context, remark).overlaps(context.period))
 }
 
 /// Whether `remark` held at the end of its log, and no sample knows better.
-pub fn goes_on(context: &Context, remark: &Remark) -> bool {
+pub fn still_holds(context: &Context, remark: &LoggedMessage) -> bool {
     let sampled = context.etcd().and_then(|etcd| etcd.sampled);
     remark.is_open && sampled.is_none_or(|it| context.during(remark.rank, it).is_empty())
 }
 
 /// When `remark` held.
-pub fn period_of(context: &Context, remark: &Remark) -> Period {
+pub fn period_of(context: &Context, remark: &LoggedMessage) -> Period {
     let mut period = remark.period;
-    if goes_on(context, remark) {
+    if still_holds(context, remark) {
         period.until = period.until.max(context.period.until);
     }
     period
 }
 
 /// Whether another member had a leader after the last line of `remark`.
-pub fn have_others_a_leader(context: &Context, remark: &Remark) -> bool {
+pub fn have_others_a_leader(context: &Context, remark: &LoggedMessage) -> bool {
     let moment = Period::new(remark.period.until.since(SECOND), remark.period.until + GAP);
     let others = context.members().filter(|member| member.state.rank != remark.rank);
     let mut leaders = others.filter_map(|member| member.during(moment).last()?.standing.leader);
@@ -45,7 +45,7 @@ pub fn have_others_a_leader(context: &Context, remark: &Remark) -> bool {
 }
 
 /// A sentence that quotes `remark`.
-pub fn quotation(context: &Context, remark: &Remark) -> String {
+pub fn quotation(context: &Context, remark: &LoggedMessage) -> String {
     let (name, quote) = (context.name(remark.rank), &remark.quote);
     match remark.count {
         _ if quote.is_empty() => String::new(),
@@ -54,14 +54,14 @@ pub fn quotation(context: &Context, remark: &Remark) -> String {
     }
 }
 
-fn plain_suspect(context: &Context, kind: Kind, remark: &Remark) -> Suspect {
+fn plain_suspect(context: &Context, kind: Kind, remark: &LoggedMessage) -> Suspect {
     let culprit = remark.peer.unwrap_or(remark.rank);
     let mut suspect = Suspect::warning(kind, context.name(culprit), period_of(context, remark));
     suspect.members = vec![culprit];
     suspect
 }
 
-fn known(context: &Context, remark: &Remark, row: &Row) -> Option<Suspect> {
+fn known(context: &Context, remark: &LoggedMessage, row: &Row) -> Option<Suspect> {
     let filled = |text: &String| fill_for(context, remark.rank, remark.peer, text);
     let mut suspect = plain_suspect(context, row.trouble?, remark);
     suspect.subject.clone_from(&row.name);
@@ -86,7 +86,7 @@ fn known(context: &Context, remark: &Remark, row: &Row) -> Option<Suspect> {
     (remark.count >= row.min_lines || is_excerpt).then_some(suspect)
 }
 
-fn unknown_ending(context: &Context, remark: &Remark) -> Suspect {
+fn unknown_ending(context: &Context, remark: &LoggedMessage) -> Suspect {
     let name = context.name(remark.rank);
     let mut suspect = plain_suspect(context, Kind::Crash, remark);
     suspect.subject.clone_from(&remark.quote);
@@ -102,10 +102,10 @@ fn unknown_ending(context: &Context, remark: &Remark) -> Suspect {
 }
 
 /// Marks the member of `remark` as one that does not serve.
-fn add_downtime(context: &Context, remark: &Remark, suspect: &mut Suspect) {
+fn add_downtime(context: &Context, remark: &LoggedMessage, suspect: &mut Suspect) {
     suspect.resource = Resource::Process(remark.rank);
-    suspect.occurrences[0].delay = Occurrence::ENDLESS;
-    if !goes_on(context, remark) {
+    suspect.occurrences[0].delay = Occurrence::UNBOUNDED_DELAY;
+    if !still_holds(context, remark) {
         suspect.add("The member has run again since then.");
         if Row::of(remark).is_some() {
             suspect.advice = "Nothing now.".into();
@@ -113,14 +113,14 @@ fn add_downtime(context: &Context, remark: &Remark, suspect: &mut Suspect) {
         return;
     }
 
-    suspect.harm = format!("{} serves no client.", context.name(remark.rank));
+    suspect.impact = format!("{} serves no client.", context.name(remark.rank));
     if !have_others_a_leader(context, remark) {
         suspect.severity = Some(Severity::Hurt);
     }
 }
 
 /// The suspect of a `remark` that names a cause, or has ended a process.
-fn cause(context: &Context, remark: &Remark) -> Option<Suspect> {
+fn cause(context: &Context, remark: &LoggedMessage) -> Option<Suspect> {
     let is_fatal = remark.level == LogLevel::Fatal;
     let mut suspect = match Row::of(remark) {
         Some(row) if is_fatal || row.effect == Effect::Fault => known(context, remark, row)?,
@@ -180,7 +180,7 @@ pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
     suspects.extend(causes);
 }
 
-fn unknown(context: &Context, remark: &Remark) -> Suspect {
+fn unknown(context: &Context, remark: &LoggedMessage) -> Suspect {
     let mut suspect = plain_suspect(context, Kind::UnknownMessages, remark);
     suspect.subject.clone_from(&remark.quote);
     suspect.words = quotation(context, remark);
@@ -193,10 +193,10 @@ fn unknown(context: &Context, remark: &Remark) -> Suspect {
 
 /// The suspects of the hints and unknown messages that none of the `reported` suspects explains.
 pub fn unexplained(context: &Context, etcd: &Etcd, reported: &[&Suspect]) -> Vec<Suspect> {
-    let suspect = |remark: &Remark| {
+    let suspect = |remark: &LoggedMessage| {
         let near = period_of(context, remark).widened(SECOND + SECOND, SECOND + SECOND);
         let mut causes = reported.iter().filter(|suspect| suspect.was_seen_in(near));
-        let is_serious = |it: &&Suspect| it.concern() != Some(Severity::Note);
+        let is_serious = |it: &&Suspect| it.base_severity() != Some(Severity::Note);
         let log_end = context.evidence.member(remark.rank).map_or(Micros(0), |member| member.now);
         let has_ended = !remark.is_open || remark.period.until + GAP < log_end;
         let is_brief = has_ended && remark.period.length() < MINUTE;
@@ -239,13 +239,13 @@ pub struct MessageCount {
 
 /// The warnings and errors that name no cause: first the unknown errors, and then the commonest.
 pub fn other_messages(context: &Context, etcd: &Etcd) -> Vec<MessageCount> {
-    let is_other = |it: &&Remark| {
+    let is_other = |it: &&LoggedMessage| {
         let names_no_cause = Row::of(it).is_none_or(|row| row.effect == Effect::Hint);
         names_no_cause && it.level < LogLevel::Fatal && !it.quote.is_empty()
     };
     let mut counts = BTreeMap::new();
     for remark in during(context, etcd).filter(is_other) {
-        let Remark { rank, row, level, quote, period, .. } = remark;
+        let LoggedMessage { rank, row, level, quote, period, .. } = remark;
         let is_unknown_error = row.is_none() && *level == LogLevel::Error;
         let new = MessageCount {
             member: context.name(*rank),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_history::{Etcd, Evidence, Lifetime, Period, TimerFlags, Work};
+use laconic_history::{Etcd, Evidence, LifetimeMetrics, Period, TimerFlags, Work};
 use laconic_raft::Micros;
 use laconic_timers::{Conditions, Origin, Stalls, TimerAdvice, Timers, Verdict};
 
@@ -133,7 +133,8 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     lengths.sort_unstable();
     let period = *lengths.get(lengths.len().checked_sub(1)? / 2)?;
 
-    let peers = evidence.authority().into_iter().flat_map(|it| it.state.members.values());
+    let peers =
+        evidence.authoritative_member().into_iter().flat_map(|it| it.state.members.values());
     let listed = peers.filter(|peer| !peer.is_learner).count();
     // A saved page lists no members, but has a round trip to each of the others.
     let learners = etcd.lifetimes.values().filter(|life| life.is_learner).count();
@@ -143,7 +144,7 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
     // A member also counts the elections after restarts of the others, and its own failed attempts.
     let changes = lives().filter(|it| it.length >= period).map(|it| it.leader_changes).min()?;
     let transfers = lives().map(|life| life.transfers).fold(0, u64::saturating_add);
-    let has_pre_vote = |life: &Lifetime| {
+    let has_pre_vote = |life: &LifetimeMetrics| {
         life.flags.and_then(|flags| flags.has_pre_vote).unwrap_or(life.has_pre_vote_by_default)
     };
 
@@ -174,7 +175,7 @@ pub fn timer_advice(evidence: &Evidence, stated: TimerFlags) -> Option<TimerAdvi
 }
 
 /// The middle of the bucket with the median sync. A few stalls would distort the mean.
-fn usual_sync(life: &Lifetime) -> Micros {
+fn usual_sync(life: &LifetimeMetrics) -> Micros {
     let mut slower = 0_u64;
     for (above, count) in life.syncs_above.iter().rev() {
         slower = slower.saturating_add(*count);
@@ -238,11 +239,11 @@ mod tests {
 
     #[test]
     fn the_restart_of_one_member_keeps_the_elections_that_the_others_have_seen() {
-        let life = |length, leader_changes| Lifetime {
+        let life = |length, leader_changes| LifetimeMetrics {
             length,
             leader_changes,
             round_trips: BTreeMap::from([(1, Work::default()), (2, Work::default())]),
-            ..Lifetime::default()
+            ..LifetimeMetrics::default()
         };
         let lives = [life(DAY, 90), life(DAY, 91), life(Micros::from_seconds(900), 0)];
         let etcd = Etcd { lifetimes: (0..).zip(lives).collect(), ..Etcd::default() };
@@ -255,13 +256,13 @@ mod tests {
 
     #[test]
     fn a_learner_is_no_voter_and_its_stalls_cause_no_election() {
-        let voter = Lifetime {
+        let voter = LifetimeMetrics {
             length: DAY,
             round_trips: (1..=3).map(|id| (id, Work::default())).collect(),
-            ..Lifetime::default()
+            ..LifetimeMetrics::default()
         };
         let advice = |is_learner| {
-            let stalled = Lifetime {
+            let stalled = LifetimeMetrics {
                 is_learner,
                 syncs: Work { count: 90, time_us: 270_000_000, ..Work::default() },
                 syncs_above: BTreeMap::from([(2_048_000, 90)]),

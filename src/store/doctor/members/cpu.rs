@@ -8,7 +8,7 @@ use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::time;
 use crate::model::suspect::{Occurrence, Resource, Suspect, runs_by_size, span, warning_if};
-use crate::model::thresholds::{Delay, HELD_BACK, LONG_PAUSE};
+use crate::model::thresholds::{Delay, LONG_PAUSE, THROTTLED_SHARE};
 
 /// A shorter delay makes no request slow.
 const SHORTEST_DELAY: Delay = Delay(50);
@@ -83,7 +83,7 @@ fn explain(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     (Kind::PausedProcess, words, advice)
 }
 
-/// The same for etcd, which shows only from outside that it does not run.
+/// Like [`explain`] for etcd, which shows only from outside that it does not run.
 fn explain_etcd(figures: &Processor, seconds: f64) -> (Kind, String, &'static str) {
     if figures.longest_pause_us < figures.longest_turn_us {
         let words = format!(
@@ -117,8 +117,8 @@ fn suspect(context: &Context, rank: u8, run: &[(&Slice, Occurrence)]) -> Suspect
         context.by_product::<fn(&Processor, f64) -> _>(explain, explain_etcd)(&figures, seconds);
     let whole = span(run.iter().map(|(slice, _)| slice.period));
     let held_back = figures.paused_us.max(figures.throttled_us);
-    let is_lasting =
-        whole.seconds() >= LASTING_SECONDS && HELD_BACK.is_reached(held_back, whole.length().0);
+    let is_lasting = whole.seconds() >= LASTING_SECONDS
+        && THROTTLED_SHARE.is_reached(held_back, whole.length().0);
     let is_busy = figures.used_us as f64 / 1e6 >= BUSY_SHARE * seconds;
     // Nothing tells whether etcd waits for a CPU, or is paused.
     let may_be_starved = context.by_product(kind == Kind::StarvedProcess, true);

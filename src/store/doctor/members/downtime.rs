@@ -1,11 +1,11 @@
 //! Finds the members that are down, or were.
 
-use laconic_history::{Ending, ErrorKind, Event, Link, Period, Sign};
+use laconic_history::{ErrorCause, ErrorKind, Event, ExitKind, Link, Period};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
 use super::restarts;
-use super::restarts::{advice_after, failed_start, last_words, stalemate};
+use super::restarts::{advice_after, failed_start, reported_exit, stalemate};
 use crate::model::advice::Advice;
 use crate::model::context::{Context, GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
@@ -14,10 +14,10 @@ use crate::model::suspect::{Resource, Suspect, runs_within, span};
 use crate::model::thresholds::LONG_PAUSE;
 
 /// A connection that gets no answer is closed within this time.
-const NOTICE: Micros = Micros::from_seconds(5);
+const CONNECTION_TIMEOUT: Micros = Micros::from_seconds(5);
 
 /// TCP repeats this many segments only if the other machine does not answer.
-const MANY_REPEATS: u64 = 3;
+const MANY_RETRANSMISSIONS: u64 = 3;
 
 /// A member that is away more often than this, within `LOOP_TIME` before and after one of those
 /// times, is in a crash loop. No operator restarts it that often.
@@ -27,7 +27,7 @@ const LOOP_TIME: Micros = Micros::from_seconds(300);
 /// A time in which a member did not answer the others.
 struct Silence {
     period: Period,
-    /// What their connections to it showed.
+    /// What the others' connections to it showed.
     link: Link,
 }
 
@@ -89,7 +89,7 @@ const fn is_start(event: &Event) -> bool {
 }
 
 /// What the other members' connections say about a member that cannot be asked.
-fn what_peers_saw(context: &Context, link: &Link) -> String {
+fn peer_observations(context: &Context, link: &Link) -> String {
     if context.etcd().is_some() && link.refusals + link.timeouts + link.rejections == 0 {
         return "The other members have no connection to it either.".to_owned();
     }
@@ -102,7 +102,8 @@ fn what_peers_saw(context: &Context, link: &Link) -> String {
         return "Its connections to the other members closed.".to_owned();
     }
 
-    let was_taking_data = link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < MANY_REPEATS;
+    let was_taking_data =
+        link.tcp_delivered_bytes > 0 && link.tcp_retransmissions < MANY_RETRANSMISSIONS;
     let words = if link.refusals > link.unanswered + link.timeouts {
         "Its machine answered the other members, but no process listened at its peer URL."
     } else if was_taking_data || link.unanswered > link.timeouts {
@@ -115,12 +116,13 @@ fn what_peers_saw(context: &Context, link: &Link) -> String {
     words.to_owned()
 }
 
-/// Says why the member of `suspect` is down: in its own last words, or from what the others saw.
-fn add_why(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
+/// Says why the member of `suspect` is down: from the exit reason that it has reported, or from
+/// what the others saw.
+fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
     let rank = suspect.members[0];
     let name = context.name(rank);
     let latest = link.map(|_| context.latest_link_to(rank)).unwrap_or_default();
-    // What has happened since its last words says more than they do.
+    // What has happened since the member reported its exit says more than that report.
     if let Some(failure) = failed_start(context, rank, suspect.span()) {
         let (cause, advice) = match stalemate(failure) {
             Some(both) => both,
@@ -141,8 +143,8 @@ fn add_why(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
         suspect.errors = &[ErrorKind::Tls, ErrorKind::Stranger];
         return;
     }
-    match (last_words(context, rank), link) {
-        (Some((_, Ending::Failure(failure))), _) => {
+    match (reported_exit(context, rank), link) {
+        (Some((_, ExitKind::Failure(failure))), _) => {
             suspect.add(&format!("It ended with: {failure}."));
             suspect.advice = advice_after(&failure).into();
         }
@@ -150,10 +152,10 @@ fn add_why(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
             suspect.add("It was asked to stop.");
             suspect.advice = format!("Start {name}.").into();
             if latest.timeouts + latest.unanswered > latest.refusals {
-                suspect.add(&what_peers_saw(context, &latest));
+                suspect.add(&peer_observations(context, &latest));
             }
         }
-        (None, Some(link)) => suspect.add(&what_peers_saw(context, link)),
+        (None, Some(link)) => suspect.add(&peer_observations(context, link)),
         (None, None) => {}
     }
 }
@@ -168,14 +170,14 @@ const fn only_calls_out(link: &Link) -> bool {
 /// the reason is its version or a certificate, which no restart repairs.
 pub fn rejection_of(context: &Context, rank: u8) -> Option<(String, String)> {
     let error = context.latest_link_to(rank).error;
-    let sign = Sign::of(&error)?;
+    let sign = ErrorCause::of(&error)?;
     let name = context.name(rank);
-    let is_lasting = sign == Sign::OldVersion || sign.is_about_certificates();
+    let is_lasting = sign == ErrorCause::OldVersion || sign.is_about_certificates();
     is_lasting.then(|| rejection(&error, &name, Some(&name)))
 }
 
 /// Says why the member of `suspect`, which has this `id`, has never joined.
-fn add_why_unjoined(context: &Context, suspect: &mut Suspect, id: u64, link: Option<&Link>) {
+fn add_join_failure_cause(context: &Context, suspect: &mut Suspect, id: u64, link: Option<&Link>) {
     let rank = suspect.members[0];
     let name = context.name(rank);
     if let Some((why, advice)) = rejection_of(context, rank) {
@@ -207,8 +209,8 @@ fn blame_client_url(suspect: &mut Suspect, name: &str, reason: &str) {
     );
 
     let check = format!("Run the doctor again in 10 s, to confirm that {name} is still running.");
-    let remedy = match Sign::of(reason) {
-        Some(Sign::Misdirected) => {
+    let remedy = match ErrorCause::of(reason) {
+        Some(ErrorCause::Misdirected) => {
             format!("Correct --advertise-client-urls or --listen-client-urls of {name}.")
         }
         Some(sign) if sign.is_about_certificates() => {
@@ -231,7 +233,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     let mut suspect = Suspect::of_process(Kind::MissingMember, context, rank, [period]);
     let unstarted = context.peers().find(|(it, peer)| *it == rank && peer.name.is_empty());
     if let Some((_, peer)) = unstarted {
-        add_why_unjoined(context, &mut suspect, peer.id, link);
+        add_join_failure_cause(context, &mut suspect, peer.id, link);
         return suspect;
     }
     suspect.words = format!("{name} does not answer: it is down, or cannot be reached from here.");
@@ -245,10 +247,10 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
     let latest = context.latest_link_to(rank);
     let is_heard = latest.received_bytes + latest.probes + latest.tcp_delivered_bytes > 0;
     // An idle link carries nothing, but it would have closed if the process had ended.
-    let is_misdirected = Sign::of(reason) == Some(Sign::Misdirected);
+    let is_misdirected = ErrorCause::of(reason) == Some(ErrorCause::Misdirected);
     let has_open_link =
         context.sum(context.end()).links.get(&rank).is_some_and(|it| it.down_us == 0);
-    if link.is_none() && Sign::of(reason) == Some(Sign::ExpiredCertificate) {
+    if link.is_none() && ErrorCause::of(reason) == Some(ErrorCause::ExpiredCertificate) {
         suspect.kind = Kind::CertificateExpired;
         suspect.resource = Resource::None;
         suspect.words =
@@ -256,7 +258,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
         suspect.advice = "Renew the files of its --cert-file and --key-file.".into();
     } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
         blame_client_url(&mut suspect, &name, reason);
-    } else if period.length() > NOTICE && only_calls_out(&latest) {
+    } else if period.length() > CONNECTION_TIMEOUT && only_calls_out(&latest) {
         let (why, advice) = rejection(&latest.error, &name, Some(&name));
         suspect.kind = Kind::PeerUnreachable;
         suspect.words = format!(
@@ -266,7 +268,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
         );
         suspect.advice = advice.into();
     } else {
-        add_why(context, &mut suspect, link);
+        add_cause(context, &mut suspect, link);
     }
     suspect
 }
@@ -279,15 +281,15 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
     if context.is_learner(rank) {
         suspect.add("It is a learner, so the majority does not need it.");
     }
-    if last_words(context, rank).is_some_and(|(at, _)| at < silence.period.until) {
-        add_why(context, &mut suspect, None);
+    if reported_exit(context, rank).is_some_and(|(at, _)| at < silence.period.until) {
+        add_cause(context, &mut suspect, None);
     } else if context.evidence.member(rank).is_some() {
         suspect.add(context.by_product(
             "Its history ends without a stop, so it crashed or was killed.",
             "Nothing shows that it was asked to stop, so it crashed, was killed or is frozen.",
         ));
     } else {
-        suspect.add(&what_peers_saw(context, &silence.link));
+        suspect.add(&peer_observations(context, &silence.link));
         suspect.advice = format!(
             "Give the doctor the {} of that member too.",
             context.by_product("data directory", "log")
@@ -309,7 +311,7 @@ fn silent(context: &Context, rank: u8, silence: &Silence, all: &[&Silence]) -> S
 
 /// A member whose own history ends with a failure that no other member has noticed.
 fn failed(context: &Context, rank: u8) -> Option<Suspect> {
-    let (at, Ending::Failure(failure)) = last_words(context, rank)? else { return None };
+    let (at, ExitKind::Failure(failure)) = reported_exit(context, rank)? else { return None };
     let period = Period::new(at.since(SECOND), at + Micros(1));
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, [period]);
     suspect.words = format!("{} has ended with: {failure}.", suspect.culprit);
@@ -336,7 +338,8 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
         let recently = missing.span().widened(GAP, Micros(0));
         if let Some(crashes) = found.pop_if(|it| it.kind == Kind::Crash && it.was_seen_in(recently))
         {
-            let has_quoted = matches!(last_words(context, rank), Some((_, Ending::Failure(_))));
+            let has_quoted =
+                matches!(reported_exit(context, rank), Some((_, ExitKind::Failure(_))));
             if has_quoted {
                 missing.add(&format!(
                     "It has failed {} before.",
@@ -354,12 +357,12 @@ fn suspects_of(context: &Context, rank: u8) -> Vec<Suspect> {
         found.push(missing);
     }
     // A member with a history that goes on has run all the time.
-    let known_until = context.evidence.member(rank).map(|member| member.now + NOTICE);
+    let known_until = context.evidence.member(rank).map(|member| member.now + CONNECTION_TIMEOUT);
     silences.retain(|silence| known_until.is_none_or(|end| silence.period.until > end));
     // Founders start a moment apart.
     let is_founding = |silence: &Silence| {
         let mut members = context.members().map(|member| member.state.rank);
-        silence.period.length() < NOTICE
+        silence.period.length() < CONNECTION_TIMEOUT
             && members.any(|it| context.is_joining(it, silence.period.from))
     };
     let long = silences.iter().filter(|it| it.period.length() > SECOND && !is_founding(it));

@@ -2,7 +2,7 @@
 //! history of that, so what it has told the others counts too.
 
 use laconic_history::counts::part;
-use laconic_history::{Ending, Event, MemoryKills, Period, Sign, Stock};
+use laconic_history::{ErrorCause, Event, ExitKind, MemoryKills, Period, ResourceKind};
 use laconic_raft::Micros;
 use laconic_util::words::{counted, percent, size};
 
@@ -14,18 +14,18 @@ use crate::model::suspect::{Severity, Suspect};
 use crate::model::thresholds::MANY_RESTARTS;
 
 /// A running member notices the end of another within this time.
-const UNNOTICED: Micros = Micros::from_seconds(5);
+const MAX_DETECTION_TIME: Micros = Micros::from_seconds(5);
 /// A member that ends with this part of its memory was probably killed for it.
 const FULL_MEMORY: f64 = 0.7;
 
 /// What is known of the time at which a process has ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    /// It has noted it, or another member has.
+enum ExitTime {
+    /// The member or one of its peers has recorded the time of the exit.
     Seen,
-    /// It was some time after its last sign of life.
+    /// The exit was some time after its last sign of life.
     Bounded,
-    /// It has left no sign of life.
+    /// The process has left no sign of life.
     Unknown,
 }
 
@@ -34,22 +34,25 @@ pub struct Restart {
     /// From its end until it served again.
     pub period: Period,
     started_at: Micros,
-    end: End,
-    ending: Ending,
+    end: ExitTime,
+    ending: ExitKind,
     memory_kills: Option<MemoryKills>,
     /// The last memory that its history has, and the limit.
     memory: Option<(u64, u64)>,
 }
 
 /// The starts, stops and readiness of the member with this `rank`, in order.
-fn life<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
-    let mut found = life_with_attempts(context, rank);
+fn lifecycle_events<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+    let mut found = lifecycle_events_with_failed_starts(context, rank);
     found.retain(|(_, event)| !matches!(event, Event::FailedToStart { .. }));
     found
 }
 
 /// The starts, failed starts, stops and readiness of the member with this `rank`, in order.
-fn life_with_attempts<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a Event)> {
+fn lifecycle_events_with_failed_starts<'a>(
+    context: &Context<'a>,
+    rank: u8,
+) -> Vec<(Micros, &'a Event)> {
     let mut found = Vec::new();
     for member in context.members() {
         for (at, event) in member.slices.iter().flat_map(|slice| &slice.events) {
@@ -74,25 +77,30 @@ fn life_with_attempts<'a>(context: &Context<'a>, rank: u8) -> Vec<(Micros, &'a E
 }
 
 /// How the last process of `rank` has ended, if it has said so.
-pub fn last_words(context: &Context, rank: u8) -> Option<(Micros, Ending)> {
-    match life(context, rank).last()? {
-        (at, Event::Stopped { failure }) => Some((*at, Ending::of_stop(failure))),
+pub fn reported_exit(context: &Context, rank: u8) -> Option<(Micros, ExitKind)> {
+    match lifecycle_events(context, rank).last()? {
+        (at, Event::Stopped { failure }) => Some((*at, ExitKind::of_stop(failure))),
         _ => None,
     }
 }
 
 /// Why the last start of `rank` in `period` has failed, if it has.
 pub fn failed_start<'a>(context: &Context<'a>, rank: u8, period: Period) -> Option<&'a str> {
-    let life = life_with_attempts(context, rank);
-    match life.into_iter().rfind(|(at, _)| *at < period.until)? {
+    let events = lifecycle_events_with_failed_starts(context, rank);
+    match events.into_iter().rfind(|(at, _)| *at < period.until)? {
         (at, Event::FailedToStart { failure }) if at >= period.from => Some(failure),
         _ => None,
     }
 }
 
-/// When the process of `rank` has ended without a word. It ran `until` then at least, and was
-/// `missed` then at the latest.
-fn abrupt_end(context: &Context, rank: u8, until: Option<Micros>, missed: Micros) -> (Micros, End) {
+/// When the process of `rank` has ended without reporting its exit. It ran `until` then at least,
+/// and was `missed` then at the latest.
+fn abrupt_end(
+    context: &Context,
+    rank: u8,
+    until: Option<Micros>,
+    missed: Micros,
+) -> (Micros, ExitTime) {
     let connected = context.members().filter_map(|witness| {
         let mut slices = witness.during(Period::new(Micros(0), missed)).iter();
         let last = slices.rfind(|slice| {
@@ -102,9 +110,9 @@ fn abrupt_end(context: &Context, rank: u8, until: Option<Micros>, missed: Micros
         last.map(|slice| slice.period.until)
     });
     match connected.chain(until).max() {
-        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, End::Seen),
-        Some(alive) => (alive, End::Bounded),
-        None => (missed.since(UNNOTICED), End::Unknown),
+        Some(alive) if missed.since(alive) <= SECOND + SECOND => (alive, ExitTime::Seen),
+        Some(alive) => (alive, ExitTime::Bounded),
+        None => (missed.since(MAX_DETECTION_TIME), ExitTime::Unknown),
     }
 }
 
@@ -115,28 +123,30 @@ pub fn restarts(
     rank: u8,
     mut silent_since: impl FnMut(Period) -> Option<Micros>,
 ) -> Vec<Restart> {
-    let life = life(context, rank);
+    let events = lifecycle_events(context, rank);
     let mut found = Vec::new();
-    for (place, (at, event)) in life.iter().enumerate() {
+    for (place, (at, event)) in events.iter().enumerate() {
         let Event::Started { after, memory_kills, .. } = event else { continue };
-        let before = life[..place].last();
+        let before = events[..place].last();
         let running_until = context.evidence.member(rank).map_or(*at, |member| member.now);
-        let until = life.get(place + 1).map_or(running_until, |(at, _)| *at).max(*at + Micros(1));
+        let until = events.get(place + 1).map_or(running_until, |(at, _)| *at).max(*at + Micros(1));
         let noticed_at = silent_since(Period::new(*at, *at).widened(SECOND + SECOND, SECOND));
-        if *after == Ending::Never {
+        if *after == ExitKind::Never {
             continue;
         }
         let earlier = context.during(rank, Period::new(Micros(0), *at));
         let last = earlier.iter().rfind(|slice| slice.period.until <= *at);
         let known_until = last.map(|slice| slice.period.until).max(before.map(|(at, _)| *at));
         let ((ended_at, end), ending) = match before {
-            Some((at, Event::Stopped { failure })) => ((*at, End::Seen), Ending::of_stop(failure)),
+            Some((at, Event::Stopped { failure })) => {
+                ((*at, ExitTime::Seen), ExitKind::of_stop(failure))
+            }
             _ => (
                 abrupt_end(context, rank, known_until, noticed_at.unwrap_or(*at).min(*at)),
                 after.clone(),
             ),
         };
-        let memory = last.and_then(|slice| slice.levels.get(&Stock::Memory));
+        let memory = last.and_then(|slice| slice.levels.get(&ResourceKind::Memory));
         found.push(Restart {
             period: Period::new(ended_at.min(*at), until),
             started_at: *at,
@@ -154,16 +164,16 @@ pub fn restarts(
 /// they know whose log is the most complete, so the doctor repeats their advice.
 pub fn stalemate(failure: &str) -> Option<(&str, String)> {
     let (cause, advice) = failure.split_once(". ")?;
-    (Sign::of(failure) == Some(Sign::Stalemate)).then(|| (cause, format!("{advice}.")))
+    (ErrorCause::of(failure) == Some(ErrorCause::Stalemate)).then(|| (cause, format!("{advice}.")))
 }
 
 fn remedy(failure: &str) -> &'static str {
-    match Sign::of(failure) {
-        Some(Sign::NoInode) => {
+    match ErrorCause::of(failure) {
+        Some(ErrorCause::NoInode) => {
             "Delete small files outside its data directory, which `du --inodes` finds"
         }
-        Some(Sign::NoSpace) => "Free space on its disk, outside its data directory",
-        Some(Sign::OldVersion) => "Upgrade it to the version of Laconic that the others run",
+        Some(ErrorCause::NoSpace) => "Free space on its disk, outside its data directory",
+        Some(ErrorCause::OldVersion) => "Upgrade it to the version of Laconic that the others run",
         _ => "Remove the cause that this error names",
     }
 }
@@ -216,10 +226,10 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
     let away = time(away.unwrap_or(0));
     let end = restarts.iter().map(|restart| restart.end).max()?;
     let away = match end {
-        End::Seen if restarts.len() == 1 => away,
-        End::Seen => format!("up to {away}"),
-        End::Bounded => format!("at most {away}, counted from its last sign of life"),
-        End::Unknown => "an unknown time".to_owned(),
+        ExitTime::Seen if restarts.len() == 1 => away,
+        ExitTime::Seen => format!("up to {away}"),
+        ExitTime::Bounded => format!("at most {away}, counted from its last sign of life"),
+        ExitTime::Unknown => "an unknown time".to_owned(),
     };
     let how_often = match restarts.len() {
         1 => format!(", and was away for {away}"),
@@ -227,9 +237,9 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
     };
     let periods = restarts.iter().map(|restart| restart.period);
     let mut suspect = Suspect::of_process(Kind::Crash, context, rank, periods);
-    suspect.has_unknown_start = end != End::Seen;
+    suspect.has_unknown_start = end != ExitTime::Seen;
     match &last.ending {
-        Ending::Stop => {
+        ExitKind::Stop => {
             suspect.kind = Kind::Restart;
             suspect.words = format!("{name} was stopped and restarted{how_often}.");
             if !is_loop(restarts.iter().map(|restart| restart.started_at), MANY_RESTARTS) {
@@ -239,7 +249,9 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
             }
         }
         // An earlier version keeps no history, so an upgrade looks like this.
-        Ending::Never | Ending::Unknown if restarts.len() == 1 && last.memory_kills.is_none() => {
+        ExitKind::Never | ExitKind::Unknown
+            if restarts.len() == 1 && last.memory_kills.is_none() =>
+        {
             suspect.kind = Kind::Restart;
             suspect.words = format!(
                 "{name} restarted{how_often}. {}",
@@ -248,18 +260,18 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
             );
             suspect.severity = Some(Severity::Note);
         }
-        Ending::Failure(failure) => {
+        ExitKind::Failure(failure) => {
             suspect.words = format!("{name} failed{how_often}. It ended with: {failure}.");
             suspect.advice = format!("{}.", remedy(failure)).into();
         }
-        Ending::Crash | Ending::Never | Ending::Unknown => {
+        ExitKind::Crash | ExitKind::Never | ExitKind::Unknown => {
             suspect.words = format!("{name} crashed or was killed{how_often}.");
             suspect.advice = "Look into its log, and into `journalctl -k` for a lack of memory or \
                               a reboot."
                 .into();
             // Members that end at the same time have mostly lost their power or their host.
             suspect.is_shared =
-                restarts.len() == 1 && end != End::Seen && last.memory_kills.is_none();
+                restarts.len() == 1 && end != ExitTime::Seen && last.memory_kills.is_none();
             add_memory(&mut suspect, last);
         }
     }
@@ -269,7 +281,7 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
         suspect.add(&format!("In between, its start failed with: {failure}."));
     }
     let catching_up = last.period.until.since(last.started_at);
-    if catching_up >= UNNOTICED {
+    if catching_up >= MAX_DETECTION_TIME {
         suspect.add(&format!("After its start, it could not serve for {}.", time(catching_up.0)));
     }
     Some(suspect)
@@ -277,6 +289,7 @@ fn suspect(context: &Context, rank: u8, restarts: &[&Restart]) -> Option<Suspect
 
 /// One suspect for the orderly `restarts` of `rank`, and one for the others.
 pub fn suspects(context: &Context, rank: u8, restarts: &[Restart]) -> Vec<Suspect> {
-    let (orderly, others): (Vec<_>, _) = restarts.iter().partition(|it| it.ending == Ending::Stop);
+    let (orderly, others): (Vec<_>, _) =
+        restarts.iter().partition(|it| it.ending == ExitKind::Stop);
     [orderly, others].iter().filter_map(|same| suspect(context, rank, same)).collect()
 }

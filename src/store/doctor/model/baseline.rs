@@ -9,10 +9,10 @@ use super::thresholds::LOOP_MINUTES;
 
 /// What was seen this shortly before the end of the period may still go on.
 const RECENT: Micros = Micros::from_seconds(3);
-/// What the cluster has lived with for this long is a habit.
-pub const HABIT_AGE: Micros = HOUR;
+/// What the cluster has had for this long is part of its baseline.
+pub const BASELINE_AGE: Micros = HOUR;
 /// A shorter time with clients says nothing about what is normal.
-pub const SHORTEST_PAST: Micros = MINUTE;
+pub const MIN_BASELINE_TIME: Micros = MINUTE;
 /// A pause is well beyond a gap if it is this many times as long. A backoff doubles each gap.
 const PAUSE_FACTOR: u64 = 3;
 /// Only these last gaps count, because a trouble can change its rhythm.
@@ -32,12 +32,12 @@ pub fn work(slice: &Slice) -> u64 {
 pub fn is_new(context: &Context, seen: Period, shows: impl Fn(&Slice) -> bool) -> bool {
     let times = context.past().filter(|slice| shows(slice)).map(|slice| slice.period);
     let times = runs(times, |period| *period).into_iter().map(span);
-    // A moment of it, as when a client starts, is no earlier time.
+    // A brief occurrence, as when a client starts, does not count as an earlier one.
     let like = times.filter(|time| 2 * time.length().0 >= seen.length().min(MINUTE).0);
     let began = like.map(|time| time.from).fold(seen.from, Micros::min);
-    let is_calm = |slice: &Slice| work(slice) > 0 && slice.period.from + SHORTEST_PAST <= began;
+    let is_calm = |slice: &Slice| work(slice) > 0 && slice.period.from + MIN_BASELINE_TIME <= began;
     let end = context.period.until;
-    seen.until + RECENT >= end && began + HABIT_AGE > end && context.past().any(is_calm)
+    seen.until + RECENT >= end && began + BASELINE_AGE > end && context.past().any(is_calm)
 }
 
 /// Whether `count` of these `times` follow each other as quickly as in a loop.
@@ -53,7 +53,7 @@ pub fn is_present(context: &Context, times: &[Period]) -> bool {
 }
 
 /// Whether what was seen at these `times` is present, or only in one of its usual gaps.
-pub fn goes_on(context: &Context, times: &[Period]) -> bool {
+pub fn is_ongoing(context: &Context, times: &[Period]) -> bool {
     let times = runs_within(SECOND, times.iter().copied(), |time| *time);
     let times = Vec::from_iter(times.into_iter().map(span));
     let gaps = times.windows(2).rev().map(|pair| pair[1].from.since(pair[0].until));
@@ -61,7 +61,7 @@ pub fn goes_on(context: &Context, times: &[Period]) -> bool {
     gaps.sort();
     let longest = gaps.pop().unwrap_or_default();
     let second = gaps.pop().unwrap_or_default();
-    // A single long gap is no rhythm. It lies between two incidents.
+    // A single long gap is no recurring pattern. The gap lies between two incidents.
     let is_usual = longest <= LONGEST_BACKOFF || longest.0 <= PAUSE_FACTOR * second.0;
     let pause = Micros(PAUSE_FACTOR * if is_usual { longest.0 } else { second.0 });
     times.last().is_some_and(|last| last.until + RECENT + pause >= context.period.until)

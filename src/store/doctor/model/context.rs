@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use laconic_history::counts::Peer;
 use laconic_history::names::is_local_url;
-use laconic_history::{Ending, Etcd, Event, Evidence, Link, MemberHistory, Period, Slice, Stock};
+use laconic_history::{
+    Etcd, Event, Evidence, ExitKind, Link, MemberHistory, Period, ResourceKind, Slice,
+};
 use laconic_raft::Micros;
 
 use super::advice::quoted;
@@ -19,17 +21,17 @@ pub const MINUTE: Micros = Micros::from_seconds(60);
 pub const HOUR: Micros = Micros::from_seconds(3_600);
 pub const DAY: Micros = Micros::from_seconds(86_400);
 /// What has happened this long before the period can be the cause of a trouble in it.
-pub const LEAD: Micros = Micros::from_seconds(900);
+pub const LOOKBACK: Micros = Micros::from_seconds(900);
 /// A new member may be missing for this long before its first start.
 const TIME_TO_JOIN: Micros = Micros::from_seconds(60);
-/// A process stands still if its threads wait this many times as long for a CPU as they run.
-const STANDSTILL: u64 = 100;
+/// A process is starved if its threads wait this many times as long for a CPU as they run.
+const STARVATION_FACTOR: u64 = 100;
 
 /// Whether a process has wanted a CPU throughout `slice`, and has got almost none. The thread that
 /// measures pauses then stands still too, so the slice may show no pause.
-fn is_standstill(slice: &Slice) -> bool {
+fn is_starved(slice: &Slice) -> bool {
     let waited = slice.processor.run_queue_us;
-    waited >= slice.period.length().0 && waited / STANDSTILL >= slice.processor.used_us
+    waited >= slice.period.length().0 && waited / STARVATION_FACTOR >= slice.processor.used_us
 }
 
 /// The evidence about one period.
@@ -46,7 +48,7 @@ pub struct Context<'a> {
 fn joined_at(member: &MemberHistory) -> Option<Micros> {
     let events = member.slices.iter().flat_map(|slice| &slice.events);
     let mut later = events
-        .skip_while(|(_, event)| !matches!(event, Event::Started { after: Ending::Never, .. }));
+        .skip_while(|(_, event)| !matches!(event, Event::Started { after: ExitKind::Never, .. }));
     later.find(|(_, event)| *event == Event::Ready).map(|(at, _)| *at)
 }
 
@@ -87,18 +89,18 @@ impl<'a> Context<'a> {
     }
 
     /// The time from a while before the period `until` then.
-    pub const fn lately(&self, until: Micros) -> Period {
-        Period::new(self.period.from.since(LEAD), until)
+    pub const fn with_lookback(&self, until: Micros) -> Period {
+        Period::new(self.period.from.since(LOOKBACK), until)
     }
 
     /// All that `member` remembers up to the end of the period.
-    pub fn so_far(&self, member: &'a MemberHistory) -> &'a [Slice] {
+    pub fn history_until_end(&self, member: &'a MemberHistory) -> &'a [Slice] {
         member.during(Period::new(Micros(0), self.period.until))
     }
 
-    /// The same for all members.
+    /// All that any member remembers up to the end of the period.
     pub fn past(&self) -> impl Iterator<Item = &'a Slice> {
-        self.members().flat_map(|member| self.so_far(member))
+        self.members().flat_map(|member| self.history_until_end(member))
     }
 
     /// The last second of the period.
@@ -112,7 +114,8 @@ impl<'a> Context<'a> {
 
     /// The current members, also those without a history.
     pub fn peers(&self) -> impl Iterator<Item = (u8, &'a Peer)> + use<'a> {
-        let peers = self.evidence.authority().into_iter().flat_map(|it| &it.state.members);
+        let peers =
+            self.evidence.authoritative_member().into_iter().flat_map(|it| &it.state.members);
         peers.map(|(rank, peer)| (*rank, peer))
     }
 
@@ -160,7 +163,7 @@ impl<'a> Context<'a> {
     /// `delay` which it, or a member that waited for it, has measured.
     pub fn lacked_cpu(&self, rank: u8, period: Period, delay: u64) -> bool {
         let slices = self.during(rank, period);
-        let standstills = slices.iter().filter(|slice| is_standstill(slice));
+        let standstills = slices.iter().filter(|slice| is_starved(slice));
         let stood_still: u64 = standstills.map(|slice| slice.period.length().0).sum();
 
         slices.iter().any(|slice| {
@@ -218,7 +221,7 @@ impl<'a> Context<'a> {
 
     /// The first client URL of the member that knows most.
     pub fn endpoint(&self) -> Option<&'a str> {
-        let state = &self.evidence.authority()?.state;
+        let state = &self.evidence.authoritative_member()?.state;
         state.members.get(&state.rank)?.client_urls.first().map(String::as_str)
     }
 
@@ -235,8 +238,8 @@ impl<'a> Context<'a> {
 
     /// The largest quota that a member had at the end of the period; 0 if none is known.
     pub fn largest_quota(&self) -> u64 {
-        let slices = self.members().filter_map(|member| self.so_far(member).last());
-        let levels = slices.filter_map(|slice| slice.levels.get(&Stock::Quota));
+        let slices = self.members().filter_map(|member| self.history_until_end(member).last());
+        let levels = slices.filter_map(|slice| slice.levels.get(&ResourceKind::Quota));
         levels.map(|level| level.limit).max().unwrap_or(0)
     }
 

@@ -8,7 +8,7 @@ use super::suspect::Culprits;
 /// A kind of trouble that is only a note. Its text is `NAME` or `NAME=CULPRIT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
-    /// That kind.
+    /// The expected kind of trouble.
     pub kind: Kind,
     /// The only culprit for which that holds; `None`: all.
     pub culprit: Option<String>,

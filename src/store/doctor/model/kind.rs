@@ -1,6 +1,6 @@
 //! The kinds of trouble.
 
-use laconic_history::Stock;
+use laconic_history::ResourceKind;
 use serde::{Deserialize, Serialize};
 use strum::{Display, EnumIter, EnumMessage, EnumString};
 
@@ -226,18 +226,18 @@ impl Kind {
     }
 
     /// What is full or piles up, if that is the trouble.
-    pub const fn stock(self) -> Option<Stock> {
+    pub const fn resource_kind(self) -> Option<ResourceKind> {
         Some(match self {
-            Kind::QuotaFull | Kind::QuotaFilling => Stock::Quota,
-            Kind::DiskFull | Kind::DiskFilling => Stock::Disk,
-            Kind::MemoryFull => Stock::Memory,
-            Kind::WatcherLeak | Kind::ManyWatchers => Stock::Watchers,
-            Kind::SlowWatcher | Kind::LateWatchEvents => Stock::UnsentEvents,
-            Kind::LeaseLeak | Kind::OverdueLeases => Stock::Leases,
-            Kind::LockQueue | Kind::StuckLock => Stock::Waiters,
-            Kind::ConnectionLeak | Kind::ManyConnections => Stock::Connections,
-            Kind::StreamsUsedUp => Stock::Streams,
-            Kind::CertificateExpiring | Kind::CertificateExpired => Stock::Certificate,
+            Kind::QuotaFull | Kind::QuotaFilling => ResourceKind::Quota,
+            Kind::DiskFull | Kind::DiskFilling => ResourceKind::Disk,
+            Kind::MemoryFull => ResourceKind::Memory,
+            Kind::WatcherLeak | Kind::ManyWatchers => ResourceKind::Watchers,
+            Kind::SlowWatcher | Kind::LateWatchEvents => ResourceKind::UnsentEvents,
+            Kind::LeaseLeak | Kind::OverdueLeases => ResourceKind::Leases,
+            Kind::LockQueue | Kind::StuckLock => ResourceKind::Waiters,
+            Kind::ConnectionLeak | Kind::ManyConnections => ResourceKind::Connections,
+            Kind::StreamsUsedUp => ResourceKind::Streams,
+            Kind::CertificateExpiring | Kind::CertificateExpired => ResourceKind::Certificate,
             _ => return None,
         })
     }

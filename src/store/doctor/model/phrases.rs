@@ -1,7 +1,7 @@
 //! The parts of sentences that a diagnosis uses everywhere.
 
 use laconic_history::counts::{Tally, part};
-use laconic_history::{Operation, Sign, Slice, Use};
+use laconic_history::{ErrorCause, Operation, Slice, UsageRow};
 use laconic_util::words::{TIME_UNITS, counted, in_unit, number, percent, size};
 
 /// If the writes come from everywhere, naming one writer would mislead.
@@ -67,15 +67,15 @@ pub fn under(prefix: &str) -> String {
 }
 
 /// The row with the most of a measure, if any has some.
-pub fn largest(rows: &[Use], of: impl Fn(&Tally) -> u64) -> Option<&Use> {
+pub fn largest(rows: &[UsageRow], of: impl Fn(&Tally) -> u64) -> Option<&UsageRow> {
     rows.iter().filter(|row| of(&row.tally) > 0).max_by_key(|row| of(&row.tally))
 }
 
 /// The source that has written the most in `sum`, which is for the whole cluster, and its sentence.
-pub fn top_writer(sum: &Slice) -> Option<(Use, String)> {
+pub fn top_writer(sum: &Slice) -> Option<(UsageRow, String)> {
     let mut writers = Vec::new();
-    for Use { who, tally, .. } in sum.sources.iter().cloned() {
-        Use { who, tally, ..Use::default() }.add_to(&mut writers);
+    for UsageRow { who, tally, .. } in sum.sources.iter().cloned() {
+        UsageRow { who, tally, ..UsageRow::default() }.add_to(&mut writers);
     }
     let writer = largest(&writers, |tally| tally.bytes_written)?;
     let own = Vec::from_iter(sum.sources.iter().filter(|row| row.who == writer.who).cloned());
@@ -96,18 +96,18 @@ pub fn top_writer(sum: &Slice) -> Option<(Use, String)> {
 /// Why calls to the peer URL of the member `to` end with `error`, and what to do. `odd` is the one
 /// member that all failing calls have at one end.
 pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
-    let sign = Sign::of(error);
+    let sign = ErrorCause::of(error);
     let whose = odd.unwrap_or("the members");
-    if sign == Some(Sign::OldVersion) {
+    if sign == Some(ErrorCause::OldVersion) {
         // Calls in both directions end with this error, so `to` may be the newer member.
         let old = odd.unwrap_or("the older member");
         let advice = format!("Upgrade {old} to the version of Laconic that the others run.");
         (format!("{old} runs a version that is too old for this cluster"), advice)
-    } else if sign == Some(Sign::ExpiredCertificate) {
+    } else if sign == Some(ErrorCause::ExpiredCertificate) {
         let advice = "Renew the files of --peer-cert-file and --peer-key-file, on all members if \
                       they have the same age.";
         (format!("the peer certificate of {to} has expired"), advice.to_owned())
-    } else if sign.is_some_and(Sign::is_about_certificates) {
+    } else if sign.is_some_and(ErrorCause::is_about_certificates) {
         let why = match odd {
             Some(odd) => format!("the peer certificate or the CA of {odd} does not fit"),
             None => "their peer certificates or CAs do not fit".to_owned(),
@@ -118,7 +118,7 @@ pub fn rejection(error: &str, to: &str, odd: Option<&str>) -> (String, String) {
              come from a CA that all members trust."
         );
         (why, advice)
-    } else if sign == Some(Sign::Dns) {
+    } else if sign == Some(ErrorCause::Dns) {
         let advice = format!("Repair the DNS for {whose}, or add the names to /etc/hosts.");
         ("the host names in the peer URLs do not resolve (DNS)".to_owned(), advice)
     } else {

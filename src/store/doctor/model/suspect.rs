@@ -17,7 +17,7 @@ use super::symptoms::Symptom;
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Severity {
-    /// It is worth knowing, and needs no action.
+    /// The trouble is worth knowing, and needs no action.
     Note,
     /// No client has suffered from it yet.
     Warning,
@@ -42,7 +42,7 @@ pub enum Resource {
     Links(Vec<(u8, u8)>),
     /// Clients that ask for much, and so delay everyone.
     Load,
-    /// It delays no request.
+    /// The suspect delays no request.
     None,
 }
 
@@ -56,7 +56,7 @@ pub struct Occurrence {
 
 impl Occurrence {
     /// The delay of what does not answer at all.
-    pub const ENDLESS: u64 = 3_600_000_000;
+    pub const UNBOUNDED_DELAY: u64 = 3_600_000_000;
 
     /// A `delay` that was measured in `period`. It can have begun that long before.
     pub const fn of_delay(period: Period, delay: u64) -> Occurrence {
@@ -65,7 +65,7 @@ impl Occurrence {
 
     /// A time in which nothing got through.
     pub const fn of_outage(period: Period) -> Occurrence {
-        Occurrence { period, delay: Occurrence::ENDLESS }
+        Occurrence { period, delay: Occurrence::UNBOUNDED_DELAY }
     }
 
     /// A time of something that is no delay itself.
@@ -76,7 +76,7 @@ impl Occurrence {
 
 /// A `laconic limit` for a writer.
 #[derive(Clone, Debug)]
-pub struct Containment {
+pub struct SuggestedLimit {
     /// The words of the command.
     pub words: Vec<String>,
     /// The part of the written bytes that the limit covers.
@@ -101,18 +101,20 @@ pub struct Suspect {
     /// What was seen. No decision reads this.
     pub words: String,
     /// What clients have suffered, if no symptom shows that.
-    pub harm: String,
+    pub impact: String,
     /// What to do.
     pub advice: Advice,
     /// The limit that would contain its culprit.
-    pub containment: Option<Containment>,
-    /// How much it matters if it has hurt no client; `None`: it is not worth a word then.
+    pub suggested_limit: Option<SuggestedLimit>,
+    /// How much the suspect matters if it has hurt no client; `None`: it is not worth reporting
+    /// then.
     pub severity: Option<Severity>,
-    /// Whether it is normal for this cluster. It is then a note, unless it has hurt clients.
+    /// Whether the suspect is normal for this cluster. It is then a note, unless it has hurt
+    /// clients.
     pub is_normal: bool,
-    /// Whether it is one trouble with others of its kind that are seen at the same time.
+    /// Whether the suspect is one trouble with others of its kind that are seen at the same time.
     pub is_shared: bool,
-    /// Whether it may have begun at any time after the start of its occurrences.
+    /// Whether the suspect may have begun at any time after the start of its occurrences.
     pub has_unknown_start: bool,
     /// The kinds that have been folded into it, and that its words tell of.
     pub effects: Vec<Kind>,
@@ -120,14 +122,14 @@ pub struct Suspect {
     pub may_be_load: bool,
     /// The errors that it causes.
     pub errors: &'static [ErrorKind],
-    /// What is blamed on it.
+    /// The symptoms that are blamed on the suspect.
     pub symptoms: Vec<Symptom>,
-    /// Whether it fits a symptom, even if another suspect fits better.
+    /// Whether the suspect fits a symptom, even if another suspect fits better.
     pub is_involved: bool,
 }
 
 impl Suspect {
-    /// A suspect without words, which delays nothing and is not worth a word by itself.
+    /// A suspect without words, which delays nothing and is not worth reporting by itself.
     pub fn new(
         kind: Kind,
         culprit: impl Into<Culprits>,
@@ -144,9 +146,9 @@ impl Suspect {
             resource: Resource::None,
             occurrences,
             words: String::new(),
-            harm: String::new(),
+            impact: String::new(),
             advice: Advice::default(),
-            containment: None,
+            suggested_limit: None,
             severity: None,
             is_normal: false,
             is_shared: kind.is_shared(),
@@ -181,8 +183,8 @@ impl Suspect {
         }
     }
 
-    /// How much it matters if it has hurt no client, given what is normal.
-    pub fn concern(&self) -> Option<Severity> {
+    /// How much the suspect matters if it has hurt no client, given what is normal.
+    pub fn base_severity(&self) -> Option<Severity> {
         self.severity.map(|severity| if self.is_normal { Severity::Note } else { severity })
     }
 

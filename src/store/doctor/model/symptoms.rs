@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_history::{ErrorKind, Failures, Operation, Period, Sign, Slice, Wait};
+use laconic_history::{ErrorCause, ErrorKind, Failures, Operation, Period, Slice, Wait};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
@@ -11,7 +11,8 @@ use super::phrases::{list, time};
 
 /// One request that takes this many times the goal is an incident.
 const VERY_SLOW: u64 = 5;
-/// Less slow ones are if they occur in this many seconds, and are this part of all requests.
+/// Less slow requests are an incident if they occur in this many seconds, and are this part of all
+/// requests.
 const SLOW_SECONDS: f64 = 2.5;
 const SLOW_SHARE: f64 = 0.05;
 
@@ -22,7 +23,7 @@ pub struct Symptom {
     pub member: u8,
     /// When the requests ended.
     pub period: Period,
-    /// What they waited for longest.
+    /// What the requests waited for longest.
     pub wait: Wait,
     /// The time of the slowest, in microseconds.
     pub delay: u64,
@@ -30,7 +31,7 @@ pub struct Symptom {
     pub slow: u64,
     /// How many were still waiting at the end of a second.
     pub waiting: u64,
-    /// Those that failed.
+    /// The requests that failed.
     pub failures: Option<Failures>,
     /// The leaders at the time.
     pub leaders: Vec<u8>,
@@ -39,7 +40,7 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// Whether it only shows that the cluster was slow or away.
+    /// Whether the symptom only shows that the cluster was slow or away.
     pub fn is_delay(&self) -> bool {
         self.failures.as_ref().is_none_or(|failures| failures.kind.is_delay())
     }
@@ -56,7 +57,8 @@ impl Symptom {
 
 /// Whether `failures` are the calls of a new member to a former one, whose URL now has a successor.
 fn calls_former_member(context: &Context, slice: &Slice, failures: &Failures) -> bool {
-    Sign::of(&failures.text) == Some(Sign::WrongMember) && context.is_near_a_join(slice.period.from)
+    ErrorCause::of(&failures.text) == Some(ErrorCause::WrongMember)
+        && context.is_near_a_join(slice.period.from)
 }
 
 fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
@@ -90,7 +92,9 @@ fn of_slice(context: &Context, member: u8, slice: &Slice) -> Vec<Symptom> {
     }
     let was_joining = context.is_joining(member, slice.period.from);
     // The members of another cluster are no clients.
-    for failures in slice.errors.iter().filter(|it| Sign::of(&it.text) != Some(Sign::Split)) {
+    for failures in
+        slice.errors.iter().filter(|it| ErrorCause::of(&it.text) != Some(ErrorCause::Split))
+    {
         let mut symptom = Symptom { failures: Some(failures.clone()), ..plain.clone() };
         match (failures.kind, slowest) {
             // Another client has just done that compaction.

@@ -11,7 +11,7 @@ use laconic_raft::Micros;
 pub struct Delay(pub u64);
 
 impl Delay {
-    /// Its microseconds under this `goal`.
+    /// The delay's microseconds under this `goal`.
     pub const fn under(self, goal: u64) -> u64 {
         goal * self.0 / 100
     }
@@ -28,7 +28,7 @@ impl fmt::Display for Delay {
 pub struct Percent(pub u64);
 
 impl Percent {
-    /// Whether `amount` is at least this share of `all`. Nothing is no share of nothing.
+    /// Whether `amount` is at least this share of `all`. An amount of zero never is.
     pub fn is_reached(self, amount: u64, all: u64) -> bool {
         all > 0 && part(amount, all) >= self.0 as f64 / 100.0
     }
@@ -46,14 +46,14 @@ impl fmt::Display for Percent {
 
 /// How many things clients must hold before that counts as a leak.
 #[derive(Clone, Copy)]
-pub struct Height {
-    /// If it grows steadily.
+pub struct LeakThreshold {
+    /// The threshold for a count that grows steadily.
     pub growing: u64,
-    /// In any case.
+    /// The threshold for any count.
     pub many: u64,
 }
 
-impl fmt::Display for Height {
+impl fmt::Display for LeakThreshold {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         write!(out, "{} and growing, or {}", self.growing, self.many)
     }
@@ -69,7 +69,7 @@ pub const MANY_SNAPSHOTS: usize = 3;
 /// A member of etcd is this far behind for a moment under load, but not for this long.
 pub const BACKLOG_ENTRIES: u64 = 100;
 pub const BACKLOG_SECONDS: f64 = 8.0;
-/// Fewer survive no failure.
+/// A cluster with fewer voters survives no failure.
 pub const MIN_VOTERS: usize = 3;
 /// etcd warns of this difference too.
 pub const CLOCK_SKEW_SECONDS: u64 = 1;
@@ -78,7 +78,7 @@ pub const CLOCK_SKEW_SECONDS: u64 = 1;
 
 /// A request that met such a pause would be hurt.
 pub const LONG_PAUSE: Delay = Delay(500);
-pub const HELD_BACK: Percent = Percent(25);
+pub const THROTTLED_SHARE: Percent = Percent(25);
 pub const LONG_APPLY: Delay = Delay(1_000);
 /// A write can wait for three syncs: one in progress, the leader's and a follower's.
 pub const SLOW_SYNC: Delay = Delay(30);
@@ -87,7 +87,7 @@ pub const LONG_SYNC: Delay = Delay(800);
 // Links
 
 /// A forwarded write needs two round trips.
-pub const FAR: Delay = Delay(40);
+pub const DISTANT_ROUND_TRIP: Delay = Delay(40);
 pub const LONG_SILENCE: Delay = Delay(1_000);
 pub const LINK_LOSS: Percent = Percent(1);
 /// Three slices, of which the last may be short.
@@ -111,10 +111,10 @@ pub const FULL_DISK: Percent = Percent(90);
 pub const NEARLY_FULL: Percent = Percent(85);
 /// What is full later can wait until the morning.
 pub const FORECAST_HOURS: f64 = 6.0;
-pub const WATCHERS: Height = Height { growing: 500, many: 10_000 };
-pub const CONNECTIONS: Height = Height { growing: 200, many: 2_000 };
-pub const LEASES: Height = Height { growing: 300, many: 10_000 };
-pub const WAITERS: Height = Height { growing: 5, many: 10 };
+pub const WATCHERS: LeakThreshold = LeakThreshold { growing: 500, many: 10_000 };
+pub const CONNECTIONS: LeakThreshold = LeakThreshold { growing: 200, many: 2_000 };
+pub const LEASES: LeakThreshold = LeakThreshold { growing: 300, many: 10_000 };
+pub const WAITERS: LeakThreshold = LeakThreshold { growing: 5, many: 10 };
 /// A client with a smaller share of a leak is not to blame for it.
 pub const LARGE_SHARE: Percent = Percent(15);
 /// One or two may be spare processes that wait for the holder to fail.
@@ -162,7 +162,7 @@ pub const SILENCE_FACTOR: u64 = 5;
 
 // Stalls
 
-/// Work has a rhythm after this many steps.
+/// Work counts as regular after this many steps.
 pub const RHYTHM_STEPS: usize = 5;
 pub const OVERDUE_LEASES: u64 = 5;
 /// A client that starts reads everything once, and again after a reconnection.
@@ -178,7 +178,7 @@ pub const TOKEN_ERRORS: u64 = 10;
 
 // The files of etcd
 
-/// Logged requests are an incident if this many seconds of one spell have such a delay.
+/// Logged requests are an incident if this many seconds of one episode have such a delay.
 pub const LOGGED_DELAYS: [(usize, Delay); 3] =
     [(1, Delay(1_000)), (5, Delay(300)), (15, Delay(100))];
 /// etcd's own advice on disks is about the 99th percentile.

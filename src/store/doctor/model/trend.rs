@@ -1,6 +1,6 @@
 //! Tells steady growth from a step or a burst, and says when a limit will be reached.
 
-use laconic_history::{Period, Slice, Stock};
+use laconic_history::{Period, ResourceKind, Slice};
 use laconic_raft::Micros;
 
 use super::thresholds::Percent;
@@ -9,8 +9,8 @@ use super::thresholds::Percent;
 const HORIZONS: [u64; 6] = [6 * 3_600, 3_600, 600, 120, 30, 10];
 const SHORTEST_SECONDS: f64 = 6.0;
 /// A forecast reaches at most this many times as far as the growth was seen.
-const REACH: f64 = 1_000.0;
-const DISK_REACH: f64 = 20.0;
+const FORECAST_FACTOR: f64 = 1_000.0;
+const DISK_FORECAST_FACTOR: f64 = 20.0;
 /// Compactions have stopped after this many of their intervals.
 const OVERDUE: u64 = 3;
 const LAST_INTERVALS: usize = 7;
@@ -23,7 +23,7 @@ type Point = (Micros, u64);
 /// Steady growth.
 #[derive(Clone, Copy, Debug)]
 pub struct Growth {
-    /// When it was seen.
+    /// When the growth was seen.
     pub period: Period,
     pub per_second: f64,
     /// The level at its end.
@@ -34,18 +34,19 @@ impl Growth {
     /// In how many seconds the level reaches `limit`, if that can be told.
     pub fn seconds_until(&self, limit: u64) -> Option<f64> {
         let seconds = limit.checked_sub(self.value)? as f64 / self.per_second;
-        (seconds <= REACH * self.period.seconds()).then_some(seconds)
+        (seconds <= FORECAST_FACTOR * self.period.seconds()).then_some(seconds)
     }
 
     /// In how many seconds a disk reaches `limit`, if that is soon. Other programs may share the
     /// disk, and write in bursts of minutes, such as a download.
     pub fn seconds_until_disk_is_full(&self, limit: u64) -> Option<f64> {
-        self.seconds_until(limit).filter(|seconds| *seconds <= DISK_REACH * self.period.seconds())
+        self.seconds_until(limit)
+            .filter(|seconds| *seconds <= DISK_FORECAST_FACTOR * self.period.seconds())
     }
 }
 
-fn points(slices: &[Slice], stock: Stock) -> Vec<Point> {
-    let point = |slice: &Slice| Some((slice.period.until, slice.levels.get(&stock)?.value));
+fn points(slices: &[Slice], resource_kind: ResourceKind) -> Vec<Point> {
+    let point = |slice: &Slice| Some((slice.period.until, slice.levels.get(&resource_kind)?.value));
     slices.iter().filter_map(point).collect()
 }
 
@@ -73,14 +74,14 @@ fn longest_steady(points: &[Point]) -> Option<Growth> {
     })
 }
 
-/// How `stock` has grown up to the end of `slices`, if steadily.
-pub fn growth(slices: &[Slice], stock: Stock) -> Option<Growth> {
-    longest_steady(&points(slices, stock))
+/// How `resource_kind` has grown up to the end of `slices`, if steadily.
+pub fn growth(slices: &[Slice], resource_kind: ResourceKind) -> Option<Growth> {
+    longest_steady(&points(slices, resource_kind))
 }
 
 /// When the history was compacted: the place of each slice that has less of it than the one before.
 pub fn compactions(slices: &[Slice]) -> Vec<usize> {
-    let history = |slice: &Slice| slice.levels.get(&Stock::History).map(|level| level.value);
+    let history = |slice: &Slice| slice.levels.get(&ResourceKind::History).map(|level| level.value);
     (1..slices.len()).filter(|at| history(&slices[*at]) < history(&slices[at - 1])).collect()
 }
 
@@ -102,29 +103,31 @@ pub fn stopped_compaction(slices: &[Slice]) -> Option<(Micros, Micros)> {
     (pause.0 > OVERDUE * interval.0).then_some((interval, pause))
 }
 
-/// The last time in `slices` throughout which `stock` had this `share` of its limit.
-pub fn time_above(slices: &[Slice], stock: Stock, share: Percent) -> Option<Period> {
+/// The last time in `slices` throughout which `resource_kind` had this `share` of its limit.
+pub fn time_above(slices: &[Slice], resource_kind: ResourceKind, share: Percent) -> Option<Period> {
     let is_high = |slice: &&Slice| {
-        slice.levels.get(&stock).is_some_and(|it| share.is_reached(it.peak, it.limit))
+        slice.levels.get(&resource_kind).is_some_and(|it| share.is_reached(it.peak, it.limit))
     };
     slices.iter().rev().take_while(is_high).map(|slice| slice.period).reduce(Period::joined)
 }
 
 /// How the quota or the disk fills up in the long run. What each compaction frees does not count,
 /// unless `limit` is reached before the next one.
-pub fn lasting_growth(slices: &[Slice], stock: Stock, limit: u64) -> Option<Growth> {
+pub fn lasting_growth(slices: &[Slice], resource_kind: ResourceKind, limit: u64) -> Option<Growth> {
     let compactions = compactions(slices);
-    let Some(&last) = compactions.last() else { return growth(slices, stock) };
+    let Some(&last) = compactions.last() else { return growth(slices, resource_kind) };
     let time_of = |place: usize| slices[place].period.until;
     let interval = usual_interval(slices, &compactions).unwrap_or(USUAL_COMPACTION);
     let has_stopped = time_of(slices.len() - 1).since(time_of(last)) > Micros(OVERDUE * interval.0);
     let is_too_fast =
         |growth: &Growth| growth.seconds_until(limit).is_some_and(|it| it < interval.as_seconds());
-    let recent = growth(&slices[last..], stock).filter(|it| has_stopped || is_too_fast(it));
+    let recent = growth(&slices[last..], resource_kind).filter(|it| has_stopped || is_too_fast(it));
     recent.or_else(|| {
         // The space is freed a moment after the compaction.
         let troughs = compactions.windows(2).filter_map(|pair| {
-            points(&slices[pair[0]..pair[1]], stock).into_iter().min_by_key(|(_, value)| *value)
+            points(&slices[pair[0]..pair[1]], resource_kind)
+                .into_iter()
+                .min_by_key(|(_, value)| *value)
         });
         longest_steady(&Vec::from_iter(troughs)).filter(|_| !has_stopped)
     })

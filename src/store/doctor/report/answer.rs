@@ -13,7 +13,7 @@ use crate::etcd::remarks::MessageCount;
 use crate::model::context::GAP;
 use crate::model::phrases::about;
 use crate::model::suspect::Severity;
-use crate::timeline::Moment;
+use crate::timeline::TimelineEvent;
 
 /// The lines that every terminal has.
 pub const SCREEN_LINES: usize = 24;
@@ -166,7 +166,8 @@ pub fn background(diagnosis: &Diagnosis, is_full: bool) -> Vec<Block> {
     if !all.is_empty() {
         let earlier =
             (left_out > 0).then(|| format!("--full also shows the {left_out} earlier ones."));
-        let line = |moment: &Moment| format!("{}: {}", time_of_day(moment.at_us), moment.words);
+        let line =
+            |moment: &TimelineEvent| format!("{}: {}", time_of_day(moment.at_us), moment.words);
         let lines = earlier.into_iter().chain(all[left_out..].iter().map(line));
         blocks.extend([heading("What happened"), Block::List(lines.collect())]);
     }

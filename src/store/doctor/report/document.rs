@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::part;
-use laconic_history::{Holder, PrefixLimit, Stock};
+use laconic_history::{Holder, PrefixLimit, ResourceKind};
 use laconic_util::blocks::{Block, heading, table};
 use laconic_util::words::{count, counted, number, percent, size};
 
@@ -81,33 +81,36 @@ fn last_backup(rows: &[MemberRow]) -> String {
     }
 }
 
-/// An amount of `stock` with its unit.
-pub fn stock_amount(stock: Stock, value: f64) -> String {
-    match stock {
-        Stock::Quota | Stock::Disk | Stock::Memory | Stock::FreePages => size(value as u64),
+/// An amount of `resource_kind` with its unit.
+pub fn resource_amount(resource_kind: ResourceKind, value: f64) -> String {
+    match resource_kind {
+        ResourceKind::Quota
+        | ResourceKind::Disk
+        | ResourceKind::Memory
+        | ResourceKind::FreePages => size(value as u64),
         _ => number(value, usize::from(value < 10.0)),
     }
 }
 
-/// What reports call `stock`.
-pub const fn stock_label(stock: Stock) -> &'static str {
-    match stock {
-        Stock::Quota => "quota",
-        Stock::Disk => "disk",
-        Stock::Memory => "memory",
-        Stock::History => "revisions kept",
-        Stock::Keys => "keys",
-        Stock::Watchers => "watchers",
-        Stock::UnsentEvents => "revisions unsent",
-        Stock::Leases => "leases",
-        Stock::Waiters => "lock waiters",
-        Stock::Connections => "connections",
-        Stock::Streams => "streams of a connection",
-        Stock::Certificate => "certificate",
-        Stock::LostValues => "lost values",
-        Stock::FreePages => "free pages",
-        Stock::Backlog => "entries behind",
-        Stock::Unknown => "other",
+/// What reports call `resource_kind`.
+pub const fn resource_label(resource_kind: ResourceKind) -> &'static str {
+    match resource_kind {
+        ResourceKind::Quota => "quota",
+        ResourceKind::Disk => "disk",
+        ResourceKind::Memory => "memory",
+        ResourceKind::History => "revisions kept",
+        ResourceKind::Keys => "keys",
+        ResourceKind::Watchers => "watchers",
+        ResourceKind::UnsentEvents => "revisions unsent",
+        ResourceKind::Leases => "leases",
+        ResourceKind::Waiters => "lock waiters",
+        ResourceKind::Connections => "connections",
+        ResourceKind::Streams => "streams of a connection",
+        ResourceKind::Certificate => "certificate",
+        ResourceKind::LostValues => "lost values",
+        ResourceKind::FreePages => "free pages",
+        ResourceKind::Backlog => "entries behind",
+        ResourceKind::Unknown => "other",
     }
 }
 
@@ -115,15 +118,17 @@ fn level(row: &LevelRow) -> Vec<String> {
     let LevelRow { name, value, limit, .. } = *row;
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let (now, left) = match name {
-        Stock::Certificate => ("-".to_owned(), limit.checked_sub(value).map(|left| left as f64)),
-        _ => (stock_amount(name, value as f64), row.full_in_seconds),
+        ResourceKind::Certificate => {
+            ("-".to_owned(), limit.checked_sub(value).map(|left| left as f64))
+        }
+        _ => (resource_amount(name, value as f64), row.full_in_seconds),
     };
     vec![
-        stock_label(name).to_owned(),
+        resource_label(name).to_owned(),
         row.member.clone(),
         now,
         or_dash((limit > 0).then(|| percent(part(value, limit).min(1.0)))),
-        or_dash(row.growth.map(|growth| format!("+{}/s", stock_amount(name, growth)))),
+        or_dash(row.growth.map(|growth| format!("+{}/s", resource_amount(name, growth)))),
         or_dash(left.map(about)),
     ]
 }
@@ -132,12 +137,12 @@ fn holders(row: &LevelRow) -> Option<String> {
     let holder = |Holder { who, what, amount: held }: &Holder| {
         let name = if who.is_empty() { what.clone() } else { format!("{who}{}", under(what)) };
         match row.name {
-            Stock::Certificate => name,
-            stock => format!("{name} ({})", stock_amount(stock, *held as f64)),
+            ResourceKind::Certificate => name,
+            resource_kind => format!("{name} ({})", resource_amount(resource_kind, *held as f64)),
         }
     };
     let names = Vec::from_iter(row.holders.iter().map(holder));
-    (!names.is_empty()).then(|| format!("{}: {}", stock_label(row.name), names.join(", ")))
+    (!names.is_empty()).then(|| format!("{}: {}", resource_label(row.name), names.join(", ")))
 }
 
 /// The limits by prefix with their use.

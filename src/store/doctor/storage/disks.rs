@@ -19,7 +19,7 @@ const ADVICE: &str = "Find what else uses that disk with `iostat -x 1` and `ioto
 /// A shorter read or job makes no request slow.
 const SHORTEST_DELAY: Delay = Delay(50);
 /// Slow syncs must take this long together.
-const LASTING: Delay = Delay(700);
+const MIN_SLOW_TIME: Delay = Delay(700);
 /// A stall takes this long, and this many times as long as the mean sync.
 const SHORTEST_STALL: Delay = Delay(200);
 const STALL_FACTOR: u64 = 5;
@@ -90,7 +90,7 @@ fn slow_syncs(context: &Context, rank: u8, run: Vec<Occurrence>) -> Suspect {
     } else {
         (Kind::SlowFollowerDisk, ", a follower,")
     };
-    let is_lasting = is_always_slow && sum.syncs.time_us >= context.us(LASTING);
+    let is_lasting = is_always_slow && sum.syncs.time_us >= context.us(MIN_SLOW_TIME);
     let seconds = sum.period.seconds();
     let name = context.name(rank);
     let mut suspect = Suspect {

@@ -2,25 +2,25 @@
 //! measured, because no rate of the past says how the writers will go on.
 
 use laconic_history::counts::{Storage, part};
-use laconic_history::{Level, MemberHistory, Period, Slice, Stock, Use};
+use laconic_history::{Level, MemberHistory, Period, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{percent, size};
 
 use crate::etcd;
 use crate::model::advice::{Advice, DISARM, REVISION};
-use crate::model::baseline::{SHORTEST_PAST, work};
+use crate::model::baseline::{MIN_BASELINE_TIME, work};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, list, top_writer, under};
 use crate::model::suspect::Suspect;
 use crate::model::thresholds::{LARGE_SHARE, Percent};
 use crate::model::trend::stopped_compaction;
-use crate::workload::containment;
-use crate::workload::containment::Target;
+use crate::workload::suggested_limits;
+use crate::workload::suggested_limits::Target;
 
 /// A client has changed if it writes this many times as much as before.
-const RISE: f64 = 2.0;
+const WRITE_RISE_FACTOR: f64 = 2.0;
 /// The advice brings the store down to this part of its quota.
-const AIM: Percent = Percent(70);
+const TARGET_QUOTA_SHARE: Percent = Percent(70);
 
 /// The slices of `member` up to the last alarm, which has stopped the growth, or else to the end.
 fn while_growing<'a>(
@@ -29,7 +29,7 @@ fn while_growing<'a>(
     is_full: bool,
 ) -> &'a [Slice] {
     let has_alarm = |slice: &Slice| slice.standing.no_space_us > 0;
-    let slices = context.so_far(member);
+    let slices = context.history_until_end(member);
     let Some(last) = slices.iter().rposition(has_alarm).filter(|_| is_full) else { return slices };
 
     let before = slices[..last].iter().rposition(|slice| !has_alarm(slice));
@@ -40,7 +40,8 @@ fn while_growing<'a>(
 /// The last level in `slices`, and the time in which the store got its last third, as far as they
 /// reach back.
 fn last_third(slices: &[Slice]) -> Option<(&Level, Period)> {
-    let levels = slices.iter().filter_map(|it| Some((it.period, it.levels.get(&Stock::Quota)?)));
+    let levels =
+        slices.iter().filter_map(|it| Some((it.period, it.levels.get(&ResourceKind::Quota)?)));
     let levels = Vec::from_iter(levels);
     let (&(end, top), earlier) = levels.split_last()?;
 
@@ -65,16 +66,18 @@ fn accepted_writes(context: &Context, period: Period) -> Slice {
 fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slice> {
     let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
     let past = Period::new(began, period.from);
-    if past.length() < SHORTEST_PAST {
+    if past.length() < MIN_BASELINE_TIME {
         return None;
     }
     // The writer may have been at it for most of the past, so its start counts by itself too.
-    let sums = [Period::new(began, began + SHORTEST_PAST), past].map(|period| context.sum(period));
+    let sums =
+        [Period::new(began, began + MIN_BASELINE_TIME), past].map(|period| context.sum(period));
     let rate = |sum: &Slice, who: &str| {
         let own = sum.sources.iter().filter(|row| row.who == who);
         own.map(|row| row.tally.bytes_written).sum::<u64>() as f64 / sum.period.seconds()
     };
-    let has_risen = |who: &str| sums.iter().any(|sum| rate(written, who) >= RISE * rate(sum, who));
+    let has_risen =
+        |who: &str| sums.iter().any(|sum| rate(written, who) >= WRITE_RISE_FACTOR * rate(sum, who));
     let mut new = written.clone();
     new.sources.retain(|row| has_risen(&row.who));
     Some(new)
@@ -82,7 +85,9 @@ fn new_writes(context: &Context, period: Period, written: &Slice) -> Option<Slic
 
 /// Whether a compaction alone makes enough room in this `quota`.
 const fn is_history(storage: &Storage, quota: u64) -> bool {
-    storage.old > 0 && storage.live <= AIM.of(quota) && storage.old >= storage.live / 4
+    storage.old > 0
+        && storage.live <= TARGET_QUOTA_SHARE.of(quota)
+        && storage.old >= storage.live / 4
 }
 
 fn add_storage(suspect: &mut Suspect, storage: &Storage) {
@@ -103,10 +108,10 @@ fn add_storage(suspect: &mut Suspect, storage: &Storage) {
 }
 
 /// The steps that make room. `writer` is the source to blame.
-fn room_advice(
+fn free_space_advice(
     context: &Context,
     storage: Option<&Storage>,
-    writer: Option<&Use>,
+    writer: Option<&UsageRow>,
     is_full: bool,
 ) -> Advice {
     let disarm = if is_full { format!(" Then run {DISARM}.") } else { String::new() };
@@ -121,12 +126,12 @@ fn room_advice(
 
     // The largest prefix may be idle and precious, so only the writer's prefix is named.
     let place = writer.map_or_else(String::new, |source| under(&source.what));
-    let amount = match storage.live.checked_sub(AIM.of(quota)) {
+    let amount = match storage.live.checked_sub(TARGET_QUOTA_SHARE.of(quota)) {
         Some(excess @ 1..) => format!("at least {} that are", size(excess)),
         _ => "what is".to_owned(),
     };
     // After a restore or a change of the flag, the store can be several times its quota.
-    let factor = (storage.live + storage.old).div_ceil(AIM.of(quota).max(1)).max(2);
+    let factor = (storage.live + storage.old).div_ceil(TARGET_QUOTA_SHARE.of(quota).max(1)).max(2);
     Advice::from([
         format!(
             "A compaction frees only {}. If all data are needed, set `--quota-backend-bytes={}` on \
@@ -168,7 +173,8 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
     let Some((level, period)) = last_third(growing) else { return };
 
     // A full quota stops the compactions of Kubernetes, and that is an effect.
-    let stopped = stopped_compaction(growing).and(stopped_compaction(context.so_far(member)));
+    let stopped =
+        stopped_compaction(growing).and(stopped_compaction(context.history_until_end(member)));
     if let Some((interval, pause)) = stopped {
         suspect.add(&format!(
             "Compaction has stopped: it ran every {}, and last {} ago.",
@@ -187,14 +193,18 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
     // A steady writer is not at fault for old versions that nobody has compacted.
     let has_history = storage.is_none_or(|it| is_history(it, context.largest_quota()));
     let mut written = accepted_writes(context, period);
-    containment::drop_contained(context, &mut written, level.limit.saturating_sub(level.value));
+    suggested_limits::drop_contained(
+        context,
+        &mut written,
+        level.limit.saturating_sub(level.value),
+    );
     let writer = match new_writes(context, period, &written) {
         Some(new) => top_writer(&new).or_else(|| top_writer(&written).filter(|_| !has_history)),
         None => top_writer(&written).filter(|_| !has_history || stopped.is_none()),
     };
     if let Some((source, words)) = &writer {
         suspect.add(&format!("In {}, {words}", about(written.period.seconds())));
-        suspect.add(&containment::why_unstopped(context, &source.what));
+        suspect.add(&suggested_limits::why_limit_failed(context, &source.what));
         suspect.culprit = source.who.clone().into();
     } else {
         suspect.add("No single client has begun to write much more.");
@@ -208,13 +218,13 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
         return;
     }
     let source = writer.map(|(source, _)| source);
-    suspect.advice = room_advice(context, storage, source.as_ref(), is_full);
+    suspect.advice = free_space_advice(context, storage, source.as_ref(), is_full);
     if has_history || stopped.is_some() {
         suspect.advice.then(compaction_step(context, stopped.is_some()));
     }
-    if let Some(Use { who, what, .. }) = source {
+    if let Some(UsageRow { who, what, .. }) = source {
         suspect.advice.then(format!("If those writes are a fault, correct or stop {who}."));
-        suspect.containment =
-            containment::command(context, suspect, Target::Prefix(&what), &written);
+        suspect.suggested_limit =
+            suggested_limits::command(context, suspect, Target::Prefix(&what), &written);
     }
 }

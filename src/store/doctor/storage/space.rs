@@ -4,23 +4,23 @@
 use std::collections::BTreeSet;
 
 use laconic_history::counts::part;
-use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, ResourceKind, Slice};
 use laconic_util::words::{counted, percent, size};
 
 use super::quota::add_holders;
 use crate::etcd;
 use crate::model::advice::DISARM;
-use crate::model::baseline::goes_on;
+use crate::model::baseline::is_ongoing;
 use crate::model::context::Context;
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, byte_rate};
 use crate::model::suspect::{Occurrence, Resource, Severity, Suspect, span};
 use crate::model::thresholds::{FORECAST_HOURS, FULL_DISK, FULL_QUOTA, Percent};
 use crate::model::trend::{Growth, USUAL_COMPACTION, lasting_growth, time_above};
-use crate::workload::containment;
+use crate::workload::suggested_limits;
 
 /// A store below this part of its quota has room again.
-const ROOMY_QUOTA: Percent = Percent(60);
+const RECOVERED_QUOTA_SHARE: Percent = Percent(60);
 /// A quota that is full this soon is worth a warning at once.
 const URGENT_SECONDS: f64 = 3_600.0;
 /// With less than this free, and less than an eighth, a member raises the alarm.
@@ -48,7 +48,7 @@ fn has_error(slice: &Slice, kind: ErrorKind) -> bool {
 fn full_disk<'a>(context: &Context<'a>, period: Period) -> Option<(&'a MemberHistory, &'a Level)> {
     let levels = context.members().flat_map(|member| {
         let slices = member.during(period).iter();
-        slices.filter_map(move |slice| Some((member, slice.levels.get(&Stock::Disk)?)))
+        slices.filter_map(move |slice| Some((member, slice.levels.get(&ResourceKind::Disk)?)))
     });
     let free = |level: &Level| level.limit.saturating_sub(level.peak);
     let full = levels.filter(|(_, it)| free(it) < RESERVED_BYTES.min(it.limit / 8) * 9 / 8);
@@ -57,7 +57,10 @@ fn full_disk<'a>(context: &Context<'a>, period: Period) -> Option<(&'a MemberHis
 
 /// How much of the disk at `level` is used, and how much of that by the store of `member`.
 fn disk_words(context: &Context, member: &MemberHistory, level: &Level) -> String {
-    let quota = context.so_far(member).last().and_then(|slice| slice.levels.get(&Stock::Quota));
+    let quota = context
+        .history_until_end(member)
+        .last()
+        .and_then(|slice| slice.levels.get(&ResourceKind::Quota));
     let store = quota.map_or(0, |level| level.value);
     let others = if 4 * store < level.peak { " Other files fill it." } else { "" };
     format!(
@@ -80,7 +83,7 @@ fn no_space(context: &Context) -> Option<Suspect> {
     let period = times(context, shows)?;
     let quotas = context.members().filter_map(|member| {
         let levels = Slice::sum(member.during(period)).levels;
-        Some((member, levels.get(&Stock::Quota)?.clone()))
+        Some((member, levels.get(&ResourceKind::Quota)?.clone()))
     });
     let quotas = Vec::from_iter(quotas);
     let (member, quota) = quotas.iter().min_by_key(|(_, level)| fullness(context, level))?;
@@ -110,7 +113,10 @@ fn no_space(context: &Context) -> Option<Suspect> {
         suspect.advice =
             format!("Free space on that disk, outside the data directory. Then run {DISARM}.")
                 .into();
-    } else if lasts && quota.limit > 0 && !ROOMY_QUOTA.is_reached(quota.value, quota.limit) {
+    } else if lasts
+        && quota.limit > 0
+        && !RECOVERED_QUOTA_SHARE.is_reached(quota.value, quota.limit)
+    {
         suspect.kind = Kind::AlarmNotDisarmed;
         suspect.words = format!(
             "The alarm NOSPACE is still active and refuses all puts, although the store has only \
@@ -119,7 +125,9 @@ fn no_space(context: &Context) -> Option<Suspect> {
             size(quota.limit),
         );
         suspect.advice = format!("Run {DISARM}.").into();
-        if member.compacts_within.is_some() && ROOMY_QUOTA.is_reached(quota.peak, quota.limit) {
+        if member.compacts_within.is_some()
+            && RECOVERED_QUOTA_SHARE.is_reached(quota.peak, quota.limit)
+        {
             suspect.advice.then(
                 "The quota filled up despite the automatic compaction. If old versions filled it, \
                  shorten the retention on all members.",
@@ -136,16 +144,16 @@ fn no_space(context: &Context) -> Option<Suspect> {
     Some(suspect)
 }
 
-/// The last level of `stock`, and its growth and the seconds left if it is full soon.
-fn outlook<'a>(
+/// The last level of `resource_kind`, and its growth and the seconds left if it is full soon.
+fn forecast<'a>(
     context: &Context,
     slices: &'a [Slice],
-    stock: Stock,
+    resource_kind: ResourceKind,
 ) -> Option<(&'a Level, Option<(Growth, f64)>)> {
-    let level = slices.last()?.levels.get(&stock).filter(|level| level.limit > 0)?;
-    let growth = lasting_growth(slices, stock, level.limit);
-    let seconds_left = |growth: &Growth| match stock {
-        Stock::Quota => containment::seconds_until_full(context, growth, level.limit),
+    let level = slices.last()?.levels.get(&resource_kind).filter(|level| level.limit > 0)?;
+    let growth = lasting_growth(slices, resource_kind, level.limit);
+    let seconds_left = |growth: &Growth| match resource_kind {
+        ResourceKind::Quota => suggested_limits::seconds_until_full(context, growth, level.limit),
         _ => growth.seconds_until(level.limit),
     };
     let forecast = growth.and_then(|growth| Some((growth, seconds_left(&growth)?)));
@@ -154,17 +162,19 @@ fn outlook<'a>(
 
 /// A quota that is nearly full, or fills up. If a suspect writes most of it, that one says so.
 fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect> {
-    let limit =
-        |it: &&MemberHistory| Some(fullness(context, it.slices.last()?.levels.get(&Stock::Quota)?));
+    let limit = |it: &&MemberHistory| {
+        Some(fullness(context, it.slices.last()?.levels.get(&ResourceKind::Quota)?))
+    };
     let member = context.members().filter(|it| limit(it).is_some()).min_by_key(limit)?;
-    let (level, forecast) = outlook(context, context.so_far(member), Stock::Quota)?;
+    let (level, forecast) =
+        forecast(context, context.history_until_end(member), ResourceKind::Quota)?;
     let share = part(level.value, level.limit);
     let is_nearly_full = FULL_QUOTA.is_reached(level.value, level.limit);
     if !is_nearly_full && forecast.is_none() {
         return None;
     }
-    let high =
-        time_above(context.so_far(member), Stock::Quota, FULL_QUOTA).unwrap_or(context.end());
+    let high = time_above(context.history_until_end(member), ResourceKind::Quota, FULL_QUOTA)
+        .unwrap_or(context.end());
     let period = forecast
         .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::QuotaFilling, member.state.name(), period);
@@ -209,8 +219,8 @@ fn is_writer(other: &Suspect, quota: &Suspect) -> bool {
 }
 
 fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
-    let slices = context.so_far(member);
-    let (level, forecast) = outlook(context, slices, Stock::Disk)?;
+    let slices = context.history_until_end(member);
+    let (level, forecast) = forecast(context, slices, ResourceKind::Disk)?;
     let free = level.limit.saturating_sub(level.value);
     let is_nearly_full = FULL_DISK.is_reached(level.value, level.limit) && free < PLENTY_BYTES;
     let forecast = forecast.filter(|(it, _)| it.seconds_until_disk_is_full(level.limit).is_some());
@@ -218,7 +228,8 @@ fn filling_disk(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     if !is_nearly_full && !lacks_room && forecast.is_none() {
         return None;
     }
-    let high = time_above(context.so_far(member), Stock::Disk, FULL_DISK).unwrap_or(context.end());
+    let high = time_above(context.history_until_end(member), ResourceKind::Disk, FULL_DISK)
+        .unwrap_or(context.end());
     let period = forecast
         .map_or(high.joined(context.end()), |(growth, _)| growth.period.joined(context.end()));
     let mut suspect = Suspect::warning(Kind::DiskFilling, member.state.name(), period);
@@ -270,7 +281,8 @@ fn corruption(context: &Context) -> Option<Suspect> {
 /// Rewords the `suspect` of the alarm CORRUPT, if only a move has raised it.
 fn closed_for_move(context: &Context, mut suspect: Suspect) -> Suspect {
     suspect.kind = Kind::ClosedForMove;
-    let last_slices = context.members().filter_map(|member| context.so_far(member).last());
+    let last_slices =
+        context.members().filter_map(|member| context.history_until_end(member).last());
     let newest = last_slices.max_by_key(|slice| slice.period.until);
     if newest.is_some_and(|slice| slice.standing.closed_us > 0) {
         suspect.words = "A move has closed the store, so requests for keys are refused.".into();
@@ -287,7 +299,7 @@ fn damage(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let mut lines = BTreeSet::new();
     let mut lost = 0;
     for slice in member.during(context.period) {
-        lost = slice.levels.get(&Stock::LostValues).map_or(0, |level| level.value);
+        lost = slice.levels.get(&ResourceKind::LostValues).map_or(0, |level| level.value);
         let found = Vec::from_iter(slice.events.iter().filter_map(|(_, event)| match event {
             Event::Damage { words } => Some(words),
             _ => None,
@@ -329,11 +341,11 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     if let Some(full) = full.as_mut().filter(|full| full.kind == Kind::QuotaFull) {
         // A writer that goes on after the quota has room again is a trouble of its own.
         let is_told = |other: &mut Suspect| {
-            is_writer(other, full) && (is_full_now || !goes_on(context, &[other.span()]))
+            is_writer(other, full) && (is_full_now || !is_ongoing(context, &[other.span()]))
         };
         let writers = Vec::from_iter(suspects.extract_if(.., is_told));
-        if full.containment.is_none() && is_full_now {
-            full.containment = writers.into_iter().find_map(|writer| writer.containment);
+        if full.suggested_limit.is_none() && is_full_now {
+            full.suggested_limit = writers.into_iter().find_map(|writer| writer.suggested_limit);
         }
     }
     if !is_full_now {
@@ -391,7 +403,7 @@ pub fn lost_directory(context: &Context, member: &MemberHistory) -> Option<Suspe
 
     if has_stopped_writes(context, period) {
         suspect.severity = Some(Severity::Hurt);
-        suspect.harm = "No client could write.".into();
+        suspect.impact = "No client could write.".into();
     }
     Some(suspect)
 }

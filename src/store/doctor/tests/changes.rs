@@ -1,6 +1,6 @@
 //! What counts as a change.
 
-use laconic_history::{Ending, Operation, Period};
+use laconic_history::{ExitKind, Operation, Period};
 
 use super::world::*;
 use crate::*;
@@ -43,7 +43,7 @@ fn a_job_that_runs_every_minute_is_no_change() {
 #[test]
 fn a_time_in_which_no_member_ran_is_no_change() {
     let mut world = loaded(150, 1, |_| 40);
-    ALL.for_each(|rank| world.restart(rank, 60..120, Ending::Stop));
+    ALL.for_each(|rank| world.restart(rank, 60..120, ExitKind::Stop));
     assert!(world.diagnose().changes.is_empty());
 }
 
@@ -72,7 +72,7 @@ fn history_that_a_crash_has_lost_is_no_change_of_the_load() {
     });
     world.evidence.members[2].slices.drain(..70);
     assert!(!world.diagnose().changes.is_empty());
-    let after = laconic_history::Ending::Crash;
+    let after = laconic_history::ExitKind::Crash;
     world.event(
         FOLLOWER,
         70,

@@ -1,30 +1,34 @@
 //! The troubles that only the sources of etcd show. The crate in `sources` tests whole logs.
 
-use laconic_history::{LogLevel, Period, Remark, Setup, Totals, Wait, Work};
+use laconic_history::{LogLevel, LoggedMessage, MemberSetup, MetricTotals, Period, Wait, Work};
 use strum::IntoEnumIterator;
 
 use super::world::{World, slow, time};
 use crate::etcd::procedures::{Procedure, fill};
 use crate::messages::{Effect, Row};
 
-fn log(world: &mut World, second: u64, remark: Remark) {
+fn log(world: &mut World, second: u64, remark: LoggedMessage) {
     let period = Period::new(time(second), time(second + 1));
-    world.evidence.etcd.get_or_insert_default().remarks.push(Remark { period, ..remark });
+    world.evidence.etcd.get_or_insert_default().remarks.push(LoggedMessage { period, ..remark });
 }
 
 pub fn failed_start(world: &mut World, second: u64) {
     let row = Some("port_in_use".to_owned());
-    log(world, second, Remark { row, level: LogLevel::Fatal, ..Remark::default() });
+    log(world, second, LoggedMessage { row, level: LogLevel::Fatal, ..LoggedMessage::default() });
 }
 
 pub fn unknown_messages(world: &mut World, count: u64) {
     let quote = "something new".to_owned();
-    log(world, 80, Remark { quote, count, level: LogLevel::Warning, ..Remark::default() });
+    log(
+        world,
+        80,
+        LoggedMessage { quote, count, level: LogLevel::Warning, ..LoggedMessage::default() },
+    );
 }
 
 pub fn slow_disk(world: &mut World, mean_us: u64) {
     let syncs = Work { count: 1_000, time_us: 1_000 * mean_us, longest_us: mean_us };
-    let totals = Totals { at: time(80), syncs, ..Totals::default() };
+    let totals = MetricTotals { at: time(80), syncs, ..MetricTotals::default() };
     world.evidence.etcd.get_or_insert_default().totals.insert(0, totals);
 }
 
@@ -55,7 +59,7 @@ fn each_name_in_braces_can_be_filled_in() {
     let of_procedures = Procedure::iter().flat_map(Procedure::steps).copied();
 
     for text in of_rows.map(String::as_str).chain(of_procedures) {
-        let filled = fill(text, "MEMBER", None, &Setup::default());
+        let filled = fill(text, "MEMBER", None, &MemberSetup::default());
         assert_eq!(filled != text, text.contains('{'), "{text}");
     }
 }

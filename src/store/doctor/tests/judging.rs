@@ -117,8 +117,8 @@ fn compacted_store(kept_percent: u64) -> Diagnosis {
     cluster(118, 30, |_, second, slice| {
         let (round, since) = (second / 300, second % 300);
         let size = (since << 20) + round * (300 << 20) * kept_percent / 100;
-        slice.levels.insert(Stock::Quota, Level::new(size, 2 << 30));
-        slice.levels.insert(Stock::History, Level::new(since, 0));
+        slice.levels.insert(ResourceKind::Quota, Level::new(size, 2 << 30));
+        slice.levels.insert(ResourceKind::History, Level::new(since, 0));
     })
 }
 
@@ -136,7 +136,7 @@ fn a_level_that_has_jumped_once_is_no_leak() {
     let watchers = |count: fn(u64) -> u64| {
         let diagnosis = cluster(60, 1, |rank, second, slice| {
             let count = if rank == 0 { count(second) } else { 0 };
-            slice.levels.insert(Stock::Watchers, Level::new(count, 100_000));
+            slice.levels.insert(ResourceKind::Watchers, Level::new(count, 100_000));
         });
         Vec::from_iter(diagnosis.troubles.iter().map(|trouble| trouble.kind))
     };
@@ -150,7 +150,7 @@ fn a_certificate_is_announced_before_it_expires() {
         cluster(3, 1, |_, _, slice| {
             let holders = vec![Holder { what: "peer.crt".into(), ..Holder::default() }];
             let level = Level::new((365 - days_left) * 86_400, 365 * 86_400);
-            slice.levels.insert(Stock::Certificate, Level { holders, ..level });
+            slice.levels.insert(ResourceKind::Certificate, Level { holders, ..level });
         })
     };
     assert_eq!(status(31).verdict.status, Status::Healthy);
@@ -160,14 +160,14 @@ fn a_certificate_is_announced_before_it_expires() {
 #[test]
 fn r74_an_end_that_nobody_saw_is_only_bounded() {
     let mut world = World::new();
-    ALL.for_each(|rank| world.restart(rank, 30..70, Ending::Crash));
+    ALL.for_each(|rank| world.restart(rank, 30..70, ExitKind::Crash));
     let troubles = world.diagnose().troubles;
     assert_eq!(troubles.len(), 2);
     assert!(troubles.iter().all(|trouble| trouble.has_unknown_start));
     assert!(troubles[1].words.contains("away for at most 40 s"), "{troubles:?}");
 
     let mut world = World::new();
-    world.restart(2, 30..70, Ending::Crash);
+    world.restart(2, 30..70, ExitKind::Crash);
     assert!(world.trouble().words.contains("away for 40 s"));
 }
 

@@ -1,7 +1,7 @@
 //! The command that contains a writer, and what a limit means for the quota.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{Level, Operation, PrefixLimit, Stock, Use};
+use laconic_history::{Level, Operation, PrefixLimit, ResourceKind, UsageRow};
 
 use super::world::*;
 use crate::Kind;
@@ -11,10 +11,15 @@ const QUOTA: u64 = 100_000_000;
 fn rewriting(key: &str, covers_other_keys: bool) -> World {
     let mut world = World::new();
     let tally = Tally { commits: 2, bytes_written: 50_000, ..requests(2) };
-    let row =
-        Use { who: CLIENT.into(), what: key.into(), covers_other_keys, tally, ..Use::default() };
+    let row = UsageRow {
+        who: CLIENT.into(),
+        what: key.into(),
+        covers_other_keys,
+        tally,
+        ..UsageRow::default()
+    };
     world.each(LEADER, LATE, |_, slice| row.add_to(&mut slice.keys));
-    world.level(Stock::Quota, |_| Level::new(0, QUOTA));
+    world.level(ResourceKind::Quota, |_| Level::new(0, QUOTA));
     world
 }
 
@@ -23,7 +28,7 @@ fn filling() -> World {
     let mut world = World::new();
     let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/jobs/", tally));
-    world.level(Stock::Quota, |second| Level::new(second * 500_000, QUOTA));
+    world.level(ResourceKind::Quota, |second| Level::new(second * 500_000, QUOTA));
     world.evidence.members[0].state.storage = Some(Storage { live: 1, ..Storage::default() });
     world
 }
@@ -51,10 +56,10 @@ fn a_key_that_fills_its_prefix_alone_is_limited_instead_of_the_prefix() {
         let mut world = filling();
         let tally = Tally { commits: 10, bytes_written: 500_000, ..requests(10) };
         let (who, what) = (CLIENT.into(), "/jobs/1".into());
-        let row = Use { who, what, covers_other_keys, tally, ..Use::default() };
+        let row = UsageRow { who, what, covers_other_keys, tally, ..UsageRow::default() };
         world.each(LEADER, 0..100, |_, slice| row.add_to(&mut slice.keys));
         world.each(LEADER, 99..100, |_, slice| slice.standing.no_space_us = 1);
-        world.level(Stock::Quota, |second| Level::new(second * 500_000, QUOTA / 2));
+        world.level(ResourceKind::Quota, |second| Level::new(second * 500_000, QUOTA / 2));
         let troubles = world.diagnose().troubles;
         let full = troubles.iter().find(|it| it.kind == Kind::QuotaFull).unwrap();
         assert_eq!(full.containment.as_ref().map(|words| &*words[2]), limited);

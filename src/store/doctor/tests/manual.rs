@@ -20,7 +20,7 @@ fn threshold(kind: Kind) -> String {
              {SILENCE_FACTOR} times any earlier pause"
         ),
         PausedProcess | ThrottledProcess | StarvedProcess | SwappingProcess => {
-            format!("{LONG_PAUSE}, or {HELD_BACK} of the time")
+            format!("{LONG_PAUSE}, or {THROTTLED_SHARE} of the time")
         }
         SlowApply => format!("a job of {LONG_APPLY}"),
         SlowLeaderDisk | SlowFollowerDisk => {
@@ -39,7 +39,7 @@ fn threshold(kind: Kind) -> String {
         MtuMismatch => format!("{STUCK_CONNECTIONS} times"),
         LossyLink => format!("{LINK_LOSS} for {LINK_SECONDS} s"),
         SaturatedLink => format!("{LINK_SECONDS} s"),
-        DistantMember => format!("{FAR} for {LINK_SECONDS} s"),
+        DistantMember => format!("{DISTANT_ROUND_TRIP} for {LINK_SECONDS} s"),
         DistantClient => format!("{CLIENT_LINK_SECONDS} s; a habit"),
         LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
         IdleTimeout => format!("{IDLE_CUTS} times; a note"),

@@ -1,8 +1,8 @@
 //! Causes each trouble of members, disks and links, as strongly as the second argument says.
 
 use laconic_history::*;
-use laconic_mvcc::control::{Delays, Plan};
-use laconic_mvcc::measure::{LeaderChange, OwnCause};
+use laconic_mvcc::control::{Delays, TimerPlan};
+use laconic_mvcc::measure::{LeaderChange, StepDownCause};
 use laconic_raft::Micros;
 
 use super::world::*;
@@ -10,10 +10,10 @@ use super::world::*;
 pub fn remove(world: &mut World, rank: u8) {
     world.stop(rank, LATE);
     world.evidence.members.remove(rank.into());
-    world.evidence.absent.push(Absent { rank, reason: "Connection refused".into() });
+    world.evidence.absent.push(AbsentMember { rank, reason: "Connection refused".into() });
 }
 
-fn change_leader(world: &mut World, second: u64, own_cause: Option<OwnCause>) {
+fn change_leader(world: &mut World, second: u64, own_cause: Option<StepDownCause>) {
     let change = LeaderChange {
         term: second as _,
         from: 0,
@@ -35,24 +35,24 @@ fn alarm(world: &mut World, seconds: u64) {
 
 pub fn missing_member(world: &mut World, until: u64) {
     if until < 100 {
-        return world.restart(2, 80..until, Ending::Stop);
+        return world.restart(2, 80..until, ExitKind::Stop);
     }
     remove(world, 2);
 }
 
 pub fn crash(world: &mut World, crashes: u64) {
-    world.restart(2, 80..85, if crashes > 0 { Ending::Crash } else { Ending::Stop });
+    world.restart(2, 80..85, if crashes > 0 { ExitKind::Crash } else { ExitKind::Stop });
 }
 
 pub fn restart(world: &mut World, times: u64) {
     for turn in 1..=times {
-        world.restart(2, 20 * turn..20 * turn + 3, Ending::Stop);
+        world.restart(2, 20 * turn..20 * turn + 3, ExitKind::Stop);
     }
 }
 
 pub fn lost_majority(world: &mut World, until: u64) {
-    world.restart(1, 70..until, Ending::Stop);
-    world.restart(2, 80..90, Ending::Stop);
+    world.restart(1, 70..until, ExitKind::Stop);
+    world.restart(2, 80..90, ExitKind::Stop);
 }
 
 pub fn no_leader(world: &mut World, members: u64) {
@@ -224,7 +224,7 @@ fn a_lost_history_does_not_make_another_member_distant() {
 fn a_member_that_was_heard_until_a_moment_ago_may_have_stopped() {
     let mut world = World::new();
     world.evidence.members.pop();
-    world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+    world.evidence.absent.push(AbsentMember { rank: 2, reason: "Connection refused".into() });
     world.link(LATE, &Link { received_bytes: 90, ..Link::default() });
 
     let trouble = world.trouble();
@@ -254,17 +254,21 @@ pub fn lagging_member(world: &mut World, snapshots: u64) {
 
 pub fn transfer(world: &mut World, times: u64) {
     for second in 80..80 + times {
-        change_leader(world, second, Some(OwnCause::Transfer));
-        world.event(LEADER, second, &Event::Acted { who: CLIENT.into(), act: Act::LeaderMove });
+        change_leader(world, second, Some(StepDownCause::Transfer));
+        world.event(
+            LEADER,
+            second,
+            &Event::Acted { who: CLIENT.into(), act: AdminAction::LeaderMove },
+        );
     }
 }
 
 pub fn pause(world: &mut World, second: u64) {
-    change_leader(world, second, Some(OwnCause::Paused(Micros(3_000_000))));
+    change_leader(world, second, Some(StepDownCause::Paused(Micros(3_000_000))));
 }
 
 pub fn stalled_disk(world: &mut World, second: u64) {
-    change_leader(world, second, Some(OwnCause::StalledDisk));
+    change_leader(world, second, Some(StepDownCause::StalledDisk));
 }
 
 pub fn unknown(world: &mut World, second: u64) {
@@ -272,31 +276,31 @@ pub fn unknown(world: &mut World, second: u64) {
 }
 
 pub fn quota_full(world: &mut World, seconds: u64) {
-    world.level(Stock::Quota, |_| Level::new(79, 100));
+    world.level(ResourceKind::Quota, |_| Level::new(79, 100));
     alarm(world, seconds);
 }
 
 pub fn disk_full(world: &mut World, seconds: u64) {
-    world.level(Stock::Quota, |_| Level::new(1, 100));
-    world.level(Stock::Disk, |_| Level::new(89 << 20, 100 << 20));
+    world.level(ResourceKind::Quota, |_| Level::new(1, 100));
+    world.level(ResourceKind::Disk, |_| Level::new(89 << 20, 100 << 20));
     alarm(world, seconds);
 }
 
 pub fn alarm_not_disarmed(world: &mut World, seconds: u64) {
-    world.level(Stock::Quota, |_| Level::new(59, 100));
+    world.level(ResourceKind::Quota, |_| Level::new(59, 100));
     alarm(world, seconds);
 }
 
 pub fn quota_filling(world: &mut World, percent: u64) {
-    world.level(Stock::Quota, |_| Level::new(percent, 100));
+    world.level(ResourceKind::Quota, |_| Level::new(percent, 100));
 }
 
 pub fn disk_filling(world: &mut World, percent: u64) {
-    world.level(Stock::Disk, |_| Level::new(percent << 28, 100 << 28));
+    world.level(ResourceKind::Disk, |_| Level::new(percent << 28, 100 << 28));
 }
 
 pub fn memory_full(world: &mut World, percent: u64) {
-    world.level(Stock::Memory, |_| Level::new(percent, 100));
+    world.level(ResourceKind::Memory, |_| Level::new(percent, 100));
 }
 
 pub fn corrupt_cluster(world: &mut World, corrupt_us: u64) {
@@ -307,7 +311,7 @@ pub fn corrupt_cluster(world: &mut World, corrupt_us: u64) {
 }
 
 pub fn damaged_files(world: &mut World, values: u64) {
-    world.level(Stock::LostValues, |_| Level::new(values, 0));
+    world.level(ResourceKind::LostValues, |_| Level::new(values, 0));
 }
 
 pub fn lost_directory(world: &mut World, until: u64) {
@@ -337,16 +341,16 @@ pub fn only_local(world: &mut World, members: u64) {
 }
 
 pub fn certificate_expiring(world: &mut World, days: u64) {
-    world.level(Stock::Certificate, |_| held(days * 86_400, 365 * 86_400, 0));
+    world.level(ResourceKind::Certificate, |_| held(days * 86_400, 365 * 86_400, 0));
 }
 
 pub fn certificate_expired(world: &mut World, percent: u64) {
-    world.level(Stock::Certificate, |_| held(percent, 100, 0));
+    world.level(ResourceKind::Certificate, |_| held(percent, 100, 0));
 }
 
 pub fn impossible_goal(world: &mut World, us: u64) {
     let state = &mut world.evidence.members[0].state;
-    let plan = Plan { timeout: Micros(2), heartbeat: Micros(1), failover: Micros(us) };
+    let plan = TimerPlan { timeout: Micros(2), heartbeat: Micros(1), failover: Micros(us) };
     state.goals.failover = Some(Micros(3_000_000));
     state.plan = Some((Delays::default(), plan));
 }

@@ -1,7 +1,9 @@
 //! What the past makes normal, and when a trouble is over.
 
 use laconic_history::counts::Tally;
-use laconic_history::{Absent, ErrorKind, Level, Link, Operation, Period, Stock, Wait};
+use laconic_history::{
+    AbsentMember, ErrorKind, Level, Link, Operation, Period, ResourceKind, Wait,
+};
 
 use super::world::*;
 use crate::Severity::*;
@@ -30,7 +32,9 @@ fn a_habit_that_fills_the_quota_is_a_warning() {
     let mut world = World::new();
     world.load(Operation::Put, Tally { commits: 9, bytes_written: 5_000_000, ..requests(9) });
     assert_eq!(world.trouble().severity, Note);
-    world.level(Stock::Quota, |second| Level::new(second.saturating_sub(80) * 5_000_000, 1 << 30));
+    world.level(ResourceKind::Quota, |second| {
+        Level::new(second.saturating_sub(80) * 5_000_000, 1 << 30)
+    });
     assert_eq!(verdicts(&world.diagnose()), [(Kind::HeavyWriter, Warning)]);
 }
 
@@ -104,8 +108,8 @@ fn workers_that_close_their_connections_have_ended_and_are_not_shut_out() {
     let severity = |connections_after: u64| {
         let mut world = World::new();
         let falling = |second, end, after| Level::new(if second < end { 40 } else { after }, 0);
-        world.level(Stock::Connections, |second| falling(second, 70, connections_after));
-        world.level(Stock::Leases, |second| falling(second, 80, 10));
+        world.level(ResourceKind::Connections, |second| falling(second, 70, connections_after));
+        world.level(ResourceKind::Leases, |second| falling(second, 80, 10));
         world.each(LEADER, ONCE, |_, slice| slice.standing.lapsed_leases = 30);
         world.trouble().severity
     };
@@ -146,7 +150,7 @@ fn a_member_whose_connections_have_just_closed_is_not_called_frozen() {
     let is_called_frozen = |longest_probe_us: u64| {
         let mut world = World::new();
         world.evidence.members.pop();
-        world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+        world.evidence.absent.push(AbsentMember { rank: 2, reason: "Connection refused".into() });
         let closed = Link { down_us: 9_000, closes: 1, tcp_delivered_bytes: 90, ..Link::default() };
         world.link(LATE.end - 1..LATE.end, &Link { longest_probe_us, ..closed });
         world.trouble().words.contains("frozen")
@@ -160,7 +164,7 @@ fn a_member_that_calls_from_another_address_is_not_missing() {
         let mut world = World::new();
         world.stop(2, LATE);
         world.evidence.members.pop();
-        world.evidence.absent.push(Absent { rank: 2, reason: "Connection refused".into() });
+        world.evidence.absent.push(AbsentMember { rank: 2, reason: "Connection refused".into() });
         let refused = Link { down_us: 1_000_000, refusals: 2, ..Link::default() };
         world.link(LATE, &Link { received_bytes, ..refused });
         world.trouble().kind

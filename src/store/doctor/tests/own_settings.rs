@@ -1,7 +1,7 @@
 //! The cluster's own settings come before any client.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{ErrorKind, Level, Operation, Stock};
+use laconic_history::{ErrorKind, Level, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::members::distant_member;
@@ -33,7 +33,7 @@ fn a_small_quota_of_one_member_is_raised_and_no_other_is_lowered() {
         world.load(Operation::Put, tally);
         for (rank, mb) in [(0, others_mb), (1, 5), (2, others_mb)] {
             world.each(rank..rank + 1, 0..100, |second, slice| {
-                slice.levels.insert(Stock::Quota, Level::new(8_000_000, mb * 1_000_000));
+                slice.levels.insert(ResourceKind::Quota, Level::new(8_000_000, mb * 1_000_000));
                 slice.standing.no_space_us = u64::from(second > 90);
             });
         }
@@ -60,7 +60,7 @@ fn a_heavy_writer_is_not_blamed_for_filling_one_small_quota() {
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/a/", tally));
     for (rank, quota) in [(0, u64::MAX), (1, 600_000_000), (2, u64::MAX)] {
         world.each(rank..rank + 1, 0..100, |second, slice| {
-            slice.levels.insert(Stock::Quota, Level::new(second * 5_000_000, quota));
+            slice.levels.insert(ResourceKind::Quota, Level::new(second * 5_000_000, quota));
         });
     }
     let trouble = &world.diagnose().troubles[0];
@@ -113,7 +113,7 @@ fn a_distant_learner_is_only_a_note() {
 fn the_advised_limit_on_files_has_room_for_the_refused_connections() {
     let mut world = World::of(1_000, 1);
     world.evidence.members[0].open_files = Some(512);
-    world.level(Stock::Connections, |_| held(128, 128, 128));
+    world.level(ResourceKind::Connections, |_| held(128, 128, 128));
     for _ in 0..100 {
         world.fail(990..1_000, CLIENT, ErrorKind::TooManyConnections, "");
     }

@@ -1,7 +1,7 @@
 //! The advice for a full quota states only what was measured.
 
 use laconic_history::counts::{Storage, Tally};
-use laconic_history::{Level, Operation, Stock};
+use laconic_history::{Level, Operation, ResourceKind};
 use laconic_raft::Micros;
 
 use super::world::*;
@@ -15,7 +15,7 @@ const QUOTA: u64 = 100 * MB;
 fn full(live_mb: u64) -> World {
     let mut world = World::new();
     let tally = Tally { commits: 1, bytes_written: MB, ..requests(1) };
-    world.level(Stock::Quota, |second| Level::new((second + 1) * MB, QUOTA));
+    world.level(ResourceKind::Quota, |second| Level::new((second + 1) * MB, QUOTA));
     world.each(LEADER, 0..100, |_, slice| add_use(slice, CLIENT, Operation::Put, "/jobs/", tally));
     world.each(ALL, 99..100, |_, slice| slice.standing.no_space_us = 1);
 
@@ -77,7 +77,7 @@ fn the_step_for_old_versions_fits_the_members_compaction() {
 #[test]
 fn a_writer_that_was_only_refused_is_not_blamed() {
     let mut world = World::new();
-    world.level(Stock::Quota, |_| Level::new(QUOTA, QUOTA));
+    world.level(ResourceKind::Quota, |_| Level::new(QUOTA, QUOTA));
     world.each(ALL, 0..100, |_, slice| {
         slice.standing.no_space_us = slice.period.length().0;
         add_use(
@@ -95,7 +95,9 @@ fn a_writer_that_was_only_refused_is_not_blamed() {
 fn an_alarm_that_outlasts_the_automatic_compaction_needs_more_than_disarming() {
     let advice = |compacts_within| {
         let mut world = World::new();
-        world.level(Stock::Quota, |second| Level::new(if second < 70 { QUOTA } else { 1 }, QUOTA));
+        world.level(ResourceKind::Quota, |second| {
+            Level::new(if second < 70 { QUOTA } else { 1 }, QUOTA)
+        });
         world.each(ALL, 50..100, |_, slice| slice.standing.no_space_us = slice.period.length().0);
         for member in &mut world.evidence.members {
             member.compacts_within = compacts_within;

@@ -6,8 +6,8 @@ use laconic_raft::Micros;
 
 use super::world::*;
 
-fn pile_up(world: &mut World, stock: Stock, last: u64) {
-    world.level(stock, |second| held(last * second / 99, 0, last));
+fn pile_up(world: &mut World, resource_kind: ResourceKind, last: u64) {
+    world.level(resource_kind, |second| held(last * second / 99, 0, last));
 }
 
 /// A pause of half the delay excuses the watcher.
@@ -58,7 +58,7 @@ pub fn mass_deletion(world: &mut World, left: u64) {
 }
 
 pub fn streams_used_up(world: &mut World, streams: u64) {
-    world.level(Stock::Streams, |_| held(streams, 100, streams));
+    world.level(ResourceKind::Streams, |_| held(streams, 100, streams));
 }
 
 pub fn huge_range(world: &mut World, bytes_returned: u64) {
@@ -75,7 +75,7 @@ pub fn flooding_client(world: &mut World, rate: u64) {
 
 pub fn hot_key(world: &mut World, bytes_written: u64) {
     let tally = Tally { commits: 2, bytes_written, ..requests(2) };
-    let key = Use { who: CLIENT.into(), what: "/state".into(), tally, ..Default::default() };
+    let key = UsageRow { who: CLIENT.into(), what: "/state".into(), tally, ..Default::default() };
     world.each(LEADER, LATE, |_, slice| key.add_to(&mut slice.keys));
 }
 
@@ -110,23 +110,23 @@ pub fn watch_churn(world: &mut World, rate: u64) {
 }
 
 pub fn watcher_leak(world: &mut World, last: u64) {
-    pile_up(world, Stock::Watchers, last);
+    pile_up(world, ResourceKind::Watchers, last);
 }
 
 pub fn connection_leak(world: &mut World, last: u64) {
-    pile_up(world, Stock::Connections, last);
+    pile_up(world, ResourceKind::Connections, last);
 }
 
 pub fn many_watchers(world: &mut World, percent: u64) {
-    world.level(Stock::Watchers, |_| held(percent, 100, 12));
+    world.level(ResourceKind::Watchers, |_| held(percent, 100, 12));
 }
 
 pub fn many_connections(world: &mut World, percent: u64) {
-    world.level(Stock::Connections, |_| held(percent, 100, 12));
+    world.level(ResourceKind::Connections, |_| held(percent, 100, 12));
 }
 
 pub fn lease_leak(world: &mut World, last: u64) {
-    pile_up(world, Stock::Leases, last);
+    pile_up(world, ResourceKind::Leases, last);
 }
 
 pub fn overdue_leases(world: &mut World, leases: u64) {
@@ -149,7 +149,7 @@ pub fn failing_retries(world: &mut World, seconds: u64) {
 }
 
 pub fn lock_queue(world: &mut World, last: u64) {
-    pile_up(world, Stock::Waiters, last);
+    pile_up(world, ResourceKind::Waiters, last);
 }
 
 pub fn stuck_lock(world: &mut World, waiters: u64) {
@@ -165,11 +165,13 @@ pub fn stuck_lock(world: &mut World, waiters: u64) {
 }
 
 pub fn mass_expiry(world: &mut World, leases: u64) {
-    world.level(Stock::Leases, |second| Level::new(if second < 80 { leases } else { 0 }, 0));
+    world.level(ResourceKind::Leases, |second| Level::new(if second < 80 { leases } else { 0 }, 0));
 }
 
 pub fn lease_expired(world: &mut World, leases: u64) {
-    world.level(Stock::Leases, |second| Level::new(if second < 80 { 8 } else { 8 - leases }, 0));
+    world.level(ResourceKind::Leases, |second| {
+        Level::new(if second < 80 { 8 } else { 8 - leases }, 0)
+    });
     world.each(LEADER, ONCE, |_, slice| slice.standing.lapsed_leases = leases);
 }
 

@@ -31,7 +31,7 @@ fn downtime(rank: u8, second: u64) -> Range<u64> {
 fn add_jobs(slice: &mut Slice, second: u64) {
     let at = slice.period.from;
     if second % (6 * HOUR) == HOUR {
-        slice.events.push((at, Event::Acted { who: "timer".into(), act: Act::Backup }));
+        slice.events.push((at, Event::Acted { who: "timer".into(), act: AdminAction::Backup }));
         add_use(
             slice,
             "timer",
@@ -73,11 +73,11 @@ fn slice(rank: u8, seconds: Range<u64>) -> Slice {
     let revisions: u64 =
         (start / HOUR * HOUR..end).step_by(STEP as usize).map(|it| 9 * STEP * load(it)).sum();
     slice.levels.extend([
-        (Stock::History, Level::new(revisions, 0)),
-        (Stock::Quota, Level::new((200 << 20) + revisions * BYTES_PER_WRITE, 2 << 30)),
-        (Stock::Leases, Level::new(40 * level, 0)),
-        (Stock::Watchers, held(60 * level, 100_000, 30 * level)),
-        (Stock::Connections, held(20 * level, 10_000, 2)),
+        (ResourceKind::History, Level::new(revisions, 0)),
+        (ResourceKind::Quota, Level::new((200 << 20) + revisions * BYTES_PER_WRITE, 2 << 30)),
+        (ResourceKind::Leases, Level::new(40 * level, 0)),
+        (ResourceKind::Watchers, held(60 * level, 100_000, 30 * level)),
+        (ResourceKind::Connections, held(20 * level, 10_000, 2)),
     ]);
     if rank == 0 {
         add_jobs(&mut slice, start);
@@ -91,7 +91,7 @@ fn slice(rank: u8, seconds: Range<u64>) -> Slice {
     }
     if start == downtime(rank, start).end {
         let started =
-            Event::Started { after: Ending::Stop, number: start as u32, memory_kills: None };
+            Event::Started { after: ExitKind::Stop, number: start as u32, memory_kills: None };
         slice.events.extend([(time(start), started), (time(start), Event::Ready)]);
     }
     slice
@@ -106,12 +106,13 @@ fn check_week(pause: u64) {
         let is_rolling = (21 * HOUR..21 * HOUR + 60).contains(&(now % DAY));
         let next = if is_rolling { now + 2 } else { (now + 1).next_multiple_of(STEP) };
         for rank in ALL.filter(|rank| !downtime(*rank, now).contains(&now)) {
-            histories[usize::from(rank)].push(Packed::of(&slice(rank, now..next)));
+            histories[usize::from(rank)].push(CompressedSlice::of(&slice(rank, now..next)));
         }
         now = next;
         if now.is_multiple_of(pause) || now == 7 * DAY {
             for (member, history) in evidence.members.iter_mut().zip(&histories) {
-                member.slices = history.since(Micros(0)).iter().map(Packed::unpack).collect();
+                member.slices =
+                    history.since(Micros(0)).iter().map(CompressedSlice::unpack).collect();
                 member.now = time(now);
                 member.compacts_within = Some(Micros::from_seconds(HOUR));
             }

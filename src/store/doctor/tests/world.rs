@@ -30,19 +30,19 @@ pub fn calm(rank: u8, seconds: Range<u64>) -> Slice {
         total: Tally { requests: 20 * (seconds.end - seconds.start), ..Tally::default() },
         syncs: Work { count: 20, time_us: 20_000, longest_us: 2_000 },
         links: ALL.filter(|to| *to != rank).map(|to| (to, Link::default())).collect(),
-        standing: Standing { leader: Some(0), ..Standing::default() },
+        standing: ClusterStatus { leader: Some(0), ..ClusterStatus::default() },
         ..Slice::default()
     }
 }
 
 /// Adds requests to all tables of `slice`.
 pub fn add_use(slice: &mut Slice, who: &str, operation: Operation, what: &str, tally: Tally) {
-    let row = Use { tally, ..Use::default() };
-    let client = Use { who: who.into(), ..row.clone() };
+    let row = UsageRow { tally, ..UsageRow::default() };
+    let client = UsageRow { who: who.into(), ..row.clone() };
     slice.total.add(&tally);
     client.add_to(&mut slice.clients);
-    Use { operation, ..row }.add_to(&mut slice.operations);
-    Use { operation, what: what.into(), ..client }.add_to(&mut slice.sources);
+    UsageRow { operation, ..row }.add_to(&mut slice.operations);
+    UsageRow { operation, what: what.into(), ..client }.add_to(&mut slice.sources);
 }
 
 pub fn requests(requests: u64) -> Tally {
@@ -138,8 +138,10 @@ impl World {
     }
 
     /// Sets a level of the leader in each second.
-    pub fn level(&mut self, stock: Stock, level: impl Fn(u64) -> Level) {
-        self.each(LEADER, 0..u64::MAX, |second, it| drop(it.levels.insert(stock, level(second))));
+    pub fn level(&mut self, resource_kind: ResourceKind, level: impl Fn(u64) -> Level) {
+        self.each(LEADER, 0..u64::MAX, |second, it| {
+            drop(it.levels.insert(resource_kind, level(second)))
+        });
     }
 
     /// Sets the leader's link to the follower.
@@ -170,10 +172,10 @@ impl World {
     }
 
     /// The same, and then it starts again.
-    pub fn restart(&mut self, rank: u8, seconds: Range<u64>, after: Ending) {
+    pub fn restart(&mut self, rank: u8, seconds: Range<u64>, after: ExitKind) {
         let own = rank..rank + 1;
         self.stop(rank, seconds.clone());
-        if after == Ending::Stop {
+        if after == ExitKind::Stop {
             self.event(own.clone(), seconds.start - 1, &Event::Stopped { failure: String::new() });
         }
         let started = Event::Started { after, number: seconds.end as u32, memory_kills: None };

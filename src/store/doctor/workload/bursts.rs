@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::part;
-use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
+use laconic_history::{Event, Operation, Period, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{capital, count, counted, percent};
 
-use crate::model::baseline::{HABIT_AGE, goes_on, is_loop, is_new};
+use crate::model::baseline::{BASELINE_AGE, is_loop, is_new, is_ongoing};
 use crate::model::context::{Context, MINUTE};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, largest, rate, time, under};
@@ -22,7 +22,7 @@ const BURST_SECONDS: f64 = 5.0;
 const LEFTOVER: f64 = 0.1;
 
 /// Whether `client` floods its member in `slice`.
-fn is_flooding(client: &Use, slice: &Slice) -> bool {
+fn is_flooding(client: &UsageRow, slice: &Slice) -> bool {
     let seconds = slice.period.seconds();
     let rate = client.tally.requests as f64 / seconds;
     // A slow cluster limits the rate, and then the requests in progress pile up. They do so too
@@ -84,9 +84,10 @@ fn judge_repeats(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
     let has_it = |slice: &Slice| {
         is_same(slice) && slice.events.iter().any(|(_, it)| matches!(it, Event::HugeRead { .. }))
     };
-    let is_habit = context.past().any(|it| has_it(it) && it.period.from + HABIT_AGE < period.until);
+    let is_usual =
+        context.past().any(|it| has_it(it) && it.period.from + BASELINE_AGE < period.until);
     let is_repeated = is_loop(times.iter().map(|time| time.from), REPEATED_READS);
-    if is_habit || !is_repeated || !goes_on(context, &times) {
+    if is_usual || !is_repeated || !is_ongoing(context, &times) {
         return;
     }
     let (who, what) = &last;
@@ -106,7 +107,7 @@ fn judge_repeats(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
     if has_stopped {
         suspect.is_normal = false;
         suspect.severity = Some(Severity::Hurt);
-        suspect.harm = format!("{who} does not get past that read: its other work has stopped.");
+        suspect.impact = format!("{who} does not get past that read: its other work has stopped.");
         suspect.advice.first("Raise that client's limit on the size of a response.");
     } else if is_new(context, period, has_it) {
         suspect.is_normal = false;
@@ -157,11 +158,15 @@ fn huge_requests(context: &Context) -> Vec<Suspect> {
 
 /// Leases that end, and take very many keys with them.
 fn mass_expiries(context: &Context) -> Vec<Suspect> {
-    let Some(member) = context.evidence.authority() else { return Vec::new() };
-    let level = |slice: &Slice, stock| slice.levels.get(&stock).map_or(0, |level| level.value);
+    let Some(member) = context.evidence.authoritative_member() else { return Vec::new() };
+    let level = |slice: &Slice, resource_kind| {
+        slice.levels.get(&resource_kind).map_or(0, |level| level.value)
+    };
     let drops = context.around(member).windows(2).filter_map(|pair| {
-        let fewer = |stock| level(&pair[0], stock).saturating_sub(level(&pair[1], stock));
-        let (keys, leases) = (fewer(Stock::Keys), fewer(Stock::Leases));
+        let fewer = |resource_kind| {
+            level(&pair[0], resource_kind).saturating_sub(level(&pair[1], resource_kind))
+        };
+        let (keys, leases) = (fewer(ResourceKind::Keys), fewer(ResourceKind::Leases));
         let weight = part(keys, EXPIRED_KEYS).max(part(leases, EXPIRED_LEASES));
         let is_many = weight * BURST_SECONDS >= pair[1].period.seconds();
         (leases > 0 && is_many).then_some((pair[1].period, keys, leases))
@@ -170,7 +175,7 @@ fn mass_expiries(context: &Context) -> Vec<Suspect> {
         let keys: u64 = run.iter().map(|(_, keys, _)| keys).sum();
         let leases: u64 = run.iter().map(|(.., leases)| leases).sum();
         let occurrences = run.iter().map(|(period, ..)| Occurrence::of(*period)).collect();
-        let before = context.sum(context.lately(run[0].0.from));
+        let before = context.sum(context.with_lookback(run[0].0.from));
         let granter =
             before.sources.iter().filter(|source| source.operation == Operation::LeaseGrant);
         let granter = granter.max_by_key(|source| source.tally.requests);

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use laconic_history::{Event, Period, Slice, Stock};
+use laconic_history::{Event, Period, ResourceKind, Slice};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted};
 
 use crate::model::advice::argument;
-use crate::model::baseline::{HABIT_AGE, SHORTEST_PAST};
+use crate::model::baseline::{BASELINE_AGE, MIN_BASELINE_TIME};
 use crate::model::context::{Context, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::under;
@@ -25,8 +25,8 @@ fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
         under(what),
         count(*left),
     );
-    let history = |slice: &Slice| slice.levels.get(&Stock::History).map(|level| level.value);
-    let slices = context.evidence.authority().map_or(&[][..], |member| &member.slices);
+    let history = |slice: &Slice| slice.levels.get(&ResourceKind::History).map(|level| level.value);
+    let slices = context.evidence.authoritative_member().map_or(&[][..], |member| &member.slices);
     let (before, since) =
         slices.split_at(slices.partition_point(|it| it.period.until < at).saturating_sub(1));
     let read = format!("`etcdctl get --prefix --rev={} {}`", revision - 1, argument(what));
@@ -45,15 +45,17 @@ fn deletion(context: &Context, at: Micros, event: &Event) -> Option<Suspect> {
     // A job that cleans up does so again and again.
     suspect.is_normal = context.past().flat_map(|slice| &slice.events).any(|(then, other)| {
         let Event::Deleted { what: same, keys: as_many, .. } = other else { return false };
-        same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= HABIT_AGE.0
+        same == what && 2 * as_many >= *keys && 2 * then.0.abs_diff(at.0) >= BASELINE_AGE.0
     });
     // Or it removes what it has just added to a store that was in use without it.
-    let counts = before.iter().filter(|slice| slice.period.until + HABIT_AGE > at);
+    let counts = before.iter().filter(|slice| slice.period.until + BASELINE_AGE > at);
     let without = counts.filter(|it| {
-        it.levels.get(&Stock::Keys).is_some_and(|it| (1..=left + keys / 10).contains(&it.value))
+        it.levels
+            .get(&ResourceKind::Keys)
+            .is_some_and(|it| (1..=left + keys / 10).contains(&it.value))
     });
     suspect.is_normal |=
-        without.map(|slice| slice.period.length().0).sum::<u64>() >= SHORTEST_PAST.0;
+        without.map(|slice| slice.period.length().0).sum::<u64>() >= MIN_BASELINE_TIME.0;
     if !LARGE_DELETION.is_reached(*keys, keys + left) {
         suspect.severity = Some(Severity::Note);
     }

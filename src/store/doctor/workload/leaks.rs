@@ -2,12 +2,14 @@
 //! of a certificate.
 
 use laconic_history::counts::part;
-use laconic_history::{ErrorKind, Holder, Level, MemberHistory, Operation, Period, Slice, Stock};
+use laconic_history::{
+    ErrorKind, Holder, Level, MemberHistory, Operation, Period, ResourceKind, Slice,
+};
 use laconic_raft::Micros;
 use laconic_util::words::{count, number, percent, size};
 
 use super::locks::holder_step;
-use crate::model::baseline::{HABIT_AGE, is_new};
+use crate::model::baseline::{BASELINE_AGE, is_new};
 use crate::model::context::{Context, GAP, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, under};
@@ -18,7 +20,7 @@ use crate::model::trend::{Growth, growth, time_above};
 /// A client that still needs a lease renews it at least this often, in seconds.
 const LONGEST_RENEWAL_GAP: f64 = 200.0;
 /// A count is usual if it has reached this part of its value before.
-const USUAL_HEIGHT: Percent = Percent(67);
+const USUAL_SHARE: Percent = Percent(67);
 /// gRPC's clients wait at most this long before they try again.
 const RETRY: Micros = Micros::from_seconds(120);
 /// A member needs fewer files than this for itself, besides a sixteenth of its limit.
@@ -29,11 +31,11 @@ const CLEAR_GROWTH: Percent = Percent(5);
 
 /// One kind of thing that clients can leak.
 struct LeakKind {
-    stock: Stock,
+    resource_kind: ResourceKind,
     kind: Kind,
     /// The name of these things, in the plural.
-    things: &'static str,
-    height: Height,
+    plural_name: &'static str,
+    threshold: LeakThreshold,
     /// The flag that sets their limit.
     flag: Option<&'static str>,
     /// The operation by which a client adds one, if the history counts it.
@@ -47,10 +49,10 @@ struct LeakKind {
 
 const LEAK_KINDS: [LeakKind; 4] = [
     LeakKind {
-        stock: Stock::Watchers,
+        resource_kind: ResourceKind::Watchers,
         kind: Kind::WatcherLeak,
-        things: "watchers",
-        height: WATCHERS,
+        plural_name: "watchers",
+        threshold: WATCHERS,
         flag: Some("--max-watchers"),
         action: None,
         errors: &[ErrorKind::TooManyWatchers],
@@ -59,10 +61,10 @@ const LEAK_KINDS: [LeakKind; 4] = [
         spread: (Kind::ManyWatchers, "Spread the clients over more members."),
     },
     LeakKind {
-        stock: Stock::Leases,
+        resource_kind: ResourceKind::Leases,
         kind: Kind::LeaseLeak,
-        things: "leases",
-        height: LEASES,
+        plural_name: "leases",
+        threshold: LEASES,
         flag: None,
         action: None,
         errors: &[],
@@ -71,10 +73,10 @@ const LEAK_KINDS: [LeakKind; 4] = [
         spread: (Kind::LeaseLeak, "Let the clients reuse or revoke their leases."),
     },
     LeakKind {
-        stock: Stock::Waiters,
+        resource_kind: ResourceKind::Waiters,
         kind: Kind::LockQueue,
-        things: "clients that wait for a lock or an election",
-        height: WAITERS,
+        plural_name: "clients that wait for a lock or an election",
+        threshold: WAITERS,
         flag: None,
         action: None,
         errors: &[],
@@ -82,10 +84,10 @@ const LEAK_KINDS: [LeakKind; 4] = [
         spread: (Kind::LockQueue, LOCK_ADVICE),
     },
     LeakKind {
-        stock: Stock::Connections,
+        resource_kind: ResourceKind::Connections,
         kind: Kind::ConnectionLeak,
-        things: "client connections",
-        height: CONNECTIONS,
+        plural_name: "client connections",
+        threshold: CONNECTIONS,
         flag: Some("--max-connections"),
         action: Some(Operation::Connect),
         errors: &[ErrorKind::TooManyConnections],
@@ -141,9 +143,9 @@ pub fn lease_ttl(context: &Context, period: Period) -> Option<Micros> {
 }
 
 /// For how long `member` has seen more leases than a tenth of `peak`.
-fn pile_age(member: &MemberHistory, peak: &Peak) -> Micros {
+fn leak_age(member: &MemberHistory, peak: &Peak) -> Micros {
     let is_high = |slice: &&Slice| {
-        slice.levels.get(&Stock::Leases).is_some_and(|it| 10 * it.value > peak.level.peak)
+        slice.levels.get(&ResourceKind::Leases).is_some_and(|it| 10 * it.value > peak.level.peak)
     };
     let slices = member.during(Period::new(Micros(0), peak.period.until)).iter();
     span(slices.rev().take_while(is_high).map(|slice| slice.period)).length()
@@ -154,7 +156,7 @@ impl LeakKind {
     /// many as it holds. The member closes idle connections, so their leak levels off.
     fn inflow(&self, context: &Context, member: &MemberHistory, level: &Level) -> Option<f64> {
         let action = self.action?;
-        let holder = level.holders.first().filter(|it| it.amount >= self.height.growing)?;
+        let holder = level.holders.first().filter(|it| it.amount >= self.threshold.growing)?;
         let taken = |slice: &Slice| -> u64 {
             let own = slice.sources.iter().filter(|row| row.who == holder.who);
             own.filter(|row| row.operation == action).map(|row| row.tally.requests).sum()
@@ -163,36 +165,39 @@ impl LeakKind {
         let period = span(last_minute.iter().filter(|it| taken(it) > 0).map(|it| it.period));
         let count: u64 = last_minute.iter().map(taken).sum();
         let is_high = |slice: &Slice| {
-            slice.levels.get(&self.stock).is_some_and(|it| it.peak >= self.height.growing)
+            slice
+                .levels
+                .get(&self.resource_kind)
+                .is_some_and(|it| it.peak >= self.threshold.growing)
         };
         let is_fed = count >= holder.amount && last_minute.last().is_some_and(is_high);
         (is_fed && is_new(context, period, is_high)).then(|| count as f64 / period.seconds())
     }
 
     fn peak<'a>(&self, context: &Context, member: &'a MemberHistory) -> Option<Peak<'a>> {
-        let level_of = |place: usize| member.slices[place].levels.get(&self.stock);
+        let level_of = |place: usize| member.slices[place].levels.get(&self.resource_kind);
         let places = 0..member.slices.len();
         let places = places.filter(|place| member.slices[*place].period.overlaps(context.period));
         let peak_of = |place: &usize| level_of(*place).map_or(0, |level| level.peak);
         // The first of several equal peaks is where the growth has ended.
         let top = places.clone().rev().max_by_key(peak_of)?;
         let level = level_of(top)?;
-        let growth = growth(&member.slices[..=top], self.stock);
-        let is_growing = growth.is_some() && level.peak >= self.height.growing;
+        let growth = growth(&member.slices[..=top], self.resource_kind);
+        let is_growing = growth.is_some() && level.peak >= self.threshold.growing;
         let is_nearly_full = NEARLY_FULL.is_reached(level.peak, level.limit);
         let inflow = self.inflow(context, member, level);
-        if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.height.many {
+        if !is_growing && !is_nearly_full && inflow.is_none() && level.peak < self.threshold.many {
             return None;
         }
 
         let high = places.filter(|place| 2 * peak_of(place) >= level.peak);
         let high = span(high.map(|place| member.slices[place].period));
         let period = growth.map_or(high, |growth| growth.period.joined(high));
-        let holder = match self.stock {
-            Stock::Leases if are_renewed(context, level.peak, member.slices[top].period) => {
+        let holder = match self.resource_kind {
+            ResourceKind::Leases if are_renewed(context, level.peak, member.slices[top].period) => {
                 return None;
             }
-            Stock::Leases => lease_holder(context, context.lately(period.until)),
+            ResourceKind::Leases => lease_holder(context, context.with_lookback(period.until)),
             _ => level.holders.first().cloned(),
         };
         let is_spread =
@@ -214,31 +219,31 @@ impl LeakKind {
         if growth.period.length() < MINUTE && !CLEAR_GROWTH.is_reached(gained, peak.level.peak) {
             return true;
         }
-        if self.stock == Stock::Leases && peak.level.peak < self.height.many {
+        if self.resource_kind == ResourceKind::Leases && peak.level.peak < self.threshold.many {
             // Nothing has leaked before the first of these leases could have expired.
-            let is_young = |ttl: Micros| pile_age(member, peak) <= ttl + GAP;
+            let is_young = |ttl: Micros| leak_age(member, peak) <= ttl + GAP;
             if lease_ttl(context, peak.period).is_some_and(is_young) {
                 return true;
             }
         }
         // A slow leak was nearly as high an hour ago, but has not fallen since.
         let earlier = member.during(Period::new(Micros(0), growth.period.from));
-        let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.stock));
+        let levels = earlier.iter().filter_map(|slice| slice.levels.get(&self.resource_kind));
         let mut since_high =
-            levels.skip_while(|it| !USUAL_HEIGHT.is_reached(it.peak, peak.level.peak));
-        let has_fallen = since_high.any(|it| !USUAL_HEIGHT.is_reached(it.value, peak.level.peak));
+            levels.skip_while(|it| !USUAL_SHARE.is_reached(it.peak, peak.level.peak));
+        let has_fallen = since_high.any(|it| !USUAL_SHARE.is_reached(it.value, peak.level.peak));
         let left = growth.seconds_until(peak.level.limit);
-        let is_far_off = growth.period.length() >= HABIT_AGE
+        let is_far_off = growth.period.length() >= BASELINE_AGE
             && left.is_none_or(|it| it > FORECAST_HOURS * 3_600.0);
         has_fallen || is_far_off || peak.is_spread
     }
 
     fn words(&self, name: &str, peak: &Peak, lasts: bool) -> String {
         let Level { peak: height, limit, .. } = *peak.level;
-        let subject = if self.stock == Stock::Leases { "The cluster" } else { name };
+        let subject = if self.resource_kind == ResourceKind::Leases { "The cluster" } else { name };
         let [has, are, gains] =
             if lasts { ["has", "are", "gains"] } else { ["had", "were", "gained"] };
-        let mut words = format!("{subject} {has} {} {}", count(height), self.things);
+        let mut words = format!("{subject} {has} {} {}", count(height), self.plural_name);
         if let Some(growth) = peak.growth {
             words += &format!(", and {gains} {} a second", number(growth.per_second, 1));
         }
@@ -289,10 +294,14 @@ impl LeakKind {
             is_normal: self.is_normal(context, member, &peak),
             ..Suspect::warning(kind, culprit, peak.period)
         };
-        if let Some(ttl) = lease_ttl(context, peak.period).filter(|_| self.stock == Stock::Leases) {
+        if let Some(ttl) =
+            lease_ttl(context, peak.period).filter(|_| self.resource_kind == ResourceKind::Leases)
+        {
             suspect.add(&format!("A typical lease lives for {}.", about(ttl.as_seconds())));
         }
-        if let Some(holder) = peak.level.holders.first().filter(|_| self.stock == Stock::Waiters) {
+        if let Some(holder) =
+            peak.level.holders.first().filter(|_| self.resource_kind == ResourceKind::Waiters)
+        {
             suspect.advice.then(holder_step(&holder.what));
         }
         let has_limit = context.etcd().is_none() || member.open_files.is_some();
@@ -301,7 +310,9 @@ impl LeakKind {
         };
         suspect.limited_member = Some(member.state.rank);
         let enough = 2 * self.demand(context, member, &peak);
-        if let Some(files) = member.open_files.filter(|_| self.stock == Stock::Connections) {
+        if let Some(files) =
+            member.open_files.filter(|_| self.resource_kind == ResourceKind::Connections)
+        {
             suspect
                 .add(&format!("That is because the process may open only {} files.", count(files)));
             let files = (enough + OWN_FILES).max(2 * files).next_power_of_two();
@@ -310,7 +321,10 @@ impl LeakKind {
                 .then(format!("Raise the limit with LimitNOFILE={files} or `ulimit -n {files}`."));
         }
         let is_flag_too_low = member.flags.get(flag).is_some_and(|limit| *limit < enough);
-        if is_flag_too_low || member.open_files.is_none() || self.stock != Stock::Connections {
+        if is_flag_too_low
+            || member.open_files.is_none()
+            || self.resource_kind != ResourceKind::Connections
+        {
             suspect
                 .advice
                 .then(format!("`{flag}={enough}` allows twice the demand that was seen."));
@@ -319,15 +333,19 @@ impl LeakKind {
     }
 }
 
-fn last_level<'a>(context: &Context, member: &'a MemberHistory, stock: Stock) -> Option<&'a Level> {
-    member.during(context.period).last()?.levels.get(&stock)
+fn last_level<'a>(
+    context: &Context,
+    member: &'a MemberHistory,
+    resource_kind: ResourceKind,
+) -> Option<&'a Level> {
+    member.during(context.period).last()?.levels.get(&resource_kind)
 }
 
 fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
-    let level = last_level(context, member, Stock::Memory)?;
+    let level = last_level(context, member, ResourceKind::Memory)?;
     let share =
         NEARLY_FULL.is_reached(level.peak, level.limit).then(|| part(level.peak, level.limit))?;
-    let period = time_above(context.so_far(member), Stock::Memory, NEARLY_FULL)?;
+    let period = time_above(context.history_until_end(member), ResourceKind::Memory, NEARLY_FULL)?;
     let mut suspect = Suspect::warning(Kind::MemoryFull, member.state.name(), period);
     suspect.members = vec![member.state.rank];
     suspect.words = format!(
@@ -346,7 +364,7 @@ fn full_memory(context: &Context, member: &MemberHistory) -> Option<Suspect> {
 /// A connection that has all the streams that it may have. Further calls wait in the client.
 fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect> {
     let full = Vec::from_iter(member.during(context.period).iter().filter_map(|slice| {
-        let level = slice.levels.get(&Stock::Streams).filter(|it| it.peak >= it.limit)?;
+        let level = slice.levels.get(&ResourceKind::Streams).filter(|it| it.peak >= it.limit)?;
         Some((slice.period, level))
     }));
     let (_, Level { limit, holders, .. }) = full.last()?;
@@ -369,8 +387,8 @@ fn full_connection(context: &Context, member: &MemberHistory) -> Option<Suspect>
     Some(suspect)
 }
 
-fn ending_certificate(context: &Context, member: &MemberHistory) -> Option<Suspect> {
-    let level = last_level(context, member, Stock::Certificate)?;
+fn expiring_certificate(context: &Context, member: &MemberHistory) -> Option<Suspect> {
+    let level = last_level(context, member, ResourceKind::Certificate)?;
     let Holder { who, what, .. } = level.holders.first()?;
     let left = level.limit.saturating_sub(level.value);
     if left > RENEWAL_SHARE.of(level.limit).min(RENEWAL_DAYS * 86_400) {
@@ -404,7 +422,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
     for leak in &LEAK_KINDS {
         // All members have the same leases.
-        let count = if leak.stock == Stock::Leases { 1 } else { usize::MAX };
+        let count = if leak.resource_kind == ResourceKind::Leases { 1 } else { usize::MAX };
         found.extend(
             context.members().filter_map(|member| leak.suspect(context, member)).take(count),
         );
@@ -412,7 +430,7 @@ pub fn suspects(context: &Context) -> Vec<Suspect> {
     for member in context.members() {
         found.extend(full_memory(context, member));
         found.extend(full_connection(context, member));
-        found.extend(ending_certificate(context, member));
+        found.extend(expiring_certificate(context, member));
     }
     found
 }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use laconic_history::counts::controller::ENCRYPTED;
 use laconic_history::counts::{Tally, part};
 use laconic_history::names::{alternatives, is_lease_of_kubernetes, is_of_kubernetes};
-use laconic_history::{Operation, Period, Slice, Use};
+use laconic_history::{Operation, Period, Slice, UsageRow};
 use laconic_util::words::{counted, percent, size};
 
-use super::containment;
-use super::containment::Target;
+use super::suggested_limits;
+use super::suggested_limits::Target;
 use crate::model::baseline::is_new;
 use crate::model::context::Context;
 use crate::model::kind::Kind;
@@ -22,8 +22,8 @@ const SUSPICIOUS: f64 = 1.0 / 3.0;
 
 /// The requests that make up a load.
 struct LoadRequests {
-    /// Their sum. Its names are those of the heaviest row.
-    all: Use,
+    /// The requests' sum. Its names are those of the heaviest row.
+    all: UsageRow,
     /// Everyone who has sent them.
     senders: String,
     seconds: f64,
@@ -31,25 +31,26 @@ struct LoadRequests {
     cluster: Slice,
 }
 
-/// One way to ask for too much.
-struct Habit {
+/// One pattern of excessive load, such as a hot key or a storm of logins.
+struct LoadPattern {
     kind: Kind,
-    /// Whether a correct client would not do it. It is then worth a warning while it is new.
+    /// Whether a correct client would never cause this load. The load is then worth a warning while
+    /// it is new.
     is_waste: bool,
-    rows: fn(&Slice) -> &[Use],
+    rows: fn(&Slice) -> &[UsageRow],
     /// What rows must have in common to count together.
-    group: fn(&Use) -> &str,
+    group: fn(&UsageRow) -> &str,
     /// How many seconds' worth of its threshold a row is.
-    weight: fn(&Use) -> f64,
-    /// It is reported after this many seconds.
-    patience: f64,
-    /// Whether it is heavy enough to delay other clients.
+    weight: fn(&UsageRow) -> f64,
+    /// The load is reported after this many seconds.
+    min_seconds: f64,
+    /// Whether the load is heavy enough to delay other clients.
     delays: fn(&LoadRequests) -> bool,
     words: fn(&LoadRequests) -> String,
     advice: &'static str,
 }
 
-fn requests_of(row: &Use, operation: Operation) -> f64 {
+fn requests_of(row: &UsageRow, operation: Operation) -> f64 {
     if row.operation == operation { row.tally.requests as f64 } else { 0.0 }
 }
 
@@ -58,24 +59,24 @@ fn share_of_bytes(seen: &LoadRequests) -> String {
 }
 
 /// The weight of the objects that a controller writes.
-fn objects_weight(row: &Use) -> f64 {
+fn objects_weight(row: &UsageRow) -> f64 {
     let usual_rate = if is_of_kubernetes(&row.who) { OBJECTS_OF_KUBERNETES } else { OBJECTS };
     // The leases of nodes and of leaders are renewed all the time, on purpose.
     let counts = row.is_controller && !is_lease_of_kubernetes(&row.what);
     if counts { row.tally.commits as f64 / usual_rate } else { 0.0 }
 }
 
-const HABITS: [Habit; 8] = [
-    Habit {
+const LOAD_PATTERNS: [LoadPattern; 8] = [
+    LoadPattern {
         kind: Kind::HugeRange,
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |Use { tally, .. }| {
+        weight: |UsageRow { tally, .. }| {
             let returned = if tally.events > 0 { 0 } else { tally.bytes_returned };
             (returned as f64 / 1e6 / READ_MEGABYTES).max(tally.read_us as f64 / 1e6 / READ_SECONDS)
         },
-        patience: 3.0,
+        min_seconds: 3.0,
         delays: |_| true,
         words: |LoadRequests { all, senders, seconds, .. }| {
             let Tally { requests, read_us, keys, bytes_returned, .. } = all.tally;
@@ -96,7 +97,7 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Let that client list once, in pages and without sorting, and then watch.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::HotKey,
         is_waste: true,
         rows: |slice| &slice.keys,
@@ -106,7 +107,7 @@ const HABITS: [Habit; 8] = [
             let bytes = row.tally.bytes_written as f64 / 1e3 / HOT_KEY_KILOBYTES;
             if row.is_controller { rewrites } else { rewrites.min(bytes) }
         },
-        patience: 5.0,
+        min_seconds: 5.0,
         delays: |_| false,
         words: |seen| {
             let verb = if seen.senders == subject(&seen.all.who) { "rewrites" } else { "rewrite" };
@@ -120,7 +121,7 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Let it write only when something has changed, and not in answer to its own write.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::HeavyWriter,
         is_waste: false,
         rows: |slice| &slice.sources,
@@ -128,7 +129,7 @@ const HABITS: [Habit; 8] = [
         weight: |row| {
             objects_weight(row).max(row.tally.bytes_written as f64 / 1e6 / WRITTEN_MEGABYTES)
         },
-        patience: 8.0,
+        min_seconds: 8.0,
         delays: |seen| {
             seen.all.tally.bytes_written as f64 / 1e6
                 >= SUSPICIOUS * WRITTEN_MEGABYTES * seen.seconds
@@ -145,19 +146,19 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Slow that writer down, or move its data to another store.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::WriteConflicts,
         is_waste: false,
         rows: |slice| &slice.sources,
         group: |row| &row.what,
-        weight: |Use { tally, .. }| {
+        weight: |UsageRow { tally, .. }| {
             if CONFLICT_SHARE.is_reached(tally.conflicts, tally.commits) {
                 tally.conflicts as f64 / CONFLICTS
             } else {
                 0.0
             }
         },
-        patience: 4.0,
+        min_seconds: 4.0,
         delays: |_| false,
         words: |LoadRequests { all, senders, seconds, cluster }| {
             let key = largest(&cluster.keys, |tally| tally.conflicts);
@@ -172,18 +173,18 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Let them wait a random time before they retry, take a lock, or split the key.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::WatchFanOut,
         is_waste: false,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
-        weight: |Use { tally, .. }| match tally.events {
+        weight: |UsageRow { tally, .. }| match tally.events {
             0 => 0.0,
             events => {
                 (events as f64 / EVENTS).max(tally.bytes_returned as f64 / 1e6 / READ_MEGABYTES)
             }
         },
-        patience: 3.0,
+        min_seconds: 3.0,
         delays: |_| true,
         words: |LoadRequests { all, senders, seconds, cluster }| {
             let written = cluster.sources.iter().filter(|source| source.what == all.what);
@@ -199,7 +200,7 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Let those readers share one watcher, or write these keys less often.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::LoginStorm,
         is_waste: true,
         rows: |slice| &slice.sources,
@@ -207,7 +208,7 @@ const HABITS: [Habit; 8] = [
         weight: |row| {
             (requests_of(row, Operation::Login) - row.tally.failed as f64).max(0.0) / LOGINS
         },
-        patience: 4.0,
+        min_seconds: 4.0,
         delays: |_| true,
         words: |LoadRequests { all, senders, seconds, .. }| {
             format!(
@@ -218,27 +219,27 @@ const HABITS: [Habit; 8] = [
         },
         advice: "Let that client keep its token, or use a client certificate.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::ConnectionChurn,
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |row| requests_of(row, Operation::Connect) / CONNECTS,
         // An API server opens hundreds while it starts.
-        patience: 8.0,
+        min_seconds: 8.0,
         delays: |_| false,
         words: |LoadRequests { all, senders, seconds, .. }| {
             format!("{senders} opens {} connections a second.", rate(all.tally.requests, *seconds))
         },
         advice: "Let that client keep one connection for all its requests.",
     },
-    Habit {
+    LoadPattern {
         kind: Kind::WatchChurn,
         is_waste: true,
         rows: |slice| &slice.sources,
         group: |row| &row.who,
         weight: |row| requests_of(row, Operation::NewWatcher) / NEW_WATCHERS,
-        patience: 6.0,
+        min_seconds: 6.0,
         delays: |_| false,
         words: |LoadRequests { all, senders, seconds, .. }| {
             let each_second = rate(all.tally.requests, *seconds);
@@ -248,12 +249,12 @@ const HABITS: [Habit; 8] = [
     },
 ];
 
-impl Habit {
+impl LoadPattern {
     /// The rows that weigh enough in their slice, by group.
-    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a Use)>> {
+    fn rows<'a>(&self, context: &Context<'a>) -> BTreeMap<&'a str, Vec<(Period, &'a UsageRow)>> {
         let mut groups = BTreeMap::<&str, Vec<_>>::new();
         for slice in context.members().flat_map(|member| context.around(member)) {
-            let mut own = BTreeMap::<&str, Vec<&Use>>::new();
+            let mut own = BTreeMap::<&str, Vec<&UsageRow>>::new();
             for row in (self.rows)(slice).iter().filter(|row| (self.weight)(row) > 0.0) {
                 own.entry((self.group)(row)).or_default().push(row);
             }
@@ -281,7 +282,7 @@ impl Habit {
         })
     }
 
-    fn suspect(&self, context: &Context, run: &[(Period, &Use)]) -> Option<Suspect> {
+    fn suspect(&self, context: &Context, run: &[(Period, &UsageRow)]) -> Option<Suspect> {
         let periods = BTreeSet::from_iter(run.iter().map(|(period, _)| *period));
         let period = span(periods.iter().copied());
         let mut rows = Vec::new();
@@ -297,7 +298,7 @@ impl Habit {
         let weight: f64 = run.iter().map(|(_, row)| (self.weight)(row)).sum();
         let seconds = period.seconds();
         let active = periods.iter().map(|period| period.seconds()).sum::<f64>().min(seconds);
-        let is_notable = active >= self.patience && weight >= seconds;
+        let is_notable = active >= self.min_seconds && weight >= seconds;
         let is_written_once = self.kind == Kind::HotKey && tally.commits == 1;
         if is_written_once || (!is_notable && weight < SUSPICIOUS) {
             return None;
@@ -306,7 +307,7 @@ impl Habit {
         let is_encrypted = senders.contains(ENCRYPTED);
         let is_alarming =
             is_notable && self.is_waste && self.is_new(context, (self.group)(&rows[0]), period);
-        let all = Use { tally, ..rows[0].clone() };
+        let all = UsageRow { tally, ..rows[0].clone() };
         let named = list(senders.into_iter().filter(|name| !name.is_empty()));
         let unknown = match self.kind {
             Kind::WriteConflicts | Kind::WatchFanOut => "unknown clients",
@@ -328,8 +329,8 @@ impl Habit {
             Kind::HeavyWriter => Some(Target::Prefix(&seen.all.what)),
             _ => None,
         };
-        suspect.containment =
-            target.and_then(|it| containment::command(context, &suspect, it, &seen.cluster));
+        suspect.suggested_limit =
+            target.and_then(|it| suggested_limits::command(context, &suspect, it, &seen.cluster));
         if is_encrypted {
             suspect.add("Kubernetes encrypts these values, so their controller cannot be named.");
         }
@@ -339,10 +340,10 @@ impl Habit {
 
 pub fn suspects(context: &Context) -> Vec<Suspect> {
     let mut found = Vec::new();
-    for habit in &HABITS {
+    for pattern in &LOAD_PATTERNS {
         let all =
-            habit.rows(context).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
-        found.extend(all.filter_map(|run| habit.suspect(context, &run)));
+            pattern.rows(context).into_values().flat_map(|rows| runs(rows, |(period, _)| *period));
+        found.extend(all.filter_map(|run| pattern.suspect(context, &run)));
     }
     found
 }

@@ -28,7 +28,7 @@ fn stray(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
              prefix. No client of the lock has put it.",
             what.trim_end_matches('/'),
         ),
-        harm: waiting(*waiters, *waited_us),
+        impact: waiting(*waiters, *waited_us),
         subject: what.clone(),
         advice: Advice::from([
             format!("If that key is not needed, run `etcdctl del {}`.", argument(stray_key)),

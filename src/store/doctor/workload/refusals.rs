@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_history::{ErrorKind, Failures, Sign, error_without_times, is_same_error};
+use laconic_history::{ErrorCause, ErrorKind, Failures, error_without_times, is_same_error};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
@@ -18,15 +18,15 @@ use crate::model::symptoms::Symptom;
 use crate::model::thresholds::{FEW_ERRORS, MISTAKES, REPEATED_ERRORS, TOKEN_ERRORS};
 
 /// What one class of errors means.
-struct Meaning {
+struct ErrorExplanation {
     kind: Kind,
     /// Fewer of them in a row are part of normal work.
-    least: u64,
+    min_count: u64,
     cause: &'static str,
     advice: &'static str,
 }
 
-const fn meaning(error: ErrorKind) -> Meaning {
+const fn explanation(error: ErrorKind) -> ErrorExplanation {
     let (kind, least, cause, advice) = match error {
         ErrorKind::ShortDeadline => (
             Kind::ShortDeadline,
@@ -133,51 +133,51 @@ const fn meaning(error: ErrorKind) -> Meaning {
             (Kind::FailingRequests, 1, "Requests fail", "Look for this error in the member's log.")
         }
     };
-    Meaning { kind, least, cause, advice }
+    ErrorExplanation { kind, min_count: least, cause, advice }
 }
 
-/// The cause and the advice, if the `sign` of an error says more than its class.
-const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
-    Some(match sign {
-        Sign::OldVersion => (
+/// The cause and the advice, if the `error_cause` of an error says more than its class.
+const fn specific_explanation(error_cause: ErrorCause) -> Option<(&'static str, &'static str)> {
+    Some(match error_cause {
+        ErrorCause::OldVersion => (
             "A member runs a version that is too old for this cluster",
             "Upgrade that member to the version of Laconic that the others run.",
         ),
-        Sign::NoUser => (
+        ErrorCause::NoUser => (
             "Authentication is on, and a client sends no credentials",
             "Give that client a user and its password, or a client certificate.",
         ),
-        Sign::TooManyOperations => (
+        ErrorCause::TooManyOperations => (
             "Transactions have too many operations",
             "Split them, or raise --max-txn-ops on all members.",
         ),
-        Sign::OwnAuthorityRejected => (
+        ErrorCause::OwnAuthorityRejected => (
             "A client does not trust the CA of the member's certificate",
             "Give that client the CA that has signed --cert-file.",
         ),
-        Sign::OwnCertificateRejected => (
+        ErrorCause::OwnCertificateRejected => (
             "A client rejects the member's own certificate, which may lack the host name that the \
              client uses, come from a CA that it does not trust, or have expired",
             "Compare the certificate in --cert-file with that client's endpoints and CA.",
         ),
-        Sign::WrongKeyUsage => (
+        ErrorCause::WrongKeyUsage => (
             "A client's certificate is not meant for clients",
             "Issue it again with the extended key usage clientAuth.",
         ),
-        Sign::ExpiredCertificate => {
+        ErrorCause::ExpiredCertificate => {
             ("A client's certificate has expired", "Give that client a new certificate.")
         }
-        Sign::EarlyCertificate => (
+        ErrorCause::EarlyCertificate => (
             "A client's certificate is not valid yet, so the clock of its issuer is ahead of the \
              member's clock",
             "Run `timedatectl` on the member's machine and where the certificate was issued. \
              Correct the wrong clock, and issue the certificate again.",
         ),
-        Sign::BadCertificate => (
+        ErrorCause::BadCertificate => (
             "The member rejects a client's certificate, or gets none",
             "Give that client a current certificate from the CA in --trusted-ca-file.",
         ),
-        Sign::WrongScheme => {
+        ErrorCause::WrongScheme => {
             ("A client uses the wrong scheme", "Correct http or https in that client's endpoints.")
         }
         _ => return None,
@@ -186,26 +186,31 @@ const fn closer_meaning(sign: Sign) -> Option<(&'static str, &'static str)> {
 
 /// Errors that have the same cause.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Class {
+struct ErrorClass {
     error: ErrorKind,
-    sign: Option<Sign>,
+    error_cause: Option<ErrorCause>,
 }
 
-impl Class {
-    fn of(failures: &Failures) -> Class {
-        let sign = Sign::of(&failures.text).filter(|sign| closer_meaning(*sign).is_some());
-        Class { error: failures.kind, sign }
+impl ErrorClass {
+    fn of(failures: &Failures) -> ErrorClass {
+        let error_cause = ErrorCause::of(&failures.text)
+            .filter(|error_cause| specific_explanation(*error_cause).is_some());
+        ErrorClass { error: failures.kind, error_cause }
     }
 
     fn kind(self) -> Kind {
-        if self.sign == Some(Sign::NoUser) { Kind::NoCredentials } else { meaning(self.error).kind }
+        if self.error_cause == Some(ErrorCause::NoUser) {
+            Kind::NoCredentials
+        } else {
+            explanation(self.error).kind
+        }
     }
 
     /// The longest gap between two errors in a row. A healthy client gets some errors now and then,
     /// and recovers. After the others, it tries again or is restarted.
     const fn gap(self) -> Micros {
         use ErrorKind::*;
-        match (self.error, self.sign) {
+        match (self.error, self.error_cause) {
             (ShortDeadline | Compacted | Token | LeaseLost | Mistake, None) => GAP,
             _ => LONGEST_BACKOFF,
         }
@@ -213,7 +218,7 @@ impl Class {
 
     /// Those of its `errors` that are more than normal work has.
     fn incidents(self, errors: Vec<Symptom>) -> Vec<Symptom> {
-        let least = meaning(self.error).least;
+        let least = explanation(self.error).min_count;
         let is_incident = |run: &Vec<Symptom>| {
             // A client that tries each endpoint once has made one attempt.
             let at = |rank| run.iter().filter(|it| it.member == rank).map(Symptom::failed).sum();
@@ -255,15 +260,16 @@ fn evidence(context: &Context, errors: &[Symptom], main: &Failures, rows: &[Fail
     words
 }
 
-fn suspect(context: &Context, class: Class, errors: Vec<Symptom>) -> Option<Suspect> {
+fn suspect(context: &Context, class: ErrorClass, errors: Vec<Symptom>) -> Option<Suspect> {
     let errors = class.incidents(errors);
     let mut rows = Vec::new();
     for failures in errors.iter().rev().flat_map(|symptom| symptom.failures.clone()) {
         failures.add_to(&mut rows);
     }
     let main = rows.iter().max_by_key(|row| row.count)?;
-    let Meaning { cause, advice, .. } = meaning(class.error);
-    let (cause, advice) = class.sign.and_then(closer_meaning).unwrap_or((cause, advice));
+    let ErrorExplanation { cause, advice, .. } = explanation(class.error);
+    let (cause, advice) =
+        class.error_cause.and_then(specific_explanation).unwrap_or((cause, advice));
     let occurrences = errors.iter().map(|symptom| Occurrence::of(symptom.period)).collect();
     let mut suspect = Suspect::new(class.kind(), main.who.clone(), occurrences);
     suspect.words = format!("{cause}: {}", evidence(context, &errors, main, &rows));
@@ -296,7 +302,7 @@ fn suspect(context: &Context, class: Class, errors: Vec<Symptom>) -> Option<Susp
     // The operator has asked for these errors, so they must not page.
     if class.error == ErrorKind::Limited {
         let harm = symptoms::words(context, &errors);
-        return Some(Suspect { harm, severity: Some(Severity::Warning), ..suspect });
+        return Some(Suspect { impact: harm, severity: Some(Severity::Warning), ..suspect });
     }
     Some(Suspect { symptoms: errors, is_involved: true, ..suspect })
 }
@@ -306,7 +312,7 @@ pub fn suspects(context: &Context, errors: Vec<Symptom>, expected: &[Expected]) 
     let mut classes = BTreeMap::<_, Vec<Symptom>>::new();
     for symptom in errors {
         let failures = symptom.failures.as_ref().expect("it is no delay");
-        let class = Class::of(failures);
+        let class = ErrorClass::of(failures);
         let is_expected = covers(expected, class.kind(), &failures.who.clone().into());
         classes.entry((class, is_expected)).or_default().push(symptom);
     }

@@ -1,6 +1,6 @@
 //! Explains why a client knows later revisions than the store has.
 
-use laconic_history::{Ending, Event, MemberHistory, Stock, time_of_day};
+use laconic_history::{Event, ExitKind, MemberHistory, ResourceKind, time_of_day};
 use laconic_raft::Micros;
 
 use crate::model::advice::Advice;
@@ -10,12 +10,12 @@ use crate::model::suspect::Suspect;
 /// When `member` first started, if it remembers that, and had no keys but those that it was sent.
 fn empty_start(context: &Context, member: &MemberHistory) -> Option<Micros> {
     let first = member.slices.first()?;
-    let is_first = |event: &Event| matches!(event, Event::Started { after: Ending::Never, .. });
+    let is_first = |event: &Event| matches!(event, Event::Started { after: ExitKind::Never, .. });
     let (at, _) = first.events.iter().find(|(_, event)| is_first(event))?;
     let ready =
         member.slices.iter().find(|it| it.events.iter().any(|(_, it)| *it == Event::Ready))?;
     let written = context.sum(first.period.joined(ready.period)).total.commits;
-    (ready.levels.get(&Stock::Keys)?.value <= written).then_some(*at)
+    (ready.levels.get(&ResourceKind::Keys)?.value <= written).then_some(*at)
 }
 
 /// Adds the cause and the advice to `suspect`. The clients' caches may be the last copy of what the

@@ -2,11 +2,11 @@
 //! and their leases show it.
 
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, Slice, Stock};
+use laconic_history::{ErrorKind, Failures, MemberHistory, Operation, Period, ResourceKind, Slice};
 use laconic_raft::Micros;
 use laconic_util::words::counted;
 
-use crate::model::baseline::{SHORTEST_PAST, work};
+use crate::model::baseline::{MIN_BASELINE_TIME, work};
 use crate::model::context::{Context, DAY, GAP, HOUR, MINUTE, SECOND};
 use crate::model::kind::Kind;
 use crate::model::phrases::{about, few, rate, under};
@@ -86,7 +86,7 @@ fn with_lapsed_leases(context: &Context) -> Vec<Suspect> {
         let mut suspect = (lapsed >= LAPSED_LEASES).then(|| silence(context, *pause, &all))??;
         suspect.severity = Some(Severity::Hurt);
         suspect.errors = &[ErrorKind::LeaseLost];
-        suspect.harm = format!("{lapsed} of their leases expired, with all their keys.");
+        suspect.impact = format!("{lapsed} of their leases expired, with all their keys.");
         Some(suspect)
     };
     // Clients that renew every three seconds are silent for two seconds each time.
@@ -105,13 +105,14 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
         let mut writes = slice.sources.iter().filter(|row| row.tally.commits > 0);
         writes.any(|row| is_lease_of_kubernetes(&row.what))
     });
-    let life = Micros::from_seconds(KUBERNETES_LEASE_SECONDS);
-    let long =
-        all.iter().filter(|it| it.overlaps(context.period) && ready_time(context, **it) >= life);
+    let lease_duration = Micros::from_seconds(KUBERNETES_LEASE_SECONDS);
+    let long = all
+        .iter()
+        .filter(|it| it.overlaps(context.period) && ready_time(context, **it) >= lease_duration);
     let mut found = Vec::from_iter(long.filter_map(|pause| silence(context, *pause, &all)));
     for suspect in &mut found {
         suspect.severity = Some(Severity::Hurt);
-        suspect.harm = "Kubernetes has not renewed the leases of its nodes and leaders.".into();
+        suspect.impact = "Kubernetes has not renewed the leases of its nodes and leaders.".into();
     }
     found
 }
@@ -124,7 +125,7 @@ fn unusual(context: &Context) -> Option<Suspect> {
     let least = (SILENCE_FACTOR * longest).max(SILENCE_SECONDS * SECOND.0);
     let began = context.past().filter(|slice| work(slice) > 0).map(|it| it.period.from).min()?;
     let past = last.from.since(began);
-    if ready_time(context, *last).0 < least || past < SHORTEST_PAST {
+    if ready_time(context, *last).0 < least || past < MIN_BASELINE_TIME {
         return None;
     }
     let mut suspect = silence(context, *last, &all)?;
@@ -137,9 +138,13 @@ fn unusual(context: &Context) -> Option<Suspect> {
 /// The clients that are gone were then only a surplus, as in a scale-in.
 fn has_worked_with(context: &Context, leases: u64, time: Micros) -> bool {
     let earlier = Period::new(time.since(DAY), time);
-    let slices = context.evidence.authority().map_or(&[][..], |member| member.during(earlier));
+    let slices =
+        context.evidence.authoritative_member().map_or(&[][..], |member| member.during(earlier));
     let had_as_few = |slice: &&Slice| {
-        slice.levels.get(&Stock::Leases).is_some_and(|level| (1..=leases).contains(&level.value))
+        slice
+            .levels
+            .get(&ResourceKind::Leases)
+            .is_some_and(|level| (1..=leases).contains(&level.value))
     };
     slices.iter().filter(had_as_few).map(|slice| slice.period.length().0).sum::<u64>() >= GAP.0
 }
@@ -148,7 +153,8 @@ fn has_worked_with(context: &Context, leases: u64, time: Micros) -> bool {
 fn closed_connections(context: &Context, time: Micros) -> u64 {
     let closed = |member: &MemberHistory| {
         let slices = member.during(Period::new(time.since(MINUTE), time)).iter();
-        let counts = slices.map(|it| it.levels.get(&Stock::Connections).map_or(0, |it| it.value));
+        let counts =
+            slices.map(|it| it.levels.get(&ResourceKind::Connections).map_or(0, |it| it.value));
         let (most, last) = counts.fold((0, 0), |(most, _), count| (count.max(most), count));
         most - last
     };
@@ -159,8 +165,9 @@ fn closed_connections(context: &Context, time: Micros) -> u64 {
 fn is_mass_lapse(context: &Context, time: Micros) -> bool {
     let period = Period::new(time.since(SECOND), time + MINUTE);
     let lapsed = count_in(context, period, lapsed_with_keys);
-    let slices = context.evidence.authority().map_or(&[][..], |member| member.during(period));
-    let leases = |slice: Option<&Slice>| Some(slice?.levels.get(&Stock::Leases)?.value);
+    let slices =
+        context.evidence.authoritative_member().map_or(&[][..], |member| member.during(period));
+    let leases = |slice: Option<&Slice>| Some(slice?.levels.get(&ResourceKind::Leases)?.value);
     let Some((before, after)) = leases(slices.first()).zip(leases(slices.last())) else {
         return false;
     };
@@ -192,7 +199,7 @@ fn lapsed_leases(context: &Context, suspects: &[Suspect]) -> Option<Suspect> {
     if slices.is_empty() || was_hindered || suspects.iter().any(is_explained) {
         return None;
     }
-    // Its client may notice only much later.
+    // The lease's client may notice only much later.
     let mut suspect =
         Suspect::warning(Kind::LeaseExpired, String::new(), period.joined(context.end()));
     suspect.occurrences[0].period.until = context.period.until.min(period.until + GAP);
@@ -255,8 +262,8 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
         match suspects.iter_mut().find(|cause| explains(cause, &silence)) {
             Some(cause) => {
                 cause.add(&silence.words);
-                cause.harm.clone_from(&silence.harm);
-                cause.severity = cause.severity.max(silence.concern());
+                cause.impact.clone_from(&silence.impact);
+                cause.severity = cause.severity.max(silence.base_severity());
             }
             None => suspects.push(silence),
         }

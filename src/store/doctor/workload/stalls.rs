@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use laconic_history::{Event, Operation, Period, Slice, Stock, Use};
+use laconic_history::{Event, Operation, Period, ResourceKind, Slice, UsageRow};
 use laconic_raft::Micros;
 use laconic_util::words::{count, counted};
 
@@ -16,7 +16,7 @@ use crate::model::phrases::{about, few, under};
 use crate::model::suspect::{Severity, Suspect, span};
 use crate::model::thresholds::{MANY_WAITERS, OVERDUE_LEASES, RHYTHM_STEPS, SILENCE_FACTOR};
 
-/// Only these last steps count, because work can change its rhythm.
+/// Only these last steps count, because work can change its rate.
 const LAST_STEPS: usize = 64;
 
 /// Work that used to advance, and has not done so up to the end of the period.
@@ -42,7 +42,7 @@ impl Stall {
             .then_some(Stall { period, usual_gap })
     }
 
-    fn rhythm(&self) -> String {
+    fn usual_gap_words(&self) -> String {
         format!("every {}", about(self.usual_gap.as_seconds()))
     }
 
@@ -55,7 +55,9 @@ impl Stall {
 fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> {
     let mut by_prefix = BTreeMap::new();
     let slices = context.members().filter_map(|member| member.during(period).last());
-    for holder in slices.flat_map(|it| it.levels.get(&Stock::Waiters)).flat_map(|it| &it.holders) {
+    for holder in
+        slices.flat_map(|it| it.levels.get(&ResourceKind::Waiters)).flat_map(|it| &it.holders)
+    {
         *by_prefix.entry(holder.what.as_str()).or_default() += holder.amount;
     }
     by_prefix
@@ -64,12 +66,12 @@ fn waiters<'a>(context: &Context<'a>, period: Period) -> BTreeMap<&'a str, u64> 
 /// A lock that used to change hands, and whose queue now stands still.
 fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect> {
     // A holder deletes its key. If its lease expires instead, the next waiter gets an event.
-    let is_release = |row: &Use| {
+    let is_release = |row: &UsageRow| {
         row.what == prefix && (row.operation == Operation::Delete || row.tally.events > 0)
     };
     let stall = Stall::after(context, |slice| slice.sources.iter().any(is_release))?;
     let has_waiters = |slice: &&Slice| {
-        let level = slice.levels.get(&Stock::Waiters);
+        let level = slice.levels.get(&ResourceKind::Waiters);
         level.is_some_and(|level| level.holders.iter().any(|holder| holder.what == prefix))
     };
     let slices = context.members().flat_map(|member| member.during(stall.period));
@@ -80,12 +82,12 @@ fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect>
     let mut suspect = Suspect::warning(Kind::StuckLock, prefix.to_owned(), stall.period);
     suspect.severity = Some(if count >= MANY_WAITERS { Severity::Hurt } else { Severity::Note });
     suspect.subject = prefix.to_owned();
-    suspect.harm = waiting(count, waited.length().0);
+    suspect.impact = waiting(count, waited.length().0);
     suspect.words = format!(
         "The lock {} changed hands about {}, but not in the last {}. The oldest key under its \
          prefix holds it, even a key without a lease.",
         prefix.trim_end_matches('/'),
-        stall.rhythm(),
+        stall.usual_gap_words(),
         stall.length(),
     );
     suspect.advice = Advice::from([
@@ -97,7 +99,7 @@ fn stalled_queue(context: &Context, prefix: &str, count: u64) -> Option<Suspect>
 
 /// Writers whose comparisons under `prefix` used to succeed, and now all fail.
 fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
-    let succeeds = |row: &Use| row.what == prefix && row.tally.commits > row.tally.conflicts;
+    let succeeds = |row: &UsageRow| row.what == prefix && row.tally.commits > row.tally.conflicts;
     let stall = Stall::after(context, |slice| slice.sources.iter().any(succeeds))?;
     let mut rows = context.sum(stall.period).sources;
     rows.retain(|row| row.what == prefix && row.tally.conflicts > 0);
@@ -113,7 +115,7 @@ fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
         "A write{} succeeded about {}, but none did in the last {}. Meanwhile the comparisons of \
          {} from {} failed.",
         under(prefix),
-        stall.rhythm(),
+        stall.usual_gap_words(),
         stall.length(),
         counted(failed, "transaction", "transactions"),
         few(&clients),
@@ -128,9 +130,10 @@ fn failing_retries(context: &Context, prefix: &str) -> Option<Suspect> {
 
 /// The time in which no lease has expired although some should have, and how many those are.
 fn without_expiry(context: &Context) -> Option<(Period, u64)> {
-    let slices = context.so_far(context.evidence.authority()?);
+    let slices = context.history_until_end(context.evidence.authoritative_member()?);
     let expires = |slice: &Slice| slice.standing.expired_leases > 0;
-    let leases = |slice: &Slice| slice.levels.get(&Stock::Leases).map_or(0, |level| level.value);
+    let leases =
+        |slice: &Slice| slice.levels.get(&ResourceKind::Leases).map_or(0, |level| level.value);
     let last = slices.last()?;
     if last.standing.lease_ttl_us == 0 {
         // A member of 0.3.0 does not measure ages, so only the earlier rhythm can tell.
@@ -151,12 +154,12 @@ fn without_expiry(context: &Context) -> Option<(Period, u64)> {
 fn overdue_leases(context: &Context) -> Option<Suspect> {
     let (period, overdue) = without_expiry(context).filter(|(_, it)| *it >= OVERDUE_LEASES)?;
     let sum = context.sum(period);
-    let holder = lease_holder(context, context.lately(period.until))?.who;
+    let holder = lease_holder(context, context.with_lookback(period.until))?.who;
     let elections = BTreeSet::from_iter(sum.events.iter().filter_map(|(_, event)| match event {
         Event::LeaderChanged { change } => Some(change.term),
         _ => None,
     }));
-    let renews = |row: &Use| row.operation == Operation::KeepAlive;
+    let renews = |row: &UsageRow| row.operation == Operation::KeepAlive;
     // Renewals by other clients count too, unless new leaders explain the age of the leases.
     let is_renewed = if elections.len() < 2 {
         sum.operations.iter().any(renews)
@@ -168,7 +171,7 @@ fn overdue_leases(context: &Context) -> Option<Suspect> {
     }
     let mut suspect = Suspect::warning(Kind::OverdueLeases, String::new(), period);
     suspect.severity = Some(Severity::Hurt);
-    suspect.harm = "The keys of those leases stay, and so do the locks of ended clients.".into();
+    suspect.impact = "The keys of those leases stay, and so do the locks of ended clients.".into();
     suspect.words = format!(
         "At least {} leases are past their time, although nobody renews them. Most leases were \
          granted to {holder}.",

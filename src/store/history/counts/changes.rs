@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_mvcc::measure::{LeaderChange, OwnCause};
+use laconic_mvcc::measure::{LeaderChange, StepDownCause};
 use laconic_raft::{Micros, Term};
 use serde::Serialize;
 
@@ -13,17 +13,17 @@ use super::words::shown;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeCause {
-    /// It was asked to transfer it, or to stop.
+    /// The leader was asked to transfer leadership, or to stop.
     Transfer,
-    /// It transferred it, because its disk had stalled.
+    /// The leader transferred leadership, because its disk had stalled.
     StalledDisk,
-    /// It did not run.
+    /// The leader did not run.
     Pause,
-    /// It ran, but was cut off.
+    /// The leader ran, but was cut off.
     Partition,
-    /// Its process ended.
+    /// The leader's process ended.
     Crash,
-    /// It fell silent, and has not said why.
+    /// The leader fell silent, and has not said why.
     Unknown,
 }
 
@@ -38,7 +38,7 @@ pub struct ExplainedChange {
     pub from: String,
     /// The new leader.
     pub to: String,
-    /// Why.
+    /// Why the former leader lost its role.
     pub cause: ChangeCause,
     /// The longest time for which a member heard no leader.
     pub leaderless_us: u64,
@@ -101,7 +101,7 @@ impl Evidence {
     /// for how long its own have waited.
     fn clients(&self, waited: Micros, former: &str) -> String {
         let own_cause = self.views.iter().find_map(|view| view.own_cause);
-        let knows_all = own_cause.is_some_and(|cause| !matches!(cause, OwnCause::Paused(_)));
+        let knows_all = own_cause.is_some_and(|cause| !matches!(cause, StepDownCause::Paused(_)));
         match (waited, knows_all) {
             (Micros(0), true) => "no client was waiting".to_owned(),
             (Micros(0), false) => format!("only clients of {former} may have waited"),
@@ -116,19 +116,19 @@ impl Evidence {
     /// view, the cause is inferred from what the others noticed.
     fn cause(&self) -> (ChangeCause, String) {
         let (cause, why) = match self.views.iter().find_map(|view| view.own_cause) {
-            Some(OwnCause::Paused(pause)) => {
+            Some(StepDownCause::Paused(pause)) => {
                 return (ChangeCause::Pause, format!("was paused for {}", shown(pause)));
             }
-            Some(OwnCause::Transfer) => {
+            Some(StepDownCause::Transfer) => {
                 (ChangeCause::Transfer, "transferred its role on request, to stop, or for speed")
             }
-            Some(OwnCause::StalledDisk) => {
+            Some(StepDownCause::StalledDisk) => {
                 (ChangeCause::StalledDisk, "transferred its role because its disk had stalled")
             }
-            Some(OwnCause::CutOff) => {
+            Some(StepDownCause::CutOff) => {
                 (ChangeCause::Partition, "kept running, but could not reach a majority")
             }
-            Some(OwnCause::Outvoted) => {
+            Some(StepDownCause::Outvoted) => {
                 (ChangeCause::Partition, "kept running, but the others did not hear it")
             }
             None if self.views.iter().any(|view| view.has_lost_majority) => {

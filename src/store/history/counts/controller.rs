@@ -78,7 +78,7 @@ struct JsonMetadata<'a> {
 struct JsonEntry<'a> {
     #[serde(borrow)]
     manager: Cow<'a, str>,
-    /// It is in UTC, so its text sorts as the time does.
+    /// The time is in UTC, so its text sorts as the time does.
     time: Option<&'a str>,
 }
 

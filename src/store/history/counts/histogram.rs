@@ -44,12 +44,12 @@ impl Histogram {
         });
     }
 
-    /// How many durations it has counted.
+    /// How many durations the histogram has counted.
     pub fn count(&self) -> u64 {
         self.0.values().copied().fold(0, u64::saturating_add)
     }
 
-    /// Whether it has counted nothing.
+    /// Whether the histogram has counted nothing.
     pub fn is_empty(&self) -> bool {
         self.count() == 0
     }

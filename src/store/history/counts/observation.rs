@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use laconic_model::limits::Limits;
 use laconic_model::message_times::TimeSamples;
-use laconic_mvcc::control::{Balance, Delays, Goals, Plan};
+use laconic_mvcc::control::{Delays, Goals, LimitCompliance, TimerPlan};
 use laconic_mvcc::measure::{LeaderChange, Purpose};
 use laconic_mvcc::node::Adjustment;
 use laconic_mvcc::state::Keys;
@@ -37,36 +37,36 @@ pub struct Observation {
     pub started_us: u64,
     /// The start of the period.
     pub from: Micros,
-    /// Its end.
+    /// The end of the period.
     pub until: Micros,
     /// The current members, by rank.
     pub members: BTreeMap<u8, Peer>,
-    /// Whether it leads.
+    /// Whether the member leads.
     pub is_leader: bool,
-    /// Whether it knows no leader.
+    /// Whether the member knows no leader.
     pub is_leaderless: bool,
-    /// Its controller's goals.
+    /// The member's controller's goals.
     pub goals: Goals,
     /// The failover goal in its profile, which `--election-timeout` may override.
     #[serde(skip_serializing_if = "is_default")]
     pub profile_failover: Option<Micros>,
-    /// Whether it answers reads under a lease.
+    /// Whether the member answers reads under a lease.
     #[serde(skip_serializing_if = "is_default")]
     pub has_lease_reads: bool,
-    /// Its election timeout.
+    /// The member's election timeout.
     pub timeout: Micros,
-    /// Its heartbeat interval.
+    /// The member's heartbeat interval.
     pub heartbeat: Micros,
     /// What a leader's controller has measured, and aims at.
-    pub plan: Option<(Delays, Plan)>,
+    pub plan: Option<(Delays, TimerPlan)>,
     /// The limits in its profile.
     pub limits: Limits,
     /// How a leader's cluster stands with its budget.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub balances: Vec<Balance>,
+    pub balances: Vec<LimitCompliance>,
     /// The sampled times of its messages. A history has only those since the member's start.
     pub message_times: TimeSamples,
-    /// What it has spent.
+    /// What the member has spent.
     pub spent: Spent,
     /// The messages that it has sent.
     pub sent: Vec<Sent>,
@@ -105,13 +105,13 @@ pub struct Observation {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Peer {
-    /// Its ID in etcd's API.
+    /// The member's ID in etcd's API.
     pub id: u64,
-    /// Whether it has no vote.
+    /// Whether the member has no vote.
     pub is_learner: bool,
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Where it serves clients.
+    /// Where the member serves clients.
     pub client_urls: Vec<String>,
     /// The round trip to it, if the observer leads.
     pub round_trip: Option<Micros>,
@@ -120,15 +120,15 @@ pub struct Peer {
 /// The messages of one type and cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
-    /// What they are for.
+    /// What the messages are for.
     pub purpose: Purpose,
-    /// Their type.
+    /// The messages' type.
     pub kind: String,
-    /// Their cause.
+    /// The messages' cause.
     pub cause: String,
-    /// How many.
+    /// The number of messages.
     pub messages: u64,
-    /// Their size together.
+    /// The total size of the messages.
     pub bytes: u64,
 }
 
@@ -153,11 +153,11 @@ impl Sent {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NotableEvent {
-    /// Its process did not run for this long.
+    /// The member's process did not run for this long.
     Paused(Micros),
-    /// Its controller has decided.
+    /// The member's controller has decided.
     Adjusted(Adjustment),
-    /// It has found a new leader.
+    /// The member has found a new leader.
     LeaderChanged(LeaderChange),
     /// A request was slow, for this reason.
     Slow(String),
@@ -172,11 +172,11 @@ pub enum NotableEvent {
 pub struct Span {
     /// The request in words.
     pub name: String,
-    /// When it arrived.
+    /// When the request arrived.
     pub began: Micros,
-    /// How long it took.
+    /// How long the request took.
     pub took: Micros,
-    /// Its stages, with their times.
+    /// The request's stages, with their times.
     pub stages: Vec<(String, Micros)>,
     /// When a thread entered and left its `tracing` span.
     #[serde(default)]

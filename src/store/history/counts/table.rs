@@ -38,7 +38,7 @@ struct WeightedRow {
     row: Row,
     /// How busy the row was recently.
     weight: u64,
-    /// Its counts at the last call of [`Table::take_recent`].
+    /// The row's counts at the last call of [`Table::take_recent`].
     taken: Tally,
 }
 

@@ -80,8 +80,8 @@ counters! {
 }
 
 impl Tally {
-    /// How much it counts for keeping its row: a kilobyte or a millisecond of reading as much as a
-    /// request.
+    /// How much the tally counts for keeping its row: a kilobyte or a millisecond of reading as
+    /// much as a request.
     pub(crate) const fn weight(&self) -> u64 {
         let bytes = self.bytes_written + self.bytes_returned;
         self.requests + self.events + (bytes + self.read_us) / 1_000

@@ -4,14 +4,14 @@ use laconic_raft::Micros;
 
 use super::cost::cost_of;
 use super::queue::{FairQueue, Flow, QueuePosition};
-use super::window::{Ended, Window};
+use super::window::{CompletedWrite, Window};
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
 /// The most memory that they may take.
 pub const MAX_WAITING_BYTES: u64 = 64 << 20;
 
-struct Waiting<T> {
+struct WaitingRequest<T> {
     cost: u64,
     bytes: u64,
     request: T,
@@ -22,7 +22,7 @@ pub struct Gate<T> {
     window: Window,
     /// The cost of the requests that were let in, and have not ended.
     in_progress: u64,
-    queue: FairQueue<Waiting<T>>,
+    queue: FairQueue<WaitingRequest<T>>,
     waiting_bytes: u64,
 }
 
@@ -50,7 +50,7 @@ impl<T> Gate<T> {
     /// Lets `request` wait. A full queue drops the latest requests of its heaviest flow.
     pub fn enqueue(&mut self, flow: Flow, cost: u64, bytes: u64, request: T) -> QueuePosition {
         self.waiting_bytes += bytes;
-        let place = self.queue.push(flow, cost, Waiting { cost, bytes, request });
+        let place = self.queue.push(flow, cost, WaitingRequest { cost, bytes, request });
         while self.is_overfull() {
             self.waiting_bytes -= self.queue.pop_heaviest().expect("the queue is full").bytes;
         }
@@ -63,7 +63,7 @@ impl<T> Gate<T> {
     }
 
     /// Tells the window how long an admitted write has taken.
-    pub fn on_ended(&mut self, now: Micros, ended: Ended) {
+    pub fn on_ended(&mut self, now: Micros, ended: CompletedWrite) {
         // A queue that would fit into the window is no flood: such load gains from larger batches.
         let waiting_cost = self.waiting() as u64 + cost_of(self.waiting_bytes);
         self.window.on_ended(now, ended, waiting_cost > self.window.size());
@@ -78,7 +78,7 @@ impl<T> Gate<T> {
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
         self.in_progress -= cost;
         while self.has_room()
-            && let Some(Waiting { cost, bytes, request }) = self.queue.pop()
+            && let Some(WaitingRequest { cost, bytes, request }) = self.queue.pop()
         {
             self.in_progress += cost;
             self.waiting_bytes -= bytes;

@@ -2,7 +2,7 @@
 //! backpressure keeps up the throughput.
 //!
 //! A [`Gate`] lets a [`Window`] of requests in. The rest waits in a [`FairQueue`] (rule R87).
-//! [`Rates`] refuses the puts beyond a prefix's limit (rule R86). None of them has a clock.
+//! [`RateLimiter`] refuses the puts beyond a prefix's limit (rule R86). None of them has a clock.
 
 mod cost;
 mod gate;
@@ -13,5 +13,5 @@ mod window;
 pub use cost::{LARGE_BYTES, cost_of, cost_to_apply, is_large, is_large_sort, memory_of};
 pub use gate::{Gate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, QueuePosition};
-pub use rates::Rates;
-pub use window::{Ended, Window};
+pub use rates::RateLimiter;
+pub use window::{CompletedWrite, Window};

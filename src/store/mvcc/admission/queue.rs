@@ -21,7 +21,7 @@ pub struct QueuePosition {
     serial: u64,
 }
 
-struct Waiting<T> {
+struct QueuedRequest<T> {
     flow: Flow,
     start: u64,
     item: T,
@@ -29,7 +29,7 @@ struct Waiting<T> {
 
 /// The requests of one flow.
 #[derive(Default)]
-struct Backlog {
+struct FlowBacklog {
     count: usize,
     /// The virtual time at which its last one ends.
     end: u64,
@@ -37,9 +37,9 @@ struct Backlog {
 
 /// A queue in which a request waits behind its own flow, and hardly behind others.
 pub struct FairQueue<T> {
-    waiting: BTreeMap<QueuePosition, Waiting<T>>,
+    waiting: BTreeMap<QueuePosition, QueuedRequest<T>>,
     /// By client and part. Only flows with waiting requests are here.
-    backlogs: BTreeMap<u64, BTreeMap<u64, Backlog>>,
+    backlogs: BTreeMap<u64, BTreeMap<u64, FlowBacklog>>,
     time: u64,
     serial: u64,
 }
@@ -73,7 +73,7 @@ impl<T> FairQueue<T> {
         backlog.count += 1;
         self.serial += 1;
         let place = QueuePosition { end: backlog.end, serial: self.serial };
-        self.waiting.insert(place, Waiting { flow, start, item });
+        self.waiting.insert(place, QueuedRequest { flow, start, item });
         place
     }
 
@@ -91,7 +91,7 @@ impl<T> FairQueue<T> {
 
     /// Takes the request at `place`, if it still waits.
     pub fn remove(&mut self, place: QueuePosition) -> Option<T> {
-        let Waiting { flow, start, item } = self.waiting.remove(&place)?;
+        let QueuedRequest { flow, start, item } = self.waiting.remove(&place)?;
         let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
         let backlog = parts.get_mut(&flow.part).expect("its flow has a backlog");
         backlog.count -= 1;

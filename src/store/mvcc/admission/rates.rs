@@ -12,7 +12,7 @@ use crate::api::{Bytes, LimitUse, Request};
 use crate::state::{Limits, MAX_MEMBERS};
 
 #[derive(Debug)]
-struct Bucket {
+struct TokenBucket {
     /// The writes that may begin now. It holds a second's worth.
     tokens: f64,
     filled_at: Micros,
@@ -22,7 +22,7 @@ struct Bucket {
     in_progress: u64,
 }
 
-impl Bucket {
+impl TokenBucket {
     fn update(&mut self, now: Micros, used: &LimitUse) {
         let rate = used.limit.writes_per_second as f64;
         let earned = now.since(self.filled_at).as_seconds() * rate;
@@ -36,12 +36,12 @@ impl Bucket {
 
 /// One member's token buckets.
 #[derive(Debug, Default)]
-pub struct Rates {
-    by_prefix: BTreeMap<Bytes, Bucket>,
+pub struct RateLimiter {
+    by_prefix: BTreeMap<Bytes, TokenBucket>,
 }
 
-impl Rates {
-    /// Admits `request`, and returns the prefixes to pass to [`Rates::on_ended`].
+impl RateLimiter {
+    /// Admits `request`, and returns the prefixes to pass to [`RateLimiter::on_ended`].
     ///
     /// # Errors
     /// The limit that refuses it.
@@ -54,7 +54,7 @@ impl Rates {
         let mut prefixes = Vec::new();
         for used in limits.concerning(request).filter(|used| used.limit.writes_per_second > 0) {
             let tokens = used.limit.writes_per_second as f64;
-            let full = Bucket { tokens, filled_at: now, counted: used.writes, in_progress: 0 };
+            let full = TokenBucket { tokens, filled_at: now, counted: used.writes, in_progress: 0 };
             let bucket = self.by_prefix.entry(used.limit.prefix.clone()).or_insert(full);
             bucket.update(now, used);
             if bucket.tokens < (bucket.in_progress + 1) as f64 {
@@ -79,7 +79,7 @@ impl Rates {
         }
     }
 
-    fn bucket(&mut self, prefix: &Bytes) -> &mut Bucket {
+    fn bucket(&mut self, prefix: &Bytes) -> &mut TokenBucket {
         self.by_prefix.get_mut(prefix).expect("a bucket outlives its writes")
     }
 }

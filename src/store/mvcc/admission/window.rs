@@ -3,10 +3,10 @@
 use laconic_raft::Micros;
 
 /// A window suits a cluster whose quickest request takes at most this long.
-const SHORT_PATH: Micros = Micros::from_millis(10);
+const MAX_BASE_LATENCY: Micros = Micros::from_millis(10);
 /// The window grows to at most what the cluster finishes in this time. On a saturated link, more
 /// would only delay the renewals of leases, which can expire after 2 s.
-const LONGEST_BACKLOG: Micros = Micros::from_millis(400);
+const MAX_BACKLOG_TIME: Micros = Micros::from_millis(400);
 /// On a slow disk, a write needs longer than that: it waits for the sync in progress, for its own,
 /// and at times for the end of a segment. So the backlog may be this many syncs.
 const SYNCS_IN_A_ROW: u64 = 3;
@@ -21,14 +21,14 @@ const MAX_BULK: u64 = 1_200;
 const PERIOD: Micros = Micros::from_millis(100);
 /// In the smallest window, a request is assumed to take at most this many times as long as its
 /// path. Any further delay shows that the path itself has become slower.
-const MAX_STRETCH: u64 = 4;
+const MAX_SLOWDOWN: u64 = 4;
 
 /// A write that has succeeded.
 #[derive(Clone, Copy, Debug)]
-pub struct Ended {
-    /// Its cost.
+pub struct CompletedWrite {
+    /// The cost of the write.
     pub cost: u64,
-    /// Its time since its admission.
+    /// The write's time since its admission.
     pub took: Micros,
     /// How long a batch can now wait for more writes, plus the usual time of its sync.
     pub batch_time: Micros,
@@ -48,12 +48,13 @@ pub struct Window {
     max_bulk: u64,
     size: u64,
     /// The quickest request that has ended in this period.
-    quickest: Micros,
-    /// How long a write takes when it waits behind no other, and its [`Ended::batch_time`] then.
-    path: Micros,
+    min_latency: Micros,
+    /// How long a write takes when it waits behind no other, and its [`CompletedWrite::batch_time`]
+    /// then.
+    base_latency: Micros,
     batch_time: Micros,
     /// How long a write of the present flood would take in the smallest window.
-    flooded_path: Micros,
+    flooded_base_latency: Micros,
     /// The cost of the requests that have ended in this period, and their bulk.
     ended: u64,
     ended_bulk: u64,
@@ -68,10 +69,10 @@ impl Window {
             max,
             max_bulk: max,
             size: min,
-            quickest: Micros::NEVER,
-            path: Micros(0),
+            min_latency: Micros::NEVER,
+            base_latency: Micros(0),
             batch_time: Micros(0),
-            flooded_path: Micros(0),
+            flooded_base_latency: Micros(0),
             ended: 0,
             ended_bulk: 0,
             period_began: Micros(0),
@@ -89,29 +90,29 @@ impl Window {
         Window { max_bulk: MAX_BULK, ..Window::new(min, MAX_WRITES) }
     }
 
-    /// Its size now.
+    /// The window's size now.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
     /// A write has ended `now`. The window `is_flooded` if more writes wait than it can hold.
-    pub fn on_ended(&mut self, now: Micros, ended: Ended, is_flooded: bool) {
-        let Ended { cost, took, batch_time } = ended;
-        self.quickest = self.quickest.min(took);
+    pub fn on_ended(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
+        let CompletedWrite { cost, took, batch_time } = ended;
+        self.min_latency = self.min_latency.min(took);
         self.ended += cost;
         self.ended_bulk += cost.saturating_sub(1);
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
-        if period < PERIOD.max(self.quickest) {
+        if period < PERIOD.max(self.min_latency) {
             return;
         }
-        self.learn_times(batch_time, is_flooded);
-        let path = self.path.0.max(self.flooded_path.0 / MAX_STRETCH);
+        self.update_estimates(batch_time, is_flooded);
+        let path = self.base_latency.0.max(self.flooded_base_latency.0 / MAX_SLOWDOWN);
         // A disk that is slow for many bytes must not make the window grow without end.
-        let for_syncs = SYNCS_IN_A_ROW * self.batch_time.min(LONGEST_BACKLOG).0;
-        let wanted = self.min.saturating_mul(path + for_syncs) / SHORT_PATH.0;
-        let mut backlog = self.ended * LONGEST_BACKLOG.0.max(for_syncs) / period.0;
-        if self.quickest.0 <= for_syncs {
+        let for_syncs = SYNCS_IN_A_ROW * self.batch_time.min(MAX_BACKLOG_TIME).0;
+        let wanted = self.min.saturating_mul(path + for_syncs) / MAX_BASE_LATENCY.0;
+        let mut backlog = self.ended * MAX_BACKLOG_TIME.0.max(for_syncs) / period.0;
+        if self.min_latency.0 <= for_syncs {
             // The writes wait only for syncs, so their rate shows the window's size and not the
             // cluster's speed. Assume that the cluster can finish the smallest window in a period.
             backlog = backlog.max(self.max_bulk.min(self.min * for_syncs / PERIOD.0));
@@ -121,7 +122,7 @@ impl Window {
             (self.max_bulk * self.ended).checked_div(self.ended_bulk).unwrap_or(self.max);
         // One stall must not let a whole flood in.
         self.size = wanted.min(backlog).min(for_bulk).min(2 * self.size).clamp(self.min, self.max);
-        self.quickest = Micros::NEVER;
+        self.min_latency = Micros::NEVER;
         self.ended = 0;
         self.ended_bulk = 0;
         self.period_began = now;
@@ -130,16 +131,16 @@ impl Window {
     /// Updates the estimated times. Under a flood, a window of twice the smallest size may itself
     /// have doubled a measured time. So an estimate then rises only to the measurement divided by
     /// the window's growth. A shorter measurement always lowers the estimate.
-    fn learn_times(&mut self, batch_time: Micros, is_flooded: bool) {
+    fn update_estimates(&mut self, batch_time: Micros, is_flooded: bool) {
         let follow =
             |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);
         if is_flooded {
-            self.path = self.path.min(self.quickest);
-            self.flooded_path = follow(self.flooded_path, self.quickest);
+            self.base_latency = self.base_latency.min(self.min_latency);
+            self.flooded_base_latency = follow(self.flooded_base_latency, self.min_latency);
             self.batch_time = follow(self.batch_time, batch_time);
         } else {
-            self.path = self.quickest;
-            self.flooded_path = Micros(0);
+            self.base_latency = self.min_latency;
+            self.flooded_base_latency = Micros(0);
             self.batch_time = batch_time;
         }
     }

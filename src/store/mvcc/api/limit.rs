@@ -19,7 +19,7 @@ pub struct Limit {
 pub struct LimitUse {
     #[prost(message, required, tag = "1")]
     pub limit: Limit,
-    /// What its current and its uncompacted versions cost towards the quota.
+    /// What the prefix's current and its uncompacted versions cost towards the quota.
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
     /// The requests that have put a key under it since the limit was set.

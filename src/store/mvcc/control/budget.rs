@@ -21,7 +21,7 @@ impl Resource {
     /// All of them, each at the index of its number.
     pub const ALL: [Resource; 3] = [Resource::Messages, Resource::Syncs, Resource::Bytes];
 
-    /// Its key in profiles, reports and metrics.
+    /// The resource's key in profiles, reports and metrics.
     pub const fn name(self) -> &'static str {
         match self {
             Resource::Messages => "messages_per_second",
@@ -55,7 +55,7 @@ impl Budget {
     /// No write waits longer for a budget, whatever the goals allow.
     pub const MAX_WAIT: Micros = Micros::from_seconds(1);
 
-    /// Whether it limits nothing.
+    /// Whether the budget limits nothing.
     pub fn is_empty(&self) -> bool {
         *self == Budget::default()
     }
@@ -69,7 +69,7 @@ impl Budget {
 
 /// How a cluster has recently complied with one limit.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Balance {
+pub struct LimitCompliance {
     /// What is limited.
     pub resource: Resource,
     /// The limit.
@@ -110,8 +110,8 @@ pub enum Obstacle {
 /// What a decision sets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Choice {
-    /// The pace of the batches.
+pub enum BudgetSetting {
+    /// The rate of the batches.
     Batches {
         /// The time from one batch to the next.
         gap_us: u64,
@@ -130,11 +130,11 @@ pub enum Choice {
 /// A decision that follows from a budget. A negative saving is a cost.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BudgetDecision {
-    /// What it sets.
-    pub choice: Choice,
-    /// Its reason: the balance of the limit that it follows.
-    pub reason: Balance,
-    /// What it should save of that resource, if the load stays the same.
+    /// What the decision sets.
+    pub choice: BudgetSetting,
+    /// The decision's reason: the balance of the limit that it follows.
+    pub reason: LimitCompliance,
+    /// What the decision should save of that resource, if the load stays the same.
     pub predicted_saving: f64,
     /// How much less was spent in the next few seconds; `None` until those have passed.
     pub measured_saving: Option<f64>,
@@ -146,10 +146,10 @@ pub struct BudgetDecision {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BudgetEvent {
-    /// It has decided, or has measured the saving of an earlier decision.
+    /// The controller has decided, or has measured the saving of an earlier decision.
     Decision(BudgetDecision),
     /// A limit cannot be met, or can be met again.
-    Compliance(Balance),
+    Compliance(LimitCompliance),
 }
 
 // No amount is ever NaN: each is a count over a time that is not zero.

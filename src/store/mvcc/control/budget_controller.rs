@@ -2,48 +2,50 @@
 //!
 //! After each window, the leader asks two questions. Can the writers share batches? If not, no
 //! write waits. And which gap between batches would have kept the budget? The gap is the longest
-//! that any window has needed within [`MEMORY`]. So the gap rises at once, and falls only when an
-//! old need expires: it cannot swing. A lighter load does not feel the old gap, because it leaves
-//! tokens over.
+//! that any window has needed within [`GAP_RETENTION`]. So the gap rises at once, and falls only
+//! when an old need expires: it cannot swing. A lighter load does not feel the old gap, because it
+//! leaves tokens over.
 
 use std::collections::VecDeque;
 
 use laconic_raft::{Member, Micros};
 
-use super::budget::{Balance, Budget, BudgetDecision, BudgetEvent, Choice, Resource, Shortfall};
+use super::budget::{
+    Budget, BudgetDecision, BudgetEvent, BudgetSetting, LimitCompliance, Resource, Shortfall,
+};
 use super::forecast::{Forecast, Load};
-use super::pacing::{Pace, Pacer};
-use super::sharing::{Sharing, Writers};
-use super::spending::Spending;
-use super::timers::Plan;
+use super::pacing::{BatchRate, Pacer};
+use super::sharing::{ConcurrencyDetector, WriterConcurrency};
+use super::spending::SpendingMeter;
+use super::timers::TimerPlan;
 
 const WINDOW: Micros = Micros::from_seconds(4);
 /// A window ends this early if a new load has used up its whole budget.
 const SHORTEST_WINDOW: Micros = Micros::from_seconds(1);
 /// How long a window's need for a gap counts. A job that runs every minute keeps its gap.
-const MEMORY: Micros = Micros::from_seconds(75);
+const GAP_RETENTION: Micros = Micros::from_seconds(75);
 /// The reports and the heartbeats follow the windows that have ended within this time.
-const RECENT: Micros = Micros::from_seconds(15);
+const REPORT_WINDOW: Micros = Micros::from_seconds(15);
 /// Spending and gaps within this share of their aim change nothing.
 const TOLERANCE: f64 = 0.04;
 /// A limit counts as one that cannot be met if two recent windows this far apart say so.
-const LASTING: Micros = Micros::from_seconds(6);
+const MIN_SHORTFALL_TIME: Micros = Micros::from_seconds(6);
 /// A shortfall is reported again when its figure has changed by this factor.
 const NOTABLE_FACTOR: f64 = 1.25;
 /// Heartbeats are at most this many times as frequent as the failover goal needs.
 const MAX_SPEEDUP: u64 = 4;
-/// They may always take this share of the messages, because appends replace them under load.
+/// Heartbeats may always take this share of the messages, because appends replace them under load.
 const HEARTBEAT_SHARE: f64 = 0.1;
 /// More heartbeats, or spare followers, may fill at most this share of their room.
 const SAFE_SHARE: f64 = 0.8;
 
 /// The limits that the goals set on a decision.
 #[derive(Clone, Copy, Debug)]
-pub struct Bounds {
+pub struct GoalBounds {
     /// How long a write may wait.
     pub longest_wait: Micros,
     /// The timers for the failover goal; `None` if a timer is pinned, or nothing is measured yet.
-    pub plan: Option<Plan>,
+    pub plan: Option<TimerPlan>,
     /// The shortest election timeout that is safe.
     pub shortest_timeout: Micros,
     /// How many members get heartbeats.
@@ -52,21 +54,21 @@ pub struct Bounds {
 
 /// What one window needed to keep one limit.
 #[derive(Clone, Copy, Debug)]
-struct Need {
-    balance: Balance,
+struct RequiredGap {
+    balance: LimitCompliance,
     gap: Micros,
 }
 
-impl Need {
-    fn of(load: &Load, forecast: &Forecast, resource: Resource, allowed: f64) -> Need {
+impl RequiredGap {
+    fn of(load: &Load, forecast: &Forecast, resource: Resource, allowed: f64) -> RequiredGap {
         let spent = load.cost(resource).total;
         let least = forecast.least(resource).min(spent);
         // The last few percent would cost the longest waits.
         let aim = allowed.max(least * (1.0 + TOLERANCE / 2.0));
         let shortfall = Shortfall { smallest: least, obstacle: forecast.obstacle(resource) };
         let shortfall = Some(shortfall).filter(|_| least > allowed * (1.0 + TOLERANCE));
-        Need {
-            balance: Balance { resource, allowed, spent, shortfall },
+        RequiredGap {
+            balance: LimitCompliance { resource, allowed, spent, shortfall },
             gap: forecast.shortest_gap(resource, aim),
         }
     }
@@ -76,7 +78,7 @@ impl Need {
 struct PastWindow {
     ended_at: Micros,
     /// In the order of the budget's limits.
-    needs: Vec<Need>,
+    needs: Vec<RequiredGap>,
     /// The messages per second that were no heartbeats.
     other_messages: f64,
 }
@@ -85,32 +87,32 @@ struct PastWindow {
 #[derive(Debug)]
 pub struct BudgetController {
     budget: Budget,
-    pub(crate) spending: Spending,
+    pub(crate) spending: SpendingMeter,
     pub(crate) pacer: Pacer,
-    sharing: Sharing,
+    sharing: ConcurrencyDetector,
     /// The gap that each window has needed, and when that window ended.
     needed: VecDeque<(Micros, Micros)>,
     /// How many times as frequent the heartbeats are as the failover goal needs.
     speedup: u64,
     recent: VecDeque<PastWindow>,
     /// For each limit: the latest balance, and the shortfall that was last reported.
-    balances: Vec<(Balance, Option<Shortfall>)>,
+    balances: Vec<(LimitCompliance, Option<Shortfall>)>,
     /// The decisions whose saving the present window measures.
     unmeasured: Vec<BudgetDecision>,
 }
 
 impl BudgetController {
-    /// Begins with `pace`, which has the gap of the previous leader.
-    pub(crate) fn new(now: Micros, budget: Budget, pace: Pace) -> BudgetController {
+    /// Begins with `rate`, which has the gap of the previous leader.
+    pub(crate) fn new(now: Micros, budget: Budget, rate: BatchRate) -> BudgetController {
         let unspent = |(resource, allowed)| {
-            (Balance { resource, allowed, spent: 0.0, shortfall: None }, None)
+            (LimitCompliance { resource, allowed, spent: 0.0, shortfall: None }, None)
         };
         BudgetController {
             budget,
-            spending: Spending::new(now),
-            pacer: Pacer::new(pace, !budget.is_empty()),
-            sharing: Sharing::default(),
-            needed: VecDeque::from([(now, pace.gap)]),
+            spending: SpendingMeter::new(now),
+            pacer: Pacer::new(rate, !budget.is_empty()),
+            sharing: ConcurrencyDetector::default(),
+            needed: VecDeque::from([(now, rate.gap)]),
             speedup: 1,
             recent: VecDeque::new(),
             balances: budget.limits().map(unspent).collect(),
@@ -119,18 +121,19 @@ impl BudgetController {
     }
 
     /// How the cluster complies with each limit.
-    pub fn balances(&self) -> impl Iterator<Item = Balance> {
+    pub fn balances(&self) -> impl Iterator<Item = LimitCompliance> {
         self.balances.iter().map(|(balance, _)| *balance)
     }
 
     /// How long a write can wait for its batch.
     pub fn wait(&self) -> Micros {
-        self.pacer.pace.wait()
+        self.pacer.rate.wait()
     }
 
     /// Whether each limit leaves room for `factor` times the present spending, without any wait.
-    pub(crate) fn has_room_for(&self, factor: f64) -> bool {
-        let fits = |balance: Balance| balance.spent * factor <= balance.allowed * SAFE_SHARE;
+    pub(crate) fn has_headroom_for(&self, factor: f64) -> bool {
+        let fits =
+            |balance: LimitCompliance| balance.spent * factor <= balance.allowed * SAFE_SHARE;
         self.wait() == Micros(0) && self.balances().all(fits)
     }
 
@@ -149,26 +152,27 @@ impl BudgetController {
         length >= WINDOW || (may_end_early && self.budget.limits().any(is_used_up))
     }
 
-    /// Ends a window, and sets the pace and the heartbeats for the next.
-    pub(crate) fn decide(&mut self, now: Micros, bounds: Bounds) -> Vec<BudgetEvent> {
+    /// Ends a window, and sets the batch rate and the heartbeats for the next.
+    pub(crate) fn decide(&mut self, now: Micros, bounds: GoalBounds) -> Vec<BudgetEvent> {
         let load = self.spending.take_load(now);
         let mut news = Vec::new();
         for decision in self.unmeasured.drain(..) {
-            let Balance { resource, spent, .. } = decision.reason;
+            let LimitCompliance { resource, spent, .. } = decision.reason;
             let measured_saving = Some(spent - load.cost(resource).total);
             let writes_per_second = (decision.writes_per_second.0, Some(load.writes_per_second()));
             let measured = BudgetDecision { measured_saving, writes_per_second, ..decision };
             news.push(BudgetEvent::Decision(measured));
         }
 
-        self.pacer.pace.longest_wait = bounds.longest_wait;
+        self.pacer.rate.longest_wait = bounds.longest_wait;
         let writers = self.judge_writers(now, &load);
         let waited = self.pacer.take_waited();
-        let forecast = Forecast::new(&load, self.pacer.pace, waited, writers == Writers::Several);
-        let need = |(resource, allowed)| Need::of(&load, &forecast, resource, allowed);
+        let forecast =
+            Forecast::new(&load, self.pacer.rate, waited, writers == WriterConcurrency::Several);
+        let need = |(resource, allowed)| RequiredGap::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
         let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
-        self.recent.retain(|window| now < window.ended_at + RECENT);
+        self.recent.retain(|window| now < window.ended_at + REPORT_WINDOW);
         self.recent.push_back(PastWindow { ended_at: now, needs: needs.clone(), other_messages });
 
         let decisions =
@@ -181,16 +185,16 @@ impl BudgetController {
     }
 
     /// Finds out who has written, and sets how long writes may wait in vain.
-    fn judge_writers(&mut self, now: Micros, load: &Load) -> Writers {
+    fn judge_writers(&mut self, now: Micros, load: &Load) -> WriterConcurrency {
         let is_exceeded = |(resource, allowed)| load.cost(resource).total > allowed;
         let should_save = self.budget.is_empty() || self.budget.limits().any(is_exceeded);
         let writers = self.sharing.judge(now, load, should_save);
         match writers {
-            Writers::Several => {
+            WriterConcurrency::Several => {
                 self.pacer.set_wait_credit_for(Micros((1e6 / load.writes_per_second()) as u64));
             }
-            Writers::Serial => self.pacer.set_wait_credit_for(Micros(0)),
-            Writers::Unknown => self.pacer.await_overlap(),
+            WriterConcurrency::Serial => self.pacer.set_wait_credit_for(Micros(0)),
+            WriterConcurrency::Unknown => self.pacer.await_overlap(),
         }
         writers
     }
@@ -199,22 +203,24 @@ impl BudgetController {
         &mut self,
         now: Micros,
         load: &Load,
-        needs: &[Need],
+        needs: &[RequiredGap],
         forecast: &Forecast,
     ) -> Option<BudgetDecision> {
-        let urgency =
-            |need: &Need| (need.gap, (100.0 * need.balance.spent / need.balance.allowed) as u64);
-        let Need { balance: reason, gap: needed } = needs.iter().copied().max_by_key(urgency)?;
-        self.needed.retain(|(at, _)| now < *at + MEMORY);
+        let urgency = |need: &RequiredGap| {
+            (need.gap, (100.0 * need.balance.spent / need.balance.allowed) as u64)
+        };
+        let RequiredGap { balance: reason, gap: needed } =
+            needs.iter().copied().max_by_key(urgency)?;
+        self.needed.retain(|(at, _)| now < *at + GAP_RETENTION);
         self.needed.push_back((now, needed));
         let gap = self.needed.iter().map(|(_, gap)| *gap).max()?;
-        let present = self.pacer.pace.gap;
+        let present = self.pacer.rate.gap;
         if gap.0.abs_diff(present.0) as f64 <= TOLERANCE * present.0 as f64 {
             return None;
         }
-        self.pacer.pace.gap = gap;
+        self.pacer.rate.gap = gap;
         Some(BudgetDecision {
-            choice: Choice::Batches { gap_us: gap.0, wait_us: self.wait().0 },
+            choice: BudgetSetting::Batches { gap_us: gap.0, wait_us: self.wait().0 },
             reason,
             predicted_saving: reason.spent - forecast.spending(reason.resource, gap),
             measured_saving: None,
@@ -222,7 +228,7 @@ impl BudgetController {
         })
     }
 
-    fn choose_heartbeats(&mut self, load: &Load, bounds: Bounds) -> Option<BudgetDecision> {
+    fn choose_heartbeats(&mut self, load: &Load, bounds: GoalBounds) -> Option<BudgetDecision> {
         let allowed = self.budget.messages_per_second? as f64;
         let plan = bounds.plan?;
         let others = self.recent.iter().map(|window| window.other_messages).fold(0.0, f64::max);
@@ -240,11 +246,11 @@ impl BudgetController {
         let resource = Resource::Messages;
         let factor = messages(self.speedup) / messages(before);
         Some(BudgetDecision {
-            choice: Choice::Timers {
+            choice: BudgetSetting::Timers {
                 heartbeat_us: chosen.heartbeat.0,
                 failover_us: chosen.failover.0,
             },
-            reason: Balance {
+            reason: LimitCompliance {
                 resource,
                 allowed,
                 spent: load.cost(resource).total,
@@ -257,11 +263,11 @@ impl BudgetController {
     }
 
     /// Updates the balance of the limit at `place`. Returns it if its outlook has changed.
-    fn update_balance(&mut self, place: usize) -> Option<Balance> {
+    fn update_balance(&mut self, place: usize) -> Option<LimitCompliance> {
         let of_window = |it: &PastWindow| Some((it.ended_at, it.needs[place].balance.shortfall?));
         let (times, shortfalls): (Vec<_>, Vec<_>) =
             self.recent.iter().filter_map(of_window).unzip();
-        let is_lasting = times.last().is_some_and(|last| *last >= times[0] + LASTING);
+        let is_lasting = times.last().is_some_and(|last| *last >= times[0] + MIN_SHORTFALL_TIME);
         let (balance, reported) = &mut self.balances[place];
         let latest = self.recent.back()?.needs[place].balance;
         balance.spent = latest.spent;

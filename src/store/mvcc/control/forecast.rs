@@ -1,10 +1,10 @@
-//! What the writes of one window would have cost at another pace. It replays their real arrivals,
-//! so bursts and evenly spaced writes need no model.
+//! What the writes of one window would have cost at another batch rate. It replays their real
+//! arrivals, so bursts and evenly spaced writes need no model.
 
 use laconic_raft::Micros;
 
 use super::budget::{Obstacle, Resource};
-use super::pacing::Pace;
+use super::pacing::BatchRate;
 
 /// A gap of more than this many longest waits saves next to nothing more.
 const MAX_GAP_IN_WAITS: u64 = 4;
@@ -50,10 +50,10 @@ impl Load {
     }
 }
 
-/// A load, and the pace at which it was served.
+/// A load, and the batch rate at which it was served.
 pub struct Forecast<'a> {
     load: &'a Load,
-    pace: Pace,
+    rate: BatchRate,
     /// Whether writes would join a batch that waits.
     can_share: bool,
     batches: f64,
@@ -63,11 +63,11 @@ pub struct Forecast<'a> {
 
 impl Forecast<'_> {
     /// The batches of `load` have `waited` that long in all.
-    pub fn new(load: &Load, pace: Pace, waited: Micros, can_share: bool) -> Forecast<'_> {
+    pub fn new(load: &Load, rate: BatchRate, waited: Micros, can_share: bool) -> Forecast<'_> {
         let waiting_share = (waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
-        let batches = pace.batches(&load.arrivals).min(load.own_syncs).max(1.0);
-        Forecast { load, pace, can_share, batches, waiting_share }
+        let batches = rate.batches(&load.arrivals).min(load.own_syncs).max(1.0);
+        Forecast { load, rate, can_share, batches, waiting_share }
     }
 
     /// The batches with this `gap`, as a multiple of the present ones.
@@ -75,13 +75,13 @@ impl Forecast<'_> {
         if !self.can_share {
             return 1.0;
         }
-        let other = Pace { gap, ..self.pace };
+        let other = BatchRate { gap, ..self.rate };
         let replayed = other.batches(&self.load.arrivals) / self.batches;
-        if gap >= self.pace.gap {
+        if gap >= self.rate.gap {
             return replayed.min(1.0);
         }
         // Clients that wait for their answers would write sooner, which no replay shows.
-        let freed = self.waiting_share * (1.0 - gap.0 as f64 / self.pace.gap.0 as f64);
+        let freed = self.waiting_share * (1.0 - gap.0 as f64 / self.rate.gap.0 as f64);
         replayed.max(1.0 / (1.0 - freed))
     }
 
@@ -92,7 +92,7 @@ impl Forecast<'_> {
     }
 
     const fn longest_gap(&self) -> Micros {
-        Micros(MAX_GAP_IN_WAITS * self.pace.longest_wait.0)
+        Micros(MAX_GAP_IN_WAITS * self.rate.longest_wait.0)
     }
 
     /// The least that could be spent of `resource`.
@@ -110,7 +110,7 @@ impl Forecast<'_> {
                 Obstacle::FixedCosts
             }
         } else if self.can_share {
-            Obstacle::LongestWait(self.pace.longest_wait)
+            Obstacle::LongestWait(self.rate.longest_wait)
         } else {
             Obstacle::SerialWrites
         }

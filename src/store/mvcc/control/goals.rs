@@ -24,7 +24,7 @@ impl Goals {
     pub const LATENCY: Micros = Micros::from_millis(100);
     /// The default of [`Goals::failover`].
     pub const FAILOVER: Micros = Micros::from_seconds(3);
-    /// Its highest value.
+    /// The highest value of the failover goal.
     pub const MAX_FAILOVER: Micros = Micros::from_seconds(60);
 
     /// Whether a flag fixes the heartbeat interval or the election timeout.

@@ -19,16 +19,17 @@ mod spending;
 mod timers;
 
 pub use budget::{
-    Balance, Budget, BudgetDecision, BudgetEvent, Choice, Obstacle, Resource, Shortfall,
+    Budget, BudgetDecision, BudgetEvent, BudgetSetting, LimitCompliance, Obstacle, Resource,
+    Shortfall,
 };
-pub(crate) use budget_controller::Bounds;
 pub use budget_controller::BudgetController;
+pub(crate) use budget_controller::GoalBounds;
 pub use goals::Goals;
-pub(crate) use pacing::Pace;
+pub(crate) use pacing::BatchRate;
 pub use placement::RequestKind;
 pub(crate) use placement::{
-    MAX_PADDING, Placement, Protocol, Search, Shares, Step, Survey, Verdict, commit_time,
-    is_worth_announcing,
+    LeaderSearch, LoadShares, MAX_PADDING, MoveOutcome, Placement, Protocol, SearchStep, Survey,
+    commit_time, is_worth_announcing,
 };
-pub(crate) use spares::Spares;
-pub use timers::{Delays, Plan, Timers};
+pub(crate) use spares::SpareFollowers;
+pub use timers::{Delays, TimerPlan, Timers};

@@ -10,22 +10,22 @@
 use laconic_raft::Micros;
 
 /// How many tokens the bucket holds.
-const TOKENS: u64 = 8;
+const BUCKET_TOKENS: u64 = 8;
 /// Independent writes leave a pause of this many mean spacings once in 3,000 times. After such a
 /// pause, no further write is expected.
-const SPACINGS: u64 = 8;
+const PAUSE_IN_SPACINGS: u64 = 8;
 const SHORTEST_PAUSE: Micros = Micros::from_millis(1);
 
 /// How often batches may leave.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Pace {
+pub struct BatchRate {
     /// The time from one token to the next.
     pub gap: Micros,
     /// No write waits longer, even if its batch has no token yet.
     pub longest_wait: Micros,
 }
 
-impl Pace {
+impl BatchRate {
     /// How long a write can wait.
     pub fn wait(self) -> Micros {
         self.gap.min(self.longest_wait)
@@ -38,7 +38,7 @@ impl Pace {
 
     /// When the token after that one is due, if the batch has `left_at` that time.
     fn next_token_at(self, token_at: Micros, left_at: Micros) -> Micros {
-        let oldest = left_at.since(Micros((TOKENS - 1) * self.gap.0));
+        let oldest = left_at.since(Micros((BUCKET_TOKENS - 1) * self.gap.0));
         token_at.clamp(oldest, left_at) + self.gap
     }
 
@@ -59,7 +59,7 @@ impl Pace {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Batch {
+struct OpenBatch {
     since: Micros,
     newest_at: Micros,
     latest_end: Micros,
@@ -68,29 +68,29 @@ struct Batch {
 /// When the next batch leaves.
 #[derive(Debug, Default)]
 pub struct Pacer {
-    pub pace: Pace,
+    pub rate: BatchRate,
     token_at: Micros,
     /// The mean time between the writes of a batch; `None` under a budget.
     spacing: Option<Micros>,
     /// How long writes may wait in vain after two have overlapped, and how much of that is left.
     wait_credit: Micros,
     wait_credit_left: Micros,
-    open: Option<Batch>,
+    open: Option<OpenBatch>,
     was_joined: bool,
     waited: Micros,
 }
 
 impl Pacer {
     /// A pacer that waits for the first overlap. Without a budget, it needs no tokens.
-    pub fn new(pace: Pace, has_budget: bool) -> Pacer {
-        let wait_credit = Micros(SPACINGS * pace.longest_wait.0);
-        let spacing = (!has_budget).then_some(pace.longest_wait);
-        Pacer { pace, spacing, wait_credit, ..Pacer::default() }
+    pub fn new(rate: BatchRate, has_budget: bool) -> Pacer {
+        let wait_credit = Micros(PAUSE_IN_SPACINGS * rate.longest_wait.0);
+        let spacing = (!has_budget).then_some(rate.longest_wait);
+        Pacer { rate, spacing, wait_credit, ..Pacer::default() }
     }
 
     /// Lets writes wait in vain for as long as suits writes with this mean `spacing`.
     pub fn set_wait_credit_for(&mut self, spacing: Micros) {
-        self.wait_credit = Micros(SPACINGS * spacing.min(self.pace.longest_wait).0);
+        self.wait_credit = Micros(PAUSE_IN_SPACINGS * spacing.min(self.rate.longest_wait).0);
         self.wait_credit_left = self.wait_credit;
     }
 
@@ -123,15 +123,15 @@ impl Pacer {
             return;
         }
         let wanted = if self.spacing.is_some() { Micros::NEVER } else { self.token_at };
-        let latest_end = if self.has_wait_credit() { self.pace.due_at(now, wanted) } else { now };
-        self.open = Some(Batch { since: now, newest_at: now, latest_end });
+        let latest_end = if self.has_wait_credit() { self.rate.due_at(now, wanted) } else { now };
+        self.open = Some(OpenBatch { since: now, newest_at: now, latest_end });
     }
 
     /// When the waiting writes must be proposed.
     pub fn due_at(&self) -> Option<Micros> {
         let batch = self.open?;
         let Some(spacing) = self.spacing else { return Some(batch.latest_end) };
-        let pause = Micros(SPACINGS * spacing.0).max(SHORTEST_PAUSE);
+        let pause = Micros(PAUSE_IN_SPACINGS * spacing.0).max(SHORTEST_PAUSE);
         Some(batch.latest_end.min(batch.newest_at + pause))
     }
 
@@ -145,13 +145,13 @@ impl Pacer {
         self.open = None;
         // A late timer must not delay the next token.
         let left_at = due_at.min(now);
-        self.token_at = self.pace.next_token_at(self.token_at, left_at);
+        self.token_at = self.rate.next_token_at(self.token_at, left_at);
         self.waited += left_at.since(batch.since);
         if !self.was_joined {
             self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.since));
             // The pause may have been too short for the present load.
             let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
-            self.spacing = self.spacing.map(|mean| longer(mean).min(self.pace.longest_wait));
+            self.spacing = self.spacing.map(|mean| longer(mean).min(self.rate.longest_wait));
         }
         true
     }

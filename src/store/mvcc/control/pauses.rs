@@ -5,23 +5,23 @@ use std::collections::VecDeque;
 use laconic_raft::Micros;
 
 /// How long a pause is remembered.
-const MEMORY: Micros = Micros::from_seconds(600);
+const RETENTION: Micros = Micros::from_seconds(600);
 /// A longer pause is an outage. Requests time out during it, so the leader should be replaced.
 const LONGEST_PAUSE: Micros = Micros::from_seconds(5);
 
 /// The pauses of all members.
 #[derive(Debug, Default)]
-pub struct Pauses {
+pub struct ProcessPauses {
     /// When each is forgotten, and its length. Each is longer than all that came after it.
     recent: VecDeque<(Micros, Micros)>,
 }
 
-impl Pauses {
+impl ProcessPauses {
     /// Notes a pause that has just ended.
     pub fn add(&mut self, now: Micros, length: Micros) {
         if length <= LONGEST_PAUSE {
             self.recent.retain(|(forgotten_at, other)| now < *forgotten_at && *other > length);
-            self.recent.push_back((now + MEMORY, length));
+            self.recent.push_back((now + RETENTION, length));
         }
     }
 
@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn r58_a_pause_that_is_forgotten_leaves_the_longest_later_one() {
-        let mut pauses = Pauses::default();
+        let mut pauses = ProcessPauses::default();
         for (at, length) in [(0, 3), (100, 1), (200, 2), (300, 60)] {
             pauses.add(Micros::from_seconds(at), Micros::from_seconds(length));
         }

@@ -18,8 +18,8 @@ const MAX_BACKOFF: Micros = Micros::from_seconds(300);
 
 /// What a window shows about its writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Writers {
-    /// There are several, or that is worth a trial.
+pub enum WriterConcurrency {
+    /// There are several writers, or that is worth a trial.
     Several,
     /// Nearly all writes are those of one serial client.
     Serial,
@@ -29,26 +29,26 @@ pub enum Writers {
 
 /// The trials so far.
 #[derive(Debug, Default)]
-pub struct Sharing {
-    rest: Micros,
+pub struct ConcurrencyDetector {
+    backoff: Micros,
     next_trial_at: Micros,
 }
 
-impl Sharing {
+impl ConcurrencyDetector {
     /// Judges the `load` of a window that ends now. Only one that `should_save` gets a trial.
-    pub fn judge(&mut self, now: Micros, load: &Load, should_save: bool) -> Writers {
+    pub fn judge(&mut self, now: Micros, load: &Load, should_save: bool) -> WriterConcurrency {
         let by_chance = load.writes * load.busy_share;
         if load.overlaps > MIN_OVERLAP_SHARE * by_chance {
-            *self = Sharing::default();
-            Writers::Several
+            *self = ConcurrencyDetector::default();
+            WriterConcurrency::Several
         } else if load.overlaps > 0.0 && should_save && now >= self.next_trial_at {
-            self.rest = (self.rest + self.rest).clamp(MIN_BACKOFF, MAX_BACKOFF);
-            self.next_trial_at = now + self.rest;
-            Writers::Several
+            self.backoff = (self.backoff + self.backoff).clamp(MIN_BACKOFF, MAX_BACKOFF);
+            self.next_trial_at = now + self.backoff;
+            WriterConcurrency::Several
         } else if by_chance >= SIGNIFICANT_OVERLAPS {
-            Writers::Serial
+            WriterConcurrency::Serial
         } else {
-            Writers::Unknown
+            WriterConcurrency::Unknown
         }
     }
 }

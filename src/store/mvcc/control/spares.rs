@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use laconic_raft::{Member, MemberSet, Micros, Round};
 
-use crate::measure::Surplus;
+use crate::measure::ExtraFollowerReason;
 use crate::state::RANKS;
 
 /// A shorter delay is ordinary scheduling.
@@ -15,14 +15,14 @@ const SHORTEST_DELAY: Micros = Micros::from_millis(10);
 /// Two late answers among this many begin to show in the 99th percentile.
 const ANSWERS_TO_BEGIN: u64 = 300;
 /// A late answer is forgotten after this many further answers, or else after this time.
-const CALM_ANSWERS: u64 = 600;
-const CALM_TIME: Micros = Micros::from_seconds(60);
+const FORGET_AFTER_REPLIES: u64 = 600;
+const FORGET_AFTER_TIME: Micros = Micros::from_seconds(60);
 /// How many requests to several followers are remembered, to count their answers.
 const MAX_FAN_OUTS: usize = 256;
 
 /// A follower's oldest unanswered round.
 #[derive(Clone, Copy, Debug)]
-struct Timed {
+struct PendingRound {
     round: Round,
     asked_at: Micros,
     /// When another follower first answered a round that was no older.
@@ -31,7 +31,7 @@ struct Timed {
 
 /// When an answer was late, and how many answers had been timed until then.
 #[derive(Clone, Copy, Debug)]
-struct Late {
+struct LateReply {
     at: Micros,
     answers: u64,
 }
@@ -43,7 +43,7 @@ struct FanOut {
     first_round: Round,
     asked: MemberSet,
     answers: usize,
-    surplus: Surplus,
+    surplus: ExtraFollowerReason,
 }
 
 impl FanOut {
@@ -54,20 +54,24 @@ impl FanOut {
 
 /// What a leader knows about late answers.
 #[derive(Debug, Default)]
-pub struct Spares {
-    timed: [Option<Timed>; RANKS],
+pub struct SpareFollowers {
+    timed: [Option<PendingRound>; RANKS],
     answers: u64,
     /// Each follower's last late answer, until that is forgotten.
-    late: [Option<Late>; RANKS],
+    late: [Option<LateReply>; RANKS],
     /// Whether late answers are so frequent that spares pay.
     are_worthwhile: bool,
     fan_outs: VecDeque<FanOut>,
 }
 
-impl Spares {
+impl SpareFollowers {
     /// An append that wants an answer has left.
     pub fn on_asked(&mut self, now: Micros, to: Member, round: Round) {
-        self.timed[to.rank()].get_or_insert(Timed { round, asked_at: now, overtaken_at: None });
+        self.timed[to.rank()].get_or_insert(PendingRound {
+            round,
+            asked_at: now,
+            overtaken_at: None,
+        });
     }
 
     /// The connection to `member` is new, so its earlier rounds say nothing about its speed.
@@ -99,13 +103,15 @@ impl Spares {
             let mut earlier = self.late.iter().flatten();
             self.are_worthwhile |=
                 earlier.any(|late| self.answers <= late.answers + ANSWERS_TO_BEGIN);
-            self.late[from.rank()] = Some(Late { at: now, answers: self.answers });
+            self.late[from.rank()] = Some(LateReply { at: now, answers: self.answers });
         }
     }
 
     fn forget_old(&mut self, now: Micros) {
         for late in &mut self.late {
-            late.take_if(|it| self.answers > it.answers + CALM_ANSWERS || now > it.at + CALM_TIME);
+            late.take_if(|it| {
+                self.answers > it.answers + FORGET_AFTER_REPLIES || now > it.at + FORGET_AFTER_TIME
+            });
         }
         self.are_worthwhile &= self.late.iter().any(Option::is_some);
     }
@@ -124,7 +130,7 @@ impl Spares {
         now: Micros,
         to: Member,
         round: Round,
-        surplus: Surplus,
+        surplus: ExtraFollowerReason,
     ) -> usize {
         if let Some(last) = self.fan_outs.back_mut()
             && (last.at, last.end_round()) == (now, round)
@@ -144,7 +150,7 @@ impl Spares {
 
     /// Notes an answer to `round`. If its request was counted, this returns why that went to
     /// several followers, and how many answers it has got now.
-    pub fn count_answer(&mut self, round: Round) -> Option<(Surplus, usize)> {
+    pub fn count_answer(&mut self, round: Round) -> Option<(ExtraFollowerReason, usize)> {
         let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
         let fan_out = self.fan_outs.get_mut(place).filter(|it| it.first_round <= round)?;
         fan_out.answers += 1;

@@ -21,7 +21,7 @@ const SNAPSHOT_BYTES_PER_WRITE: f64 = 64.0;
 
 /// What one member has reported about its disk.
 #[derive(Debug)]
-struct Disk {
+struct DiskReports {
     /// The last report before this window, and the latest one, each with its time.
     first: (Micros, DiskMeter),
     latest: (Micros, DiskMeter),
@@ -37,7 +37,7 @@ struct DiskRates {
     other_bytes: f64,
 }
 
-impl Disk {
+impl DiskReports {
     fn take_rates(&mut self) -> DiskRates {
         let (from, before) = std::mem::replace(&mut self.first, self.latest);
         let (until, after) = self.latest;
@@ -82,17 +82,17 @@ struct Window {
 
 /// What a leader has measured.
 #[derive(Debug)]
-pub struct Spending {
+pub struct SpendingMeter {
     window: Window,
-    disks: BTreeMap<Member, Disk>,
+    disks: BTreeMap<Member, DiskReports>,
     busy_since: Option<Micros>,
 }
 
-impl Spending {
+impl SpendingMeter {
     /// Begins the first window.
-    pub fn new(now: Micros) -> Spending {
+    pub fn new(now: Micros) -> SpendingMeter {
         let window = Window { since: now, ..Window::default() };
-        Spending { window, disks: BTreeMap::new(), busy_since: None }
+        SpendingMeter { window, disks: BTreeMap::new(), busy_since: None }
     }
 
     /// The length of the present window.
@@ -102,7 +102,8 @@ impl Spending {
 
     /// The leader's part of what this window has spent.
     pub fn own_count(&self, resource: Resource, me: Member) -> u64 {
-        let added = |disk: &Disk| disk.latest.1.log_bytes.saturating_sub(disk.first.1.log_bytes);
+        let added =
+            |disk: &DiskReports| disk.latest.1.log_bytes.saturating_sub(disk.first.1.log_bytes);
         match resource {
             Resource::Messages => self.window.messages,
             Resource::Syncs => self.window.own_syncs,
@@ -158,7 +159,7 @@ impl Spending {
     /// The meter of `member`, which may be the leader, shows this now.
     pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskMeter) {
         let report = (now, meter);
-        let new = Disk { first: report, latest: report, uncharged_bytes: 0.0 };
+        let new = DiskReports { first: report, latest: report, uncharged_bytes: 0.0 };
         self.disks.entry(member).or_insert(new).latest = report;
     }
 
@@ -169,7 +170,7 @@ impl Spending {
         let next = Window { since: now, ..Window::default() };
         let window = std::mem::replace(&mut self.window, next);
         let rate = |count: u64| count as f64 / seconds;
-        let disks = Vec::from_iter(self.disks.values_mut().map(Disk::take_rates));
+        let disks = Vec::from_iter(self.disks.values_mut().map(DiskReports::take_rates));
         let most = |of: fn(&DiskRates) -> f64| disks.iter().map(of).fold(0.0, f64::max);
 
         let messages =

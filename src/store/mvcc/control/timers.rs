@@ -5,7 +5,7 @@ use laconic_raft::{Member, MemberSet, Micros, Round, Tuning};
 use serde::{Deserialize, Serialize};
 
 use super::goals::Goals;
-use super::pauses::Pauses;
+use super::pauses::ProcessPauses;
 use crate::state::RANKS;
 
 /// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
@@ -20,22 +20,22 @@ const WINDOW: Micros = Micros::from_seconds(1);
 /// The usual value of a delay: the smallest sample in the last two windows that had any.
 #[derive(Clone, Copy, Debug, Default)]
 struct WindowedMinimum {
-    least_now: Option<Micros>,
-    least_before: Option<Micros>,
+    current_min: Option<Micros>,
+    previous_min: Option<Micros>,
     window_ends: Micros,
 }
 
 impl WindowedMinimum {
     fn add(&mut self, now: Micros, sample: Micros) {
         if now >= self.window_ends {
-            self.least_before = self.least_now.take();
+            self.previous_min = self.current_min.take();
             self.window_ends = now + WINDOW;
         }
-        self.least_now = Some(self.least_now.map_or(sample, |least| least.min(sample)));
+        self.current_min = Some(self.current_min.map_or(sample, |least| least.min(sample)));
     }
 
     fn get(&self) -> Option<Micros> {
-        self.least_now.into_iter().chain(self.least_before).min()
+        self.current_min.into_iter().chain(self.previous_min).min()
     }
 }
 
@@ -44,7 +44,7 @@ impl WindowedMinimum {
 pub struct Delays {
     /// The round trip to the slowest follower that an election would need.
     pub round_trip: Micros,
-    /// Whether it was measured under load, so that it includes a sync.
+    /// Whether the round trip was measured under load, so that it includes a sync.
     pub is_loaded: bool,
     /// The time of a sync here.
     pub sync: Micros,
@@ -62,7 +62,7 @@ impl Delays {
 
 /// The timers for some delays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+pub struct TimerPlan {
     /// The shortest election timeout.
     pub timeout: Micros,
     /// The heartbeat interval.
@@ -71,14 +71,14 @@ pub struct Plan {
     pub failover: Micros,
 }
 
-impl Plan {
+impl TimerPlan {
     /// How long a member may stay silent without a fault, if `pause` is the longest so far.
-    pub const fn silence_for(pause: Micros) -> Micros {
+    pub const fn max_silence_after(pause: Micros) -> Micros {
         Micros(pause.0 * 3 / 2)
     }
 
     /// The timers that meet `goal`, or else the shortest that cause no needless elections.
-    pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> Plan {
+    pub fn new(goal: Micros, pinned: Option<Micros>, delays: Delays, tuning: &Tuning) -> TimerPlan {
         let trip = delays.round_trip.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
         let sync = delays.sync.clamp(SHORTEST_DELAY, LONGEST_DELAY).0;
         // A round trip that was measured under load includes a sync already.
@@ -91,12 +91,12 @@ impl Plan {
         let for_pinned_heartbeat =
             pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT));
         // A pause may begin just before a heartbeat is due. Stability comes before the goal.
-        let silence = Plan::silence_for(delays.pause).0;
+        let silence = TimerPlan::max_silence_after(delays.pause).0;
         let for_pause = pinned.map_or(silence * 4 / 3, |interval| interval.0 + silence);
         let shortest = delays.shortest_timeout(tuning).0.max(for_pinned_heartbeat).max(for_pause);
         let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
         let heartbeat = (timeout * HEARTBEAT / 100).min(timeout - silence);
-        Plan {
+        TimerPlan {
             timeout: Micros(timeout),
             heartbeat: pinned.unwrap_or(Micros(heartbeat)),
             failover: Micros(timeout * SPREAD / 100 + election),
@@ -106,10 +106,10 @@ impl Plan {
     /// These timers with up to `speedup` times as many heartbeats. The timeout falls by as much as
     /// their interval, so a heartbeat may be as late as before (rule R85).
     #[must_use]
-    pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> Plan {
+    pub fn sped_up(self, speedup: u64, shortest_timeout: Micros) -> TimerPlan {
         let wanted = self.heartbeat.since(Micros(self.heartbeat.0 / speedup));
         let gain = wanted.min(self.timeout.since(shortest_timeout));
-        Plan {
+        TimerPlan {
             timeout: self.timeout.since(gain),
             heartbeat: self.heartbeat.since(gain),
             failover: self.failover.since(Micros(gain.0 * SPREAD / 100)),
@@ -125,7 +125,7 @@ pub struct Timers {
     timed: [Option<(Round, Micros)>; RANKS],
     sync: WindowedMinimum,
     synced_at: Micros,
-    pauses: Pauses,
+    pauses: ProcessPauses,
     /// When the controller decides next.
     next_at: Micros,
 }
@@ -213,7 +213,7 @@ impl Timers {
     pub fn step(
         &mut self,
         now: Micros,
-        plan: Plan,
+        plan: TimerPlan,
         tuning: &Tuning,
         goals: &Goals,
     ) -> Option<Tuning> {

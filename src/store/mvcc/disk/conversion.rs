@@ -20,7 +20,7 @@ use laconic_wal::names::{
 };
 use laconic_wal::{Files, Volume, is_damage};
 
-use super::state_file::{self, Evidence};
+use super::state_file::{self, StateFileMatch};
 use crate::values::FileId;
 
 /// The content of the marker. A list of files may follow.
@@ -228,10 +228,10 @@ fn add_state(directory: &dyn Volume, names: &[String], claims: &mut Claims) -> i
     let mut newest = None;
     for index in STATE.numbers(names) {
         let list = match state_file::evidence(directory, index)? {
-            Evidence::Intact => &mut claims.certain,
-            Evidence::Damaged => &mut claims.possible,
+            StateFileMatch::Intact => &mut claims.certain,
+            StateFileMatch::Damaged => &mut claims.possible,
             // Only the newest state file counts, so a foreign file would hide the member's own.
-            Evidence::Foreign => continue,
+            StateFileMatch::Foreign => continue,
         };
         list.push(STATE.name(index));
         newest = Some(STATE.name(index));

@@ -9,7 +9,7 @@ use crate::values::{FileId, ValueFiles};
 
 /// A member that has recovered keeps damaged files of the size of this many smallest segments.
 /// With its small files, that is the part of the slack that no clean-up counts (rule R65).
-const ASIDE_SEGMENTS: u64 = 7;
+const QUARANTINE_SEGMENTS: u64 = 7;
 
 /// Damage that a member has found at its start, and repairs. Each has a line about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,13 +41,13 @@ impl fmt::Display for Repair {
 }
 
 /// How much of the damaged files a member keeps once it has recovered.
-pub(super) const fn max_aside_bytes(values: &ValueFiles) -> u64 {
-    ASIDE_SEGMENTS * values.segment_bytes() as u64
+pub(super) const fn max_quarantine_bytes(values: &ValueFiles) -> u64 {
+    QUARANTINE_SEGMENTS * values.segment_bytes() as u64
 }
 
 /// Removes what only a member with a loss needs, and most of the damaged files.
 pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
-    aside::trim(values.volume(), max_aside_bytes(values))
+    aside::trim(values.volume(), max_quarantine_bytes(values))
 }
 
 /// Keeps all files with data until the operator deletes them. Returns the path of their directory.

@@ -13,7 +13,7 @@ const COPIED_SEGMENTS: u64 = 32;
 
 /// Why a snapshot is saved, and so how hard it tries to free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Purpose {
+pub enum SnapshotPurpose {
     /// The log has grown, and probably still does.
     ShortenLog,
     /// The directory is too large, or has damage.
@@ -25,7 +25,7 @@ pub enum Purpose {
 /// A file that a save may empty. The most urgent sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
-    reason: Reason,
+    reason: CollectReason,
     /// The emptiest file frees most for its cost.
     used_per_mille: u64,
     used_bytes: u64,
@@ -33,8 +33,8 @@ struct Candidate {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Reason {
-    Condemned,
+enum CollectReason {
+    Damaged,
     Sparse,
     /// Emptying it frees nothing. But there would be more and more of such files.
     Tiny,
@@ -46,11 +46,11 @@ pub struct Candidates(Vec<Candidate>);
 
 /// The files that one save will empty.
 #[derive(Debug, Default)]
-pub struct Plan {
+pub struct CollectionPlan {
     pub files: BTreeSet<FileId>,
-    /// What it copies out of them.
+    /// What the save copies out of them.
     pub bytes: u64,
-    /// Whether it leaves out a file that is bad or sparse.
+    /// Whether the plan leaves out a file that is bad or sparse.
     pub is_partial: bool,
 }
 
@@ -60,16 +60,16 @@ impl Candidates {
         files: &ValueFiles,
         usage: &BTreeMap<FileId, u64>,
         bad_files: &BTreeSet<FileId>,
-        purpose: Purpose,
+        purpose: SnapshotPurpose,
     ) -> io::Result<Candidates> {
         // The rest of the log's last segment is no garbage. While the log grows, that is also true
         // of the segment that this state ends in.
         let segments = match purpose {
-            Purpose::ShortenLog => usage.keys().copied().collect(),
-            Purpose::CleanUp | Purpose::Defragment => files.list()?,
+            SnapshotPurpose::ShortenLog => usage.keys().copied().collect(),
+            SnapshotPurpose::CleanUp | SnapshotPurpose::Defragment => files.list()?,
         };
         let last_segment = segments.into_iter().rfind(|file| file.is_segment());
-        let least_per_mille = if purpose == Purpose::Defragment { 900 } else { 500 };
+        let least_per_mille = if purpose == SnapshotPurpose::Defragment { 900 } else { 500 };
         let tiny_bytes = files.segment_bytes() as u64 / 8;
 
         let mut found = Vec::new();
@@ -78,13 +78,13 @@ impl Candidates {
             let size = files.volume().size(&file.name()).unwrap_or(0);
             let used_per_mille = (used_bytes * 1_000).checked_div(size).unwrap_or(u64::MAX);
             let reason = if bad_files.contains(&file) {
-                Reason::Condemned
+                CollectReason::Damaged
             } else if Some(file) == last_segment {
                 continue;
             } else if used_per_mille < least_per_mille {
-                Reason::Sparse
+                CollectReason::Sparse
             } else if used_bytes <= size && size < tiny_bytes {
-                Reason::Tiny
+                CollectReason::Tiny
             } else {
                 continue;
             };
@@ -95,24 +95,24 @@ impl Candidates {
     }
 
     /// The room that it takes to free anything at all.
-    pub fn least_room(&self) -> u64 {
+    pub fn min_free_bytes(&self) -> u64 {
         self.0.first().map_or(0, |first| first.used_bytes)
     }
 
     /// Takes the first candidates that fit into `room`.
-    pub fn plan(&self, room: u64, segment_bytes: u64, state_file_bytes: u64) -> Plan {
+    pub fn plan(&self, room: u64, segment_bytes: u64, state_file_bytes: u64) -> CollectionPlan {
         // The limit keeps one save short. It grows with the state file, which each save writes
         // anew.
         let limit = (COPIED_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
         // Clients go on writing, so they keep half of the room, unless nothing else would fit.
         let budget = limit.min(room / 2);
-        let mut plan = Plan::default();
+        let mut plan = CollectionPlan::default();
         for candidate in &self.0 {
             let allowed = if plan.files.is_empty() { room } else { budget };
             if plan.bytes + candidate.used_bytes <= allowed {
                 plan.bytes += candidate.used_bytes;
                 plan.files.insert(candidate.file);
-            } else if candidate.reason == Reason::Tiny {
+            } else if candidate.reason == CollectReason::Tiny {
                 break;
             } else {
                 plan.is_partial = true;
@@ -123,6 +123,8 @@ impl Candidates {
 
     /// Whether `file` was chosen for a better reason than being tiny.
     pub fn is_worthwhile(&self, file: FileId) -> bool {
-        self.0.iter().any(|candidate| candidate.file == file && candidate.reason != Reason::Tiny)
+        self.0
+            .iter()
+            .any(|candidate| candidate.file == file && candidate.reason != CollectReason::Tiny)
     }
 }

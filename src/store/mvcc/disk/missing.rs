@@ -30,7 +30,7 @@ pub enum LogState {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-enum Fault {
+enum FileFault {
     #[error("the file was deleted")]
     Deleted,
     #[error("the file was replaced")]
@@ -40,11 +40,11 @@ enum Fault {
 }
 
 /// A needed file that the next start could not use.
-struct Finding {
+struct FaultyFile {
     name: String,
-    fault: Fault,
-    /// The log's last segment. A save that replaces this segment also writes the state file and
-    /// the front.
+    fault: FileFault,
+    /// The log's last segment. A save that replaces this segment also writes the state file and the
+    /// log snapshot.
     last_segment: FileId,
 }
 
@@ -57,13 +57,13 @@ pub struct NeededFiles {
 
 impl NeededFiles {
     /// Whether the member could exit without losing a file. `keys` are its current ones.
-    pub fn are_whole(&self, keys: &Keys) -> bool {
+    pub fn are_intact(&self, keys: &Keys) -> bool {
         findings(storage_of(keys).files()).is_empty() && self.repairing.try_lock().is_ok()
     }
 
     /// Reports that the file at `path` was deleted, and that the caller has written it again.
     pub fn report_restored(keys: &Keys, path: &Path) {
-        storage_of(keys).damage().note(format!("{}: {}", path.display(), Fault::Deleted));
+        storage_of(keys).damage().note(format!("{}: {}", path.display(), FileFault::Deleted));
     }
 
     /// Copies back each faulty file, or marks it as bad. Call this every second or so.
@@ -72,7 +72,7 @@ impl NeededFiles {
     /// again.
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
-        // `are_whole` takes a held lock for a repair in progress, so a mere check takes no lock.
+        // `are_intact` takes a held lock for a repair in progress, so a mere check takes no lock.
         if findings(storage.files()).is_empty() {
             return Ok(());
         }
@@ -109,10 +109,14 @@ fn open_file(files: &ValueFiles, name: &str) -> Option<OpenFile> {
 }
 
 /// Returns whether the file is back in its place.
-fn copy_back_if_possible(files: &ValueFiles, finding: &Finding, log: LogState) -> io::Result<bool> {
-    let Finding { name, fault, last_segment } = finding;
+fn copy_back_if_possible(
+    files: &ValueFiles,
+    finding: &FaultyFile,
+    log: LogState,
+) -> io::Result<bool> {
+    let FaultyFile { name, fault, last_segment } = finding;
     // The log opens its segment by name, so a replacement can have writes that the original lacks.
-    if *fault != Fault::Deleted || (*name == last_segment.name() && log == LogState::Writing) {
+    if *fault != FileFault::Deleted || (*name == last_segment.name() && log == LogState::Writing) {
         return Ok(false);
     }
     let Some(file) = open_file(files, name) else { return Ok(false) };
@@ -139,19 +143,19 @@ fn copy_back_if_possible(files: &ValueFiles, finding: &Finding, log: LogState) -
     Ok(true)
 }
 
-fn findings(files: &ValueFiles) -> Vec<Finding> {
-    let suspected = look(files).unwrap_or_default();
+fn findings(files: &ValueFiles) -> Vec<FaultyFile> {
+    let suspected = scan_files(files).unwrap_or_default();
     if suspected.is_empty() {
         return suspected;
     }
     // A save may have replaced a file during the first look. A real loss shows in both.
-    let mut found = look(files).unwrap_or_default();
+    let mut found = scan_files(files).unwrap_or_default();
     found.retain(|finding| suspected.iter().any(|earlier| earlier.name == finding.name));
     found
 }
 
 /// `None` if the log is not open yet, or the directory cannot be listed.
-fn look(files: &ValueFiles) -> Option<Vec<Finding>> {
+fn scan_files(files: &ValueFiles) -> Option<Vec<FaultyFile>> {
     let last_segment = files.current().last_segment()?;
     let saved_index = files.current().saved_index();
     let older = files.current().older();
@@ -163,8 +167,8 @@ fn look(files: &ValueFiles) -> Option<Vec<Finding>> {
     let with_values = open.into_iter().filter(|file| older.with_values.contains(file));
     let in_log = (older.first_segment..=last_segment.number()).map(FileId::segment);
     let mut needed = BTreeSet::from_iter(with_values.chain(in_log).map(FileId::name));
-    let front = Some(older.first_segment).filter(|first| *first > 1);
-    for (kind, number) in [(STATE, saved_index), (SNAPSHOT, front)] {
+    let log_snapshot = Some(older.first_segment).filter(|first| *first > 1);
+    for (kind, number) in [(STATE, saved_index), (SNAPSHOT, log_snapshot)] {
         // A save in progress may have written a newer file.
         let is_newest = kind.numbers(&names).last().copied() <= number;
         needed.extend(number.filter(|_| is_newest).map(|number| kind.name(number)));
@@ -172,18 +176,18 @@ fn look(files: &ValueFiles) -> Option<Vec<Finding>> {
 
     let finding = |name: String| {
         let is_present = names.binary_search(&name).is_ok();
-        let fault = if is_present { change_of(files, &name)? } else { Fault::Deleted };
-        Some(Finding { name, fault, last_segment })
+        let fault = if is_present { change_of(files, &name)? } else { FileFault::Deleted };
+        Some(FaultyFile { name, fault, last_segment })
     };
     Some(needed.into_iter().filter_map(finding).collect())
 }
 
 /// How the file `name` differs from the file that the member has opened under that name.
-fn change_of(files: &ValueFiles, name: &str) -> Option<Fault> {
+fn change_of(files: &ValueFiles, name: &str) -> Option<FileFault> {
     let opened = open_file(files, name)?.stamp?;
     let found = files.volume().stamp(name)?;
     if found.inode != opened.inode {
-        return Some(Fault::Replaced);
+        return Some(FileFault::Replaced);
     }
-    (found.bytes < opened.bytes).then_some(Fault::Truncated(opened.bytes))
+    (found.bytes < opened.bytes).then_some(FileFault::Truncated(opened.bytes))
 }

@@ -6,7 +6,7 @@
 //! - `opening` reads the files at a start, and `repair` repairs them if that fails. `restart`
 //!   decides what follows if that fails too. `damaged` has what remains of a repair.
 //! - `writing` writes the log, and finds the files that a snapshot has replaced.
-//!   `front` lets another thread shorten the log.
+//!   `log_snapshot` lets another thread shorten the log.
 //! - `saving` writes a snapshot, in the format of `state_file`. `garbage_collection` chooses the
 //!   files that it empties.
 //! - `checking` reads the state file and the log again, for the scrub and for a move.
@@ -16,8 +16,8 @@
 mod checking;
 pub mod conversion;
 mod damaged;
-mod front;
 mod garbage_collection;
+mod log_snapshot;
 mod missing;
 mod opening;
 mod repair;
@@ -30,15 +30,15 @@ pub(crate) use checking::check_files;
 pub use checking::read_whole_log;
 pub use damaged::Repair;
 pub(crate) use damaged::keep_all;
-pub use front::Front;
-pub(crate) use garbage_collection::Purpose;
+pub(crate) use garbage_collection::SnapshotPurpose;
 pub use laconic_wal::names;
+pub use log_snapshot::LogSnapshot;
 pub use missing::{LogState, NeededFiles};
 pub use opening::{LogGrowth, Recovered};
 pub use repair::readable_end;
 pub(crate) use restart::may_repeat;
-pub use restart::{IntactPrefix, Restart, Step, TermBound, Unusable};
+pub use restart::{IntactPrefix, RecoveryStep, Restart, StartupFailure, TermBound};
 pub(crate) use saving::versions_in;
-pub use saving::{SaveJob, SaveResult, Saved, save};
+pub use saving::{SaveJob, SaveResult, SavedSnapshot, save};
 pub use writing::{Disk, WriteJob};
 pub(crate) use writing::{empty_write, failed};

@@ -13,7 +13,7 @@ use laconic_wal::{Files, Owner, Store, StoreError};
 
 use super::damaged::{self, Repair};
 use super::saving::storage;
-use super::state_file::{self, DAMAGED_PARITY, Ending, StateFile};
+use super::state_file::{self, DAMAGED_PARITY, StateFile, TrailerState};
 use super::writing::{Disk, failed, note_positions};
 use crate::apply::ApplyJob;
 use crate::snapshot::Snapshot;
@@ -26,7 +26,7 @@ const KEPT_SEGMENTS: u64 = 4;
 /// Some entries that follow a snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LogGrowth {
-    /// Their number.
+    /// The number of entries.
     pub entries: u64,
     /// The size of their commands.
     pub bytes: u64,
@@ -138,20 +138,20 @@ pub(super) fn read_state(
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
     let snapshot = Snapshot { base: Log::default(), state };
-    Ok(StateFile { snapshot, lengths: BTreeMap::new(), ending: Ending::Parity })
+    Ok(StateFile { snapshot, lengths: BTreeMap::new(), ending: TrailerState::Parity })
 }
 
 /// Writes the state file again unless it has sound parity. Returns the damage, if it had any.
 fn renew_parity(values: &ValueFiles, found: &StateFile) -> Result<Option<Repair>, StoreError> {
     let file = values.volume().path_of(&STATE.name(found.snapshot.state.index));
     // On a full disk, the next snapshot brings the parity.
-    if found.ending != Ending::Parity
+    if found.ending != TrailerState::Parity
         && let Err(source) = state_file::write(values, &found.snapshot)
         && source.kind() != ErrorKind::StorageFull
     {
         return Err(StoreError::System { file, source });
     }
-    let is_damaged = found.ending == Ending::DamagedParity;
+    let is_damaged = found.ending == TrailerState::DamagedParity;
     Ok(is_damaged.then(|| Repair::Index(format!("{file}: {DAMAGED_PARITY}"))))
 }
 

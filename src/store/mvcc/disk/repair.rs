@@ -15,16 +15,16 @@ use laconic_wal::repair::fragment_scan::Salvage;
 use laconic_wal::repair::parity_repair::repair_from_parity;
 use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
-use super::damaged::{Repair, max_aside_bytes};
+use super::damaged::{Repair, max_quarantine_bytes};
 use super::opening::{Recovered, handle, read_state};
-use super::restart::{IntactPrefix, Restart, TermBound, Unusable};
+use super::restart::{IntactPrefix, Restart, StartupFailure, TermBound};
 use super::state_file::StateFile;
 use super::writing::{Disk, failed};
 use crate::state::{Members, State};
 use crate::values::{FileId, ValueFiles};
 
 /// The part of a state file that a new log needs.
-struct Base {
+struct StateFileBase {
     rows: Log,
     state: State,
     /// The segments that have values of the state.
@@ -41,7 +41,7 @@ impl<F: Files> Disk<F> {
         directory: impl Fn() -> Result<F, StoreError>,
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
-    ) -> Result<(Disk<F>, Recovered), Unusable> {
+    ) -> Result<(Disk<F>, Recovered), StartupFailure> {
         let Restart { me, since, initial, .. } = restart;
         // The log exists, so it needs no new ID.
         let open = || Disk::open_repaired(directory()?, values, me, since, initial, 0);
@@ -51,7 +51,9 @@ impl<F: Files> Disk<F> {
         }
         let repairs = repair_from_parity(&mut files, &restart.owner())?;
         if !Salvage::finds_log(&mut files, &restart.owner())? {
-            return Err(Unusable::TermLost(StoreError::Missing { file: files.path("log-*") }));
+            return Err(StartupFailure::TermLost(StoreError::Missing {
+                file: files.path("log-*"),
+            }));
         }
         let (disk, mut recovered) = match open() {
             Ok(opened) => opened,
@@ -70,14 +72,15 @@ impl<F: Files> Disk<F> {
         directory: impl Fn() -> Result<F, StoreError>,
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
-        cause: &Unusable,
+        cause: &StartupFailure,
         all: TermBound,
         id: u64,
-    ) -> Result<(Disk<F>, Recovered), Unusable> {
+    ) -> Result<(Disk<F>, Recovered), StartupFailure> {
         all.store(values, restart, id)?;
         let (disk, mut recovered) = Disk::open_repairing(directory, values, restart)?;
-        if matches!(cause, Unusable::Outdated) {
-            // Its log is rebuilt like one that has lost its end, but the disk is not to blame.
+        if matches!(cause, StartupFailure::Outdated) {
+            // The member's log is rebuilt like one that has lost its end, but the disk is not to
+            // blame.
             let line = format!("{}: outdated", values.volume().path_of(""));
             recovered.repairs = vec![Repair::Log(line)];
         }
@@ -108,7 +111,7 @@ fn repair<F>(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
     cause: StoreError,
-) -> Result<(Disk<F>, Recovered), Unusable> {
+) -> Result<(Disk<F>, Recovered), StartupFailure> {
     let volume = values.volume();
     let Some(file) = damaged_file(&cause) else { return Err(cause.into()) };
     let is_index = file.starts_with(&volume.path_of(STATE.prefix));
@@ -126,8 +129,9 @@ fn repair<F>(
 }
 
 /// Fails if an earlier start has learnt that this directory is outdated.
-fn check_flags(files: &mut Box<dyn Files>) -> Result<(), Unusable> {
-    for (flag, unusable) in [(Flag::Forked, Unusable::Forked), (Flag::Outdated, Unusable::Outdated)]
+fn check_flags(files: &mut Box<dyn Files>) -> Result<(), StartupFailure> {
+    for (flag, unusable) in
+        [(Flag::Forked, StartupFailure::Forked), (Flag::Outdated, StartupFailure::Outdated)]
     {
         if flag.is_raised(files).map_err(|source| failed(files, "", source))? {
             return Err(unusable);
@@ -152,34 +156,34 @@ fn rebuild(
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
     cause: StoreError,
-) -> Result<Vec<u64>, Unusable> {
+) -> Result<Vec<u64>, StartupFailure> {
     let mut files = handle(values)?;
     values
         .space()
-        .make_room(max_aside_bytes(values))
+        .make_room(max_quarantine_bytes(values))
         .map_err(|source| failed(&files, "", source))?;
     let base = read_base(&mut files, values, restart.initial)?;
     let has_bad_state_file = base.is_none();
-    let Base { rows, state, segments } = base.unwrap_or_else(|| Base {
+    let StateFileBase { rows, state, segments } = base.unwrap_or_else(|| StateFileBase {
         rows: Log::default(),
         state: State::new(restart.initial.clone()),
         segments: BTreeSet::new(),
     });
 
     let Some(mut salvage) = Salvage::read(&mut files, &restart.owner(), rows.last_index())? else {
-        return Err(Unusable::TermLost(cause));
+        return Err(StartupFailure::TermLost(cause));
     };
     let is_lone_founder = restart.since == 0 && restart.initial.slots.len() == 1;
     let is_alone = restart.is_last || (is_lone_founder && !salvage.has_peers());
     let mut damaged_segments = std::mem::take(&mut salvage.damaged_segments);
     damaged_segments.retain(|number| segments.contains(number));
     let Some(rebuilt) = salvage.rebuild(rows, restart.since) else {
-        return Err(Unusable::TermLost(cause));
+        return Err(StartupFailure::TermLost(cause));
     };
     // Nobody wants an empty store in place of a damaged one.
     let skips_lost_value = restart.accepts_loss && rebuilt.log().last_index() > 0;
     if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !skips_lost_value) {
-        return Err(Unusable::NoCopy {
+        return Err(StartupFailure::NoCopy {
             cause,
             intact: IntactPrefix::of(state, rebuilt.log(), loss),
         });
@@ -209,11 +213,11 @@ fn read_base(
     files: &mut Box<dyn Files>,
     values: &Arc<ValueFiles>,
     initial: &Members,
-) -> Result<Option<Base>, StoreError> {
+) -> Result<Option<StateFileBase>, StoreError> {
     let read = |files: &mut Box<dyn Files>| match read_state(files, values, initial) {
         Ok(StateFile { snapshot, lengths, .. }) => {
             let segments = lengths.into_keys().filter(|file| file.is_segment());
-            Ok(Some(Base {
+            Ok(Some(StateFileBase {
                 rows: snapshot.base,
                 state: snapshot.state,
                 segments: segments.map(FileId::number).collect(),
@@ -230,7 +234,7 @@ fn read_base(
         Err(error) if is_damage(&error) => return Ok(None),
         read => read.map_err(|source| failed(files, &name, source))?,
     };
-    if found.content.len() as u64 <= max_aside_bytes(values) {
+    if found.content.len() as u64 <= max_quarantine_bytes(values) {
         let kept = aside::keep_copy(files, &name, &found.content);
         kept.map_err(|source| failed(files, &name, source))?;
     }

@@ -1,5 +1,5 @@
 //! Why a member cannot start on its files, and what it does then (rules R67, R80 and R82). The
-//! server and the simulator both follow [`Unusable::next_step`].
+//! server and the simulator both follow [`StartupFailure::next_step`].
 
 use laconic_raft::log::Log;
 use laconic_raft::{Index, Loss, Member, Micros, Raft, Term};
@@ -24,7 +24,7 @@ pub(crate) const fn may_repeat(incarnation: u32, since: u32) -> bool {
 
 /// Why a member cannot start on its files.
 #[derive(Debug)]
-pub enum Unusable {
+pub enum StartupFailure {
     /// For a reason other than damage.
     Failed(StoreError),
     /// Entries are lost, and the member is alone in its cluster.
@@ -43,24 +43,26 @@ pub enum Unusable {
     Forked,
 }
 
-/// What a member does whose files are [`Unusable`].
+/// What a member does whose files are [`StartupFailure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// It waits for the [`TermBound`] of all other members, and opens its files with that.
+pub enum RecoveryStep {
+    /// The member waits for the [`TermBound`] of all other members, and opens its files with that.
     AskOthers,
-    /// It opens its files with [`TermBound::ALONE`].
+    /// The member opens its files with [`TermBound::ALONE`].
     GoOnAlone,
-    /// It exits, and tells the operator what would start it.
+    /// The member exits, and tells the operator what would start it.
     Exit,
 }
 
-impl Unusable {
+impl StartupFailure {
     /// What the member of `restart` does next.
-    pub const fn next_step(&self, restart: Restart<'_>) -> Step {
+    pub const fn next_step(&self, restart: Restart<'_>) -> RecoveryStep {
         match self {
-            Unusable::TermLost(_) if restart.accepts_loss => Step::GoOnAlone,
-            Unusable::TermLost(_) | Unusable::Outdated => Step::AskOthers,
-            Unusable::Failed(_) | Unusable::NoCopy { .. } | Unusable::Forked => Step::Exit,
+            StartupFailure::TermLost(_) if restart.accepts_loss => RecoveryStep::GoOnAlone,
+            StartupFailure::TermLost(_) | StartupFailure::Outdated => RecoveryStep::AskOthers,
+            StartupFailure::Failed(_) | StartupFailure::NoCopy { .. } | StartupFailure::Forked => {
+                RecoveryStep::Exit
+            }
         }
     }
 }
@@ -74,7 +76,7 @@ pub struct IntactPrefix {
     pub revision: Revision,
     /// The number of keys at that revision.
     pub keys: usize,
-    /// How many entries it gives up; `None` if the end of the log is unknown.
+    /// How many entries the member gives up; `None` if the end of the log is unknown.
     pub lost_entries: Option<u64>,
 }
 
@@ -89,22 +91,22 @@ impl IntactPrefix {
     }
 }
 
-impl From<StoreError> for Unusable {
-    fn from(error: StoreError) -> Unusable {
-        Unusable::Failed(error)
+impl From<StoreError> for StartupFailure {
+    fn from(error: StoreError) -> StartupFailure {
+        StartupFailure::Failed(error)
     }
 }
 
 /// A member that has run on its files before.
 #[derive(Clone, Copy, Debug)]
 pub struct Restart<'a> {
-    /// Its rank.
+    /// The member's rank.
     pub me: Member,
-    /// Its first incarnation.
+    /// The member's first incarnation.
     pub since: u32,
     /// The members that founded the cluster.
     pub initial: &'a Members,
-    /// Whether it has had other members, and all of them were removed.
+    /// Whether the member has had other members, and all of them were removed.
     pub is_last: bool,
     /// Whether the operator lets it go on alone, with whatever it has left.
     pub accepts_loss: bool,

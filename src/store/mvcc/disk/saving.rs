@@ -7,12 +7,12 @@ use std::io::{self, ErrorKind};
 use laconic_wal::StoreError;
 use laconic_wal::names::STATE;
 
-use super::garbage_collection::{Candidates, Purpose};
+use super::garbage_collection::{Candidates, SnapshotPurpose};
 use super::state_file;
 use crate::api::Bytes;
 use crate::snapshot::Snapshot;
 use crate::state::Keys;
-use crate::values::{Copier, FileId, Place, Storage, Version};
+use crate::values::{Copier, FileId, Storage, ValueLocation, Version};
 
 /// A save leaves the log room for this many of the smallest segments, before it copies anything.
 const SPARE_SEGMENTS: u64 = 2;
@@ -22,7 +22,7 @@ const SPARE_SEGMENTS: u64 = 2;
 pub struct SaveJob {
     /// The snapshot.
     pub snapshot: Snapshot,
-    pub(crate) purpose: Purpose,
+    pub(crate) purpose: SnapshotPurpose,
 }
 
 /// How a save has ended, for the member that asked for it.
@@ -52,17 +52,17 @@ impl SaveResult {
 
 /// What [`save`] has written.
 #[derive(Clone, Debug)]
-pub struct Saved {
+pub struct SavedSnapshot {
     /// The size of the state file and the copies.
     pub bytes: usize,
-    pub(super) purpose: Purpose,
+    pub(super) purpose: SnapshotPurpose,
     pub(super) result: SaveResult,
     /// The files that the state needs.
     pub(super) used: BTreeSet<FileId>,
     /// The bad files from which nothing more can be rescued.
     pub(super) rescued: BTreeSet<FileId>,
-    /// The log's front for this state, once that is written.
-    pub(super) front: Option<laconic_wal::Snapshot>,
+    /// The log snapshot for this state, once that is written.
+    pub(super) log_snapshot: Option<laconic_wal::Snapshot>,
 }
 
 pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
@@ -74,8 +74,8 @@ pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
 ///
 /// # Errors
 /// Any I/O error, or too little space. The other files remain valid.
-pub fn save(snapshot: &Snapshot) -> Result<Saved, StoreError> {
-    save_for(snapshot, Purpose::ShortenLog)
+pub fn save(snapshot: &Snapshot) -> Result<SavedSnapshot, StoreError> {
+    save_for(snapshot, SnapshotPurpose::ShortenLog)
 }
 
 impl SaveJob {
@@ -83,12 +83,12 @@ impl SaveJob {
     ///
     /// # Errors
     /// Any I/O error, or too little space. The other files remain valid.
-    pub fn run(&self) -> Result<Saved, StoreError> {
+    pub fn run(&self) -> Result<SavedSnapshot, StoreError> {
         save_for(&self.snapshot, self.purpose)
     }
 }
 
-fn save_for(snapshot: &Snapshot, purpose: Purpose) -> Result<Saved, StoreError> {
+fn save_for(snapshot: &Snapshot, purpose: SnapshotPurpose) -> Result<SavedSnapshot, StoreError> {
     let storage = storage(snapshot);
     let files = storage.files();
     let failed =
@@ -112,19 +112,23 @@ fn size_of_all(values: &[(Version, Bytes)]) -> u64 {
 }
 
 /// Copies the values that are only in memory, and those in the files that it empties.
-fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<Saved> {
+fn copy_values(
+    storage: &Storage,
+    keys: &Keys,
+    purpose: SnapshotPurpose,
+) -> io::Result<SavedSnapshot> {
     let files = storage.files();
     let segment_bytes = files.segment_bytes() as u64;
-    let unplaced = keys.values().locate_all();
+    let memory_only = keys.values().locate_all();
     let repaired = storage.damage().repaired();
     let bad_files = storage.damage().bad_files();
     let usage = keys.usage();
     let candidates = Candidates::find(files, &usage, &bad_files, purpose)?;
 
-    let from_memory = size_of_all(&unplaced) + size_of_all(&repaired);
+    let from_memory = size_of_all(&memory_only) + size_of_all(&repaired);
     let needed = from_memory + keys.state_file_bytes();
     let spare = SPARE_SEGMENTS * segment_bytes;
-    let free = files.space().make_room(needed + spare + candidates.least_room())?;
+    let free = files.space().make_room(needed + spare + candidates.min_free_bytes())?;
     let Some(room) = free.checked_sub(needed) else {
         let text = format!("a snapshot needs {needed} bytes, and the disk has only {free} free");
         return Err(io::Error::new(ErrorKind::StorageFull, text));
@@ -133,7 +137,7 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     files.space().set_borrowed_bytes(needed + plan.bytes);
 
     let mut copier = Copier::new(files)?;
-    for (version, value) in unplaced.iter().chain(&repaired) {
+    for (version, value) in memory_only.iter().chain(&repaired) {
         copier.add([version], value)?;
     }
 
@@ -158,35 +162,35 @@ fn copy_values(storage: &Storage, keys: &Keys, purpose: Purpose) -> io::Result<S
     let rescued = bad_files.into_iter().filter(is_rescued).collect();
     let kept = usage.into_keys().filter(|file| !emptied.contains(file));
     let used = kept.chain(copier.finished().iter().copied()).collect();
-    Ok(Saved {
+    Ok(SavedSnapshot {
         bytes: from_memory as usize + moved_bytes,
         purpose,
         result,
         used,
         rescued,
-        front: None,
+        log_snapshot: None,
     })
 }
 
 /// Copies the values of `moved`. Returns their size, and the files that have kept unreadable ones.
 fn move_values(
     storage: &Storage,
-    moved: &[(Place, &Version)],
+    moved: &[(ValueLocation, &Version)],
     copier: &mut Copier,
 ) -> io::Result<(usize, BTreeSet<FileId>)> {
     let mut moved_bytes = 0;
     let mut unreadable = BTreeSet::new();
     let mut value = Vec::new();
     for sharing in moved.chunk_by(|(one, _), (other, _)| one == other) {
-        let (place, first) = sharing[0];
+        let (location, first) = sharing[0];
         let versions = sharing.iter().map(|(_, version)| *version);
 
         value.resize(first.numbers().value_bytes as usize, 0);
-        let read = storage.files().read(place, &mut value);
+        let read = storage.files().read(location, &mut value);
         let error = match &read {
             Ok(()) if first.has_value(&value) => None,
-            Ok(()) => Some(storage.finding(place, &"it is damaged")),
-            Err(error) => Some(storage.finding(place, error)),
+            Ok(()) => Some(storage.finding(location, &"it is damaged")),
+            Err(error) => Some(storage.finding(location, error)),
         };
         if let Some(finding) = error {
             for version in versions.clone() {
@@ -200,7 +204,7 @@ fn move_values(
             moved_bytes += value.len();
         } else {
             // The error may pass, and this may be the last copy.
-            unreadable.insert(place.file());
+            unreadable.insert(location.file());
         }
     }
     Ok((moved_bytes, unreadable))
@@ -210,19 +214,19 @@ fn move_values(
 pub(crate) fn versions_in<'a>(
     keys: &'a Keys,
     files: &BTreeSet<FileId>,
-) -> Vec<(Place, &'a Version)> {
+) -> Vec<(ValueLocation, &'a Version)> {
     let mut found = Vec::new();
     if files.is_empty() {
         return found;
     }
 
     for version in keys.readable() {
-        if let Some(place) = version.place()
-            && files.contains(&place.file())
+        if let Some(location) = version.location()
+            && files.contains(&location.file())
         {
-            found.push((place, version));
+            found.push((location, version));
         }
     }
-    found.sort_unstable_by_key(|(place, _)| *place);
+    found.sort_unstable_by_key(|(location, _)| *location);
     found
 }

@@ -1,9 +1,9 @@
-//! The file `state-INDEX`: a snapshot that has the places of its values, and not the values.
+//! The file `state-INDEX`: a snapshot that has the locations of its values, and not the values.
 //!
 //! It has the chunks and the head of a [`Snapshot`]. Each version follows as varints: how much its
 //! key shares with the last one, the length of the rest, its revision, the age of its key, its
-//! version, lease, length and place. The revision and the place are differences to the last ones.
-//! Then come its digest (8 bytes) and the rest of its key. The file ends with a [`Trailer`],
+//! version, lease, length and location. The revision and the location are differences to the last
+//! ones. Then come its digest (8 bytes) and the rest of its key. The file ends with a [`Trailer`],
 //! which only a repair needs. Files of 0.2.0 end with a locator of one damaged byte instead.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +17,10 @@ use laconic_wal::trailer::{self, Trailer};
 use laconic_wal::{Files, ReadAt, Volume, is_damage};
 use prost::encoding::{decode_varint, encode_varint};
 
-use crate::chunks::{self, Chunks, Magic, invalid};
+use crate::chunks::{self, ChunkReader, Magic, invalid};
 use crate::snapshot::Snapshot;
 use crate::state::Restorer;
-use crate::values::{FileId, Numbers, Place, ValueFiles, Version};
+use crate::values::{FileId, ValueFiles, ValueLocation, Version, VersionMetadata};
 
 const MAGIC: &Magic = b"laconic index 1\n";
 pub const DAMAGED_PARITY: &str = "its parity is damaged";
@@ -35,10 +35,10 @@ pub fn is_unfinished(file: &str) -> bool {
 
 /// The version before the current one.
 #[derive(Default)]
-struct Last {
+struct PreviousVersion {
     key: Vec<u8>,
     revision: i64,
-    place: i64,
+    location: i64,
 }
 
 /// Small differences of either sign become small numbers.
@@ -50,12 +50,12 @@ const fn unzigzag(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
 }
 
-impl Last {
+impl PreviousVersion {
     fn encode(&mut self, version: &Version, out: &mut Vec<u8>) {
         let key = version.key();
         let revision = version.revision();
         let numbers = version.numbers();
-        let place = Place::pack(version.place()) as i64;
+        let location = ValueLocation::pack(version.location()) as i64;
         let shared = key.iter().zip(&self.key).take_while(|(one, other)| one == other).count();
         for number in [
             shared as u64,
@@ -65,7 +65,7 @@ impl Last {
             numbers.version as u64,
             numbers.lease as u64,
             numbers.value_bytes,
-            zigzag(place.wrapping_sub(self.place)),
+            zigzag(location.wrapping_sub(self.location)),
         ] {
             encode_varint(number, out);
         }
@@ -74,7 +74,7 @@ impl Last {
         self.key.truncate(shared);
         self.key.extend(&key[shared..]);
         self.revision = revision;
-        self.place = place;
+        self.location = location;
     }
 
     /// Takes the next version from `input`; `None` if it is cut off. The numbers wrap, so that a
@@ -84,26 +84,26 @@ impl Last {
         for number in &mut all {
             *number = decode_varint(input).ok()?;
         }
-        let [shared, length, revision, age, version, lease, value_bytes, place] = all;
+        let [shared, length, revision, age, version, lease, value_bytes, location] = all;
         let (digest, rest) = input.split_first_chunk()?;
         let (ending, rest) = rest.split_at_checked(length as usize)?;
         *input = rest;
         self.key.truncate(shared as usize);
         self.key.extend(ending);
         self.revision = self.revision.wrapping_add(unzigzag(revision));
-        self.place = self.place.wrapping_add(unzigzag(place));
-        let numbers = Numbers {
+        self.location = self.location.wrapping_add(unzigzag(location));
+        let numbers = VersionMetadata {
             create_revision: self.revision.wrapping_sub(age as i64),
             version: version as i64,
             lease: lease as i64,
             value_bytes,
         };
-        let place = Place::unpack(self.place as u64);
-        Some(Version::new(&self.key, self.revision, numbers, u64::from_le_bytes(*digest), place))
+        let location = ValueLocation::unpack(self.location as u64);
+        Some(Version::new(&self.key, self.revision, numbers, u64::from_le_bytes(*digest), location))
     }
 }
 
-/// Writes and syncs the file, and returns its size. All values must have their places, unless
+/// Writes and syncs the file, and returns its size. All values must have their locations, unless
 /// they are lost.
 pub fn write(values: &ValueFiles, snapshot: &Snapshot) -> io::Result<usize> {
     let name = STATE.name(snapshot.state.index);
@@ -138,7 +138,7 @@ fn write_and_rename(
     directory.create(unfinished, 0)?;
     let keys = &snapshot.state.keys;
     let versions = keys.base().chain(keys.uncompacted());
-    let mut last = Last::default();
+    let mut last = PreviousVersion::default();
     let encode = |version, out: &mut _| {
         last.encode(version, out);
         Ok(())
@@ -166,7 +166,7 @@ fn write_and_rename(
 
 /// What follows the chunks of a state file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum TrailerState {
     Parity,
     DamagedParity,
     OfEarlierVersion,
@@ -188,14 +188,14 @@ impl Reader {
     }
 
     /// Judges the rest of the file.
-    fn finish(self) -> Ending {
+    fn finish(self) -> TrailerState {
         if self.size - self.at <= size_of::<u64>() as u64 {
-            return Ending::OfEarlierVersion;
+            return TrailerState::OfEarlierVersion;
         }
         let expected = self.trailer.finish();
         let mut found = vec![0; expected.len()];
         let is_whole = self.file.read_at(self.at, &mut found).is_ok() && found == expected;
-        if is_whole { Ending::Parity } else { Ending::DamagedParity }
+        if is_whole { TrailerState::Parity } else { TrailerState::DamagedParity }
     }
 }
 
@@ -212,21 +212,25 @@ impl Read for Reader {
 /// Reads the state file `name` from the disk itself, and checks its checksums.
 pub fn check(values: &ValueFiles, name: &str) -> io::Result<()> {
     let mut reader = Reader::open(values.device(), name)?;
-    let mut chunks = Chunks::open(&mut reader)?;
+    let mut chunks = ChunkReader::open(&mut reader)?;
     if chunks.magic != MAGIC {
         return Err(invalid(WRONG_MAGIC));
     }
     while chunks.next()?.is_some() {}
-    if reader.finish() == Ending::DamagedParity { Err(invalid(DAMAGED_PARITY)) } else { Ok(()) }
+    if reader.finish() == TrailerState::DamagedParity {
+        Err(invalid(DAMAGED_PARITY))
+    } else {
+        Ok(())
+    }
 }
 
 /// What the content of a file says about its claim to be a member's state file.
-pub enum Evidence {
-    /// Its head states the index in its name.
+pub enum StateFileMatch {
+    /// The file's head states the index in its name.
     Intact,
-    /// It may have such a head, beneath some damage.
+    /// The file may have such a head, beneath some damage.
     Damaged,
-    /// It is no state file, or a copy of a state file under another name.
+    /// The file is no state file, or a copy of a state file under another name.
     Foreign,
 }
 
@@ -236,7 +240,7 @@ fn has_magic(start: &[u8]) -> bool {
 
 /// The index that the head of a state file of any version states.
 fn stated_index(input: impl Read) -> io::Result<Index> {
-    let mut chunks = Chunks::open(input)?;
+    let mut chunks = ChunkReader::open(input)?;
     if !has_magic(&chunks.magic) {
         return Err(invalid(WRONG_MAGIC));
     }
@@ -244,17 +248,17 @@ fn stated_index(input: impl Read) -> io::Result<Index> {
 }
 
 /// Judges the file that has the name of the state at `index`, and changes nothing.
-pub fn evidence(volume: &dyn Volume, index: Index) -> io::Result<Evidence> {
+pub fn evidence(volume: &dyn Volume, index: Index) -> io::Result<StateFileMatch> {
     let name = STATE.name(index);
     match Reader::open(volume, &name).and_then(stated_index) {
-        Ok(stated) if stated == index => return Ok(Evidence::Intact),
-        Ok(_) => return Ok(Evidence::Foreign),
+        Ok(stated) if stated == index => return Ok(StateFileMatch::Intact),
+        Ok(_) => return Ok(StateFileMatch::Foreign),
         Err(error) if is_damage(&error) => {}
         Err(error) => return Err(io::Error::new(error.kind(), format!("{name}: {error}"))),
     }
     let mut files = volume.files()?;
     let mut content = match files.read(&name) {
-        Err(error) if is_damage(&error) => return Ok(Evidence::Damaged),
+        Err(error) if is_damage(&error) => return Ok(StateFileMatch::Damaged),
         read => read?,
     };
     // These are the two repairs that a start would try.
@@ -264,12 +268,12 @@ pub fn evidence(volume: &dyn Volume, index: Index) -> io::Result<Evidence> {
         correction.apply(&mut content);
     }
     let may_fit = stated_index(&*content).map_or(has_magic(&content), |stated| stated == index);
-    Ok(if may_fit { Evidence::Damaged } else { Evidence::Foreign })
+    Ok(if may_fit { StateFileMatch::Damaged } else { StateFileMatch::Foreign })
 }
 
 /// The files in which the state file `name` has its values.
 pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet<FileId>> {
-    let mut chunks = Chunks::open(Reader::open(volume, name)?)?;
+    let mut chunks = ChunkReader::open(Reader::open(volume, name)?)?;
     let mut files = BTreeSet::new();
     // The first version of this file has the values itself.
     if chunks.magic == crate::snapshot::MAGIC {
@@ -279,12 +283,12 @@ pub fn files_with_values(volume: &dyn Volume, name: &str) -> io::Result<BTreeSet
         return Err(invalid(WRONG_MAGIC));
     }
     let _head = chunks.next()?;
-    let mut last = Last::default();
+    let mut last = PreviousVersion::default();
     while let Some(body) = chunks.next()? {
         let mut rest = &body[..];
         while !rest.is_empty() {
             let version = last.decode(&mut rest).ok_or_else(|| invalid(CUT_OFF))?;
-            files.extend(version.place().map(Place::file));
+            files.extend(version.location().map(ValueLocation::file));
         }
     }
     Ok(files)
@@ -295,13 +299,13 @@ pub struct StateFile {
     pub snapshot: Snapshot,
     /// How long each file with its values must be.
     pub lengths: BTreeMap<FileId, u64>,
-    pub ending: Ending,
+    pub ending: TrailerState,
 }
 
 /// Reads the state at `index`.
 pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
     let mut reader = Reader::open(values.volume(), &STATE.name(index))?;
-    let mut chunks = Chunks::open(&mut reader)?;
+    let mut chunks = ChunkReader::open(&mut reader)?;
     if chunks.magic == crate::snapshot::MAGIC {
         migrate(values, chunks)?;
         return read(values, index);
@@ -309,14 +313,14 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
     if chunks.magic != MAGIC {
         return Err(invalid(WRONG_MAGIC));
     }
-    let mut last = Last::default();
+    let mut last = PreviousVersion::default();
     let mut lengths = BTreeMap::new();
     let add = |mut body: &[u8], keys: &mut Restorer| {
         while !body.is_empty() {
             let version = last.decode(&mut body).ok_or_else(|| invalid(CUT_OFF))?;
-            if let Some(place) = version.place() {
-                let end = place.offset().saturating_add(version.numbers().value_bytes);
-                let length = lengths.entry(place.file()).or_default();
+            if let Some(location) = version.location() {
+                let end = location.offset().saturating_add(version.numbers().value_bytes);
+                let length = lengths.entry(location.file()).or_default();
                 *length = end.max(*length);
             }
             keys.add_without_value(version)?;
@@ -329,7 +333,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
 
 /// Converts a state file of 0.1.3, which has the values themselves. Those are copied to files
 /// of their own, and the state file is replaced last. So a crash leaves the old file or the new.
-fn migrate(values: &Arc<ValueFiles>, chunks: Chunks<&mut Reader>) -> io::Result<()> {
+fn migrate(values: &Arc<ValueFiles>, chunks: ChunkReader<&mut Reader>) -> io::Result<()> {
     // That version had no files of copies, so any are from an interrupted conversion.
     for file in values.list()? {
         if !file.is_segment() {

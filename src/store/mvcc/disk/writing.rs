@@ -10,18 +10,19 @@ use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 use laconic_wal::{Files, Flag, Store, StoreError, command_offsets};
 
 use super::damaged;
-use super::front::{Front, Installs};
-use super::garbage_collection::Purpose;
-use super::saving::{SaveResult, Saved, save, storage};
+use super::garbage_collection::SnapshotPurpose;
+use super::log_snapshot::{InstallCounter, LogSnapshot};
+use super::saving::{SaveResult, SavedSnapshot, save, storage};
 use super::state_file;
 use crate::snapshot::Snapshot;
-use crate::values::{FileId, LogPositions, OpenFile, Place, ValueFiles};
+use crate::values::{FileId, LogPositions, OpenFile, ValueFiles, ValueLocation};
 
 /// A segment has up to this many times the least size.
 const MAX_GROWTH: usize = 16;
 /// Segments grow by the least size for each so many files, so that a large store has few.
 const FILES_PER_GROWTH: usize = 4;
-/// They also grow to hold this many writes like the recent ones, because closing one costs a sync.
+/// Segments also grow to hold this many writes like the recent ones, because closing one costs a
+/// sync.
 const WRITES_PER_SEGMENT: usize = 8;
 
 /// More than a batch takes besides its commands, and more than each entry adds to that.
@@ -69,7 +70,7 @@ impl FileCount {
 pub struct Disk<F> {
     log: Store<F>,
     values: Arc<ValueFiles>,
-    /// Where the current state learns the places of its values.
+    /// Where the current state learns the locations of its values.
     positions: Arc<LogPositions>,
     count: FileCount,
     /// The index of the newest complete state file; 0 if there is none.
@@ -80,7 +81,7 @@ pub struct Disk<F> {
     recent_bytes: usize,
     /// The size of the segment that was made in advance. The directory's size includes it already.
     prepared_bytes: usize,
-    installs: Installs,
+    installs: InstallCounter,
     /// Whether the directory has [`Flag::Doubt`].
     pub(super) is_in_doubt: bool,
 }
@@ -102,8 +103,8 @@ pub(super) fn note_positions(
     (segment, at): (u64, usize),
     batch: &Unstored,
 ) {
-    let place = |offset| Place::new(FileId::segment(segment), at + offset);
-    positions.note(batch.after, &batch.entries, command_offsets(&batch.entries).map(place));
+    let location = |offset| ValueLocation::new(FileId::segment(segment), at + offset);
+    positions.note(batch.after, &batch.entries, command_offsets(&batch.entries).map(location));
 }
 
 impl<F: Files> Disk<F> {
@@ -133,7 +134,7 @@ impl<F: Files> Disk<F> {
             last_write,
             recent_bytes: 0,
             prepared_bytes: 0,
-            installs: Installs::default(),
+            installs: InstallCounter::default(),
             is_in_doubt,
         };
 
@@ -309,33 +310,37 @@ impl<F: Files> Disk<F> {
     ///
     /// # Errors
     /// Any I/O error. The files remain valid.
-    pub fn retire(&mut self, snapshot: &Snapshot, saved: &Saved) -> Result<SaveResult, StoreError> {
+    pub fn retire(
+        &mut self,
+        snapshot: &Snapshot,
+        saved: &SavedSnapshot,
+    ) -> Result<SaveResult, StoreError> {
         // An earlier save may have failed to remove its file.
         self.remove(state_file::is_unfinished)?;
         self.give_up_replaced_files(snapshot, saved)
     }
 
-    /// Gets the log ready for the `saved` snapshot, and returns the front that shortens it. Another
-    /// thread should write that before [`Disk::retire`]. No write may be in progress.
+    /// Gets the log ready for the `saved` snapshot, and returns the log snapshot that shortens it.
+    /// Another thread should write that before [`Disk::retire`]. No write may be in progress.
     ///
     /// # Errors
     /// Any I/O error. The member must then stop.
     pub fn begin_retiring(
         &mut self,
         snapshot: &Snapshot,
-        saved: &mut Saved,
-    ) -> Result<Option<Front>, StoreError> {
+        saved: &mut SavedSnapshot,
+    ) -> Result<Option<LogSnapshot>, StoreError> {
         self.leave_bad_segment(saved)?;
         let is_newest = snapshot.state.index >= self.saved_index;
-        let front = self.log.snapshot(snapshot.rows()).filter(|_| is_newest);
-        Ok(front.map(|front| self.installs.plan(front)))
+        let log_snapshot = self.log.snapshot(snapshot.rows()).filter(|_| is_newest);
+        Ok(log_snapshot.map(|log_snapshot| self.installs.plan(log_snapshot)))
     }
 
     /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
     /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
     /// write has stretched. A clean-up also frees a segment that was made in advance.
-    fn leave_bad_segment(&mut self, saved: &mut Saved) -> Result<(), StoreError> {
-        if saved.purpose != Purpose::ShortenLog {
+    fn leave_bad_segment(&mut self, saved: &mut SavedSnapshot) -> Result<(), StoreError> {
+        if saved.purpose != SnapshotPurpose::ShortenLog {
             self.log.remove_prepared()?;
             self.prepared_bytes = 0;
         }
@@ -344,7 +349,7 @@ impl<F: Files> Disk<F> {
         let smallest = self.values.segment_bytes();
         let is_damaged = saved.rescued.contains(&FileId::segment(last));
         let is_stretched = self.log.segment_size() > MAX_GROWTH * smallest;
-        let is_in_the_way = is_stretched && saved.purpose != Purpose::ShortenLog;
+        let is_in_the_way = is_stretched && saved.purpose != SnapshotPurpose::ShortenLog;
         if !is_damaged && !is_in_the_way {
             return Ok(());
         }
@@ -363,7 +368,7 @@ impl<F: Files> Disk<F> {
     fn give_up_replaced_files(
         &mut self,
         snapshot: &Snapshot,
-        saved: &Saved,
+        saved: &SavedSnapshot,
     ) -> Result<SaveResult, StoreError> {
         let mut has_more = false;
         // A leader's snapshot may have been installed while this one was being saved.
@@ -375,11 +380,11 @@ impl<F: Files> Disk<F> {
             // So the list must go now, even if a step below fails.
             self.values.clear_unused();
 
-            if let Some(front) = &saved.front {
-                self.log.retire(front)?;
-            } else if let Some(front) = self.log.snapshot(snapshot.rows()) {
-                front.write(self.log.files())?;
-                self.log.retire(&front)?;
+            if let Some(log_snapshot) = &saved.log_snapshot {
+                self.log.retire(log_snapshot)?;
+            } else if let Some(log_snapshot) = self.log.snapshot(snapshot.rows()) {
+                log_snapshot.write(self.log.files())?;
+                self.log.retire(&log_snapshot)?;
             }
 
             let (first_segment, _) = self.log.segments();

@@ -31,7 +31,7 @@ const LIMITS: &str = "laconicLimits";
 
 /// All of a database but the versions.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Head {
+pub struct DatabaseMetadata {
     /// The oldest revision that can be read, or [`NEVER_COMPACTED`].
     pub compacted: Revision,
     /// The leases.
@@ -82,7 +82,7 @@ impl Layout {
     /// # Errors
     /// The first error of `versions`, or if they are out of order.
     pub fn of(
-        head: &Head,
+        head: &DatabaseMetadata,
         versions: impl Iterator<Item = io::Result<KeyValue>>,
     ) -> io::Result<Layout> {
         write(head, versions, Layout::default(), |_| Ok(()))
@@ -100,7 +100,7 @@ impl Layout {
 /// # Errors
 /// The first error of `versions` or `out`, or if the versions are out of order.
 pub fn write(
-    head: &Head,
+    head: &DatabaseMetadata,
     versions: impl Iterator<Item = io::Result<KeyValue>>,
     layout: Layout,
     mut out: impl FnMut(&[u8]) -> io::Result<()>,
@@ -141,8 +141,8 @@ pub fn write(
     file.finish().map(Layout)
 }
 
-fn small_buckets(head: &Head) -> [(&'static str, Vec<Pair>); 9] {
-    let Head { compacted, leases, auth, is_closed, .. } = head;
+fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {
+    let DatabaseMetadata { compacted, leases, auth, is_closed, .. } = head;
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
     // Restoring replaces the configuration, the index and the term.
     let mut meta = vec![
@@ -228,8 +228,9 @@ impl<R: Read + Seek> Database<R> {
     ///
     /// # Errors
     /// If the input fails or is damaged.
-    pub fn head(&mut self) -> io::Result<Head> {
-        let mut head = Head { compacted: NEVER_COMPACTED, ..Head::default() };
+    pub fn head(&mut self) -> io::Result<DatabaseMetadata> {
+        let mut head =
+            DatabaseMetadata { compacted: NEVER_COMPACTED, ..DatabaseMetadata::default() };
         for (key, value) in self.all("meta")? {
             if COMPACTIONS.iter().any(|name| name.as_bytes() == key) {
                 head.compacted = head.compacted.max(revision_of(&value)?);

@@ -7,7 +7,7 @@ use laconic_records::message_type;
 use prost::{Message, Oneof};
 
 use super::extension::FrameExtension;
-use super::repair::{Copies, Fetch};
+use super::repair::{FetchRequest, FetchResponse};
 use super::survey::SurveyStep;
 use crate::topics::Topics;
 
@@ -62,9 +62,9 @@ pub struct ReadIndexRequest {
     pub query: Option<Query>,
 }
 
-/// The leader's answer to an [`ReadIndexRequest`].
+/// The leader's answer to a [`ReadIndexRequest`].
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Answer {
+pub struct ReadIndexResponse {
     /// The request.
     #[prost(message, required, tag = "1")]
     pub ask: ReadIndexRequest,
@@ -79,9 +79,9 @@ pub struct Answer {
     committed: Option<Index>,
 }
 
-impl Answer {
+impl ReadIndexResponse {
     /// The answer to `ask`. The numbers are those of etcd's API, and are part of the peer protocol.
-    pub fn new(ask: ReadIndexRequest, index: u64, result: ReadResult) -> Answer {
+    pub fn new(ask: ReadIndexRequest, index: u64, result: ReadResult) -> ReadIndexResponse {
         let value = match (ask.query, result) {
             (None, ReadResult::Confirmed) => 0,
             (Some(Query::Renew(_)), ReadResult::Renewed { ttl }) => ttl,
@@ -92,16 +92,16 @@ impl Answer {
             (Some(Query::CaughtUp(_)), ReadResult::Behind) => 0,
             (query, result) => unreachable!("{result:?} does not answer {query:?}"),
         };
-        Answer { ask, index, value, committed: None }
+        ReadIndexResponse { ask, index, value, committed: None }
     }
 
     /// This answer from a leader whose followers may have served the entries up to `announced`.
     #[must_use]
-    pub const fn with_announced(self, announced: Index) -> Answer {
+    pub const fn with_announced(self, announced: Index) -> ReadIndexResponse {
         if announced <= self.index {
             return self;
         }
-        Answer { index: announced, committed: Some(self.index), ..self }
+        ReadIndexResponse { index: announced, committed: Some(self.index), ..self }
     }
 
     /// The index that a read of users and roles needs. No announced entry changes those.
@@ -140,19 +140,19 @@ pub enum Body {
     Forward(Vec<Arc<[u8]>>),
     /// A request to the leader.
     ReadIndexRequest(ReadIndexRequest),
-    /// Its answer.
-    Answer(Answer),
+    /// The answer to that request.
+    Answer(ReadIndexResponse),
     /// A snapshot follows.
     Snapshot,
     /// The sender hears the receiver, but cannot answer yet (rule R53).
     Alive,
     /// A request for copies of damaged values.
-    Fetch(Fetch),
-    /// Its answer.
-    Copies(Copies),
+    Fetch(FetchRequest),
+    /// The answer to that request.
+    Copies(FetchResponse),
     /// A request for the receiver's state, if that has applied the log up to this index.
     WantState(Index),
-    /// Its answer: a snapshot follows, from a member that need not be the leader.
+    /// The request's answer: a snapshot follows, from a member that need not be the leader.
     State,
     /// The sender's process has not run for this long (rule R58).
     Paused(Micros),
@@ -200,7 +200,7 @@ pub struct Frame {
     pub term: Term,
     /// The content.
     pub body: Body,
-    /// What it carries beside the content.
+    /// What the frame carries beside the content.
     pub extension: FrameExtension,
 }
 

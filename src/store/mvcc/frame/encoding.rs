@@ -11,9 +11,9 @@ use laconic_raft::{Cause, Entry, Kind, Member, MemberSet, Message as RaftMessage
 use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
-use super::body::{Answer, Body, Frame, ReadIndexRequest};
-use super::extension::{DiskMeter, FrameExtension, Succession, TracedWrite};
-use super::repair::{Copies, Fetch};
+use super::body::{Body, Frame, ReadIndexRequest, ReadIndexResponse};
+use super::extension::{DiskMeter, FrameExtension, TracedWrite, TransferReason};
+use super::repair::{FetchRequest, FetchResponse};
 use super::survey::{SurveyReport, SurveyStep};
 use crate::state::RANKS;
 use crate::topics::Topics;
@@ -36,7 +36,7 @@ const PING: u32 = 27;
 const PONG: u32 = 28;
 const REPORT: u32 = 29;
 /// This goes only to members that have sent a [`SurveyReport`].
-const REHEARSE: u32 = 30;
+const TEST_BANDWIDTH: u32 = 30;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -59,7 +59,7 @@ pub(super) struct Fields {
     pub other_term: u64,
     #[prost(uint64, tag = "8")]
     pub commit: u64,
-    /// Whether an append wants an answer, a vote is granted, or a report is an objection.
+    /// Whether an append wants an answer, a vote is granted, or a report is of a regression.
     #[prost(bool, tag = "9")]
     pub flag: bool,
     #[prost(uint32, optional, tag = "10")]
@@ -94,11 +94,11 @@ pub(super) struct Fields {
     #[prost(message, optional, tag = "23")]
     pub ask: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "24")]
-    pub answer: Option<Answer>,
+    pub answer: Option<ReadIndexResponse>,
     #[prost(message, optional, tag = "40")]
-    pub fetch: Option<Fetch>,
+    pub fetch: Option<FetchRequest>,
     #[prost(message, optional, tag = "41")]
-    pub copies: Option<Copies>,
+    pub copies: Option<FetchResponse>,
     #[prost(bytes = "vec", tag = "42")]
     pub topics: Vec<u8>,
     #[prost(message, optional, tag = "43")]
@@ -114,7 +114,7 @@ pub(super) struct Fields {
     #[prost(uint64, optional, tag = "48")]
     pub sync_us: Option<u64>,
     #[prost(message, optional, tag = "49")]
-    pub succession: Option<Succession>,
+    pub transfer_reason: Option<TransferReason>,
     #[prost(bool, tag = "50")]
     pub has_lost_majority: bool,
     #[prost(message, optional, boxed, tag = "51")]
@@ -157,7 +157,7 @@ impl Fields {
             has_no_lease,
             announced,
             sync_us,
-            succession,
+            transfer_reason,
             has_lost_majority,
         } = frame.extension.clone();
         let head = Fields {
@@ -169,7 +169,7 @@ impl Fields {
             has_no_lease,
             announced,
             sync_us,
-            succession,
+            transfer_reason,
             has_lost_majority,
             ..Fields::default()
         };
@@ -203,11 +203,13 @@ impl Fields {
                 Fields { kind: PING, padding: vec![0; padding as usize].into(), ..self }
             }
             SurveyStep::Pong(sync) => Fields { kind: PONG, round_trip_us: sync.0, ..self },
-            SurveyStep::Rehearse { padding } => Fields { kind: REHEARSE, index: padding, ..self },
+            SurveyStep::TestBandwidth { padding } => {
+                Fields { kind: TEST_BANDWIDTH, index: padding, ..self }
+            }
             SurveyStep::Report(ref report) => {
                 Fields { report: Some(Box::new(report.clone())), ..self.of_report() }
             }
-            SurveyStep::Objection => Fields { flag: true, ..self.of_report() },
+            SurveyStep::Regression => Fields { flag: true, ..self.of_report() },
         }
     }
 
@@ -221,8 +223,8 @@ impl Fields {
         match self.kind {
             PING => SurveyStep::Ping { padding: self.padding.len() as u64 },
             PONG => SurveyStep::Pong(Micros(self.round_trip_us)),
-            REHEARSE => SurveyStep::Rehearse { padding: self.index },
-            _ if self.flag => SurveyStep::Objection,
+            TEST_BANDWIDTH => SurveyStep::TestBandwidth { padding: self.index },
+            _ if self.flag => SurveyStep::Regression,
             _ => SurveyStep::Report(*self.report.take().unwrap_or_default()),
         }
     }
@@ -290,7 +292,7 @@ impl Fields {
             STATE => Body::State,
             PAUSED => Body::Paused(Micros(self.round_trip_us)),
             WATCHING => Body::Watching(Topics::decode(&self.topics)?.into()),
-            PING | PONG | REPORT | REHEARSE => Body::Survey(self.round, self.step()),
+            PING | PONG | REPORT | TEST_BANDWIDTH => Body::Survey(self.round, self.step()),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
                 let entries = self.terms.iter().zip(commands);
@@ -305,7 +307,7 @@ impl Fields {
             has_no_lease: self.has_no_lease,
             announced: self.announced,
             sync_us: self.sync_us,
-            succession: self.succession,
+            transfer_reason: self.transfer_reason,
             has_lost_majority: self.has_lost_majority,
         };
         Some(Frame { number: self.number, term: self.term, body, extension })

@@ -24,26 +24,26 @@ pub struct TracedWrite {
     /// The request's number in records.
     #[prost(fixed64, tag = "1")]
     pub request: u64,
-    /// Its entry; 0 on its way to the leader.
+    /// The write's entry; 0 on its way to the leader.
     #[prost(uint64, tag = "2")]
     pub index: Index,
     /// The sender's span as a `traceparent` of the W3C; empty if the trace is not exported.
     #[prost(string, tag = "3")]
     pub parent: String,
-    /// Whether it is committed, and so waits for no more syncs.
+    /// Whether the write is committed, and so waits for no more syncs.
     #[prost(bool, tag = "4")]
     pub is_committed: bool,
 }
 
 /// Why a leader has chosen its successor (rule R92).
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Succession {
+pub struct TransferReason {
     /// The successor's rank.
     #[prost(uint32, tag = "1")]
     pub to: u32,
     /// The gain that the leader expects; `None` if an operator has named the successor.
     #[prost(message, optional, tag = "2")]
-    pub gain: Option<Gain>,
+    pub gain: Option<LatencyGain>,
     /// For how long no member may move leadership for another gain.
     #[prost(uint64, tag = "3")]
     pub pause_us: u64,
@@ -51,7 +51,7 @@ pub struct Succession {
 
 /// The mean time of the clients' requests under two leaders, as a survey estimates it.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Gain {
+pub struct LatencyGain {
     /// The time under the former leader.
     #[prost(uint64, tag = "1")]
     pub before_us: u64,
@@ -80,13 +80,13 @@ pub struct FrameExtension {
     /// the receiver (rule R93).
     #[prost(uint64, optional, tag = "47")]
     pub announced: Option<Index>,
-    /// On an acknowledgement: the usual time of the sender's syncs. Only a sound voter adds it, and
-    /// so shows that it can take part in surveys and announcements.
+    /// On an acknowledgement: the usual time of the sender's syncs. Only a healthy voter adds it,
+    /// and so shows that it can take part in surveys and announcements.
     #[prost(uint64, optional, tag = "48")]
     pub sync_us: Option<u64>,
     /// On a leader's last append.
     #[prost(message, optional, tag = "49")]
-    pub succession: Option<Succession>,
+    pub transfer_reason: Option<TransferReason>,
     /// On a leader's last append: it steps down because no majority answers.
     #[prost(bool, tag = "50")]
     pub has_lost_majority: bool,

@@ -9,10 +9,10 @@ mod repair;
 mod survey;
 pub mod version_1;
 
-pub use body::{Answer, Body, Frame, Query, ReadIndexRequest, ReadResult};
+pub use body::{Body, Frame, Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
 pub use encoding::needs_repairs;
-pub use extension::{DiskMeter, FrameExtension, Gain, Succession, TracedWrite};
-pub use repair::{Copies, Copy, Fetch, Wanted};
+pub use extension::{DiskMeter, FrameExtension, LatencyGain, TracedWrite, TransferReason};
+pub use repair::{Copy, DamagedVersion, FetchRequest, FetchResponse};
 pub use survey::{SurveyReport, SurveyStep};
 
 /// The version of the peer protocol. Two members use the lower of their versions.

@@ -7,53 +7,53 @@ use crate::values::Version;
 
 /// A version whose value the sender cannot read.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Wanted {
-    /// Its key.
+pub struct DamagedVersion {
+    /// The version's key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// Its revision.
+    /// The version's revision.
     #[prost(int64, tag = "2")]
     pub revision: i64,
-    /// Its digest. One transaction can make several versions of a key.
+    /// The version's digest. One transaction can make several versions of a key.
     #[prost(fixed64, tag = "3")]
     pub digest: u64,
 }
 
-impl Wanted {
-    pub(crate) fn of(version: &Version) -> Wanted {
+impl DamagedVersion {
+    pub(crate) fn of(version: &Version) -> DamagedVersion {
         let key = Bytes::copy_from_slice(version.key());
-        Wanted { key, revision: version.revision(), digest: version.digest() }
+        DamagedVersion { key, revision: version.revision(), digest: version.digest() }
     }
 }
 
 /// A request for copies of values.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Fetch {
+pub struct FetchRequest {
     /// The number that the answer repeats.
     #[prost(uint64, tag = "1")]
     pub round: u64,
     /// The versions.
     #[prost(message, repeated, tag = "2")]
-    pub wanted: Vec<Wanted>,
+    pub wanted: Vec<DamagedVersion>,
 }
 
-/// The value of a [`Wanted`] version.
+/// The value of a [`DamagedVersion`] version.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Copy {
     /// The version's revision.
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// Its digest.
+    /// The version's digest.
     #[prost(fixed64, tag = "2")]
     pub digest: u64,
-    /// Its value.
+    /// The version's value.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: Bytes,
 }
 
-/// The answer to a [`Fetch`].
+/// The answer to a [`FetchRequest`].
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Copies {
+pub struct FetchResponse {
     /// The number of the request.
     #[prost(uint64, tag = "1")]
     pub round: u64,

@@ -14,13 +14,13 @@ pub struct SurveyReport {
     /// The usual time of its syncs.
     #[prost(uint64, tag = "2")]
     pub sync_us: u64,
-    /// How many reads its clients have made since its last report.
+    /// How many reads the voter's clients have made since its last report.
     #[prost(uint64, tag = "3")]
     pub reads: u64,
-    /// How many writes they have made.
+    /// How many writes the clients have made.
     #[prost(uint64, tag = "4")]
     pub writes: u64,
-    /// Whether it would take leadership.
+    /// Whether the voter would take leadership.
     #[prost(bool, tag = "5")]
     pub offers_to_lead: bool,
 }
@@ -36,12 +36,12 @@ pub enum SurveyStep {
     /// The answer to a ping, with the usual time of the sender's syncs.
     Pong(Micros),
     /// The leader asks its likely successor to time its links again, with padded pings.
-    Rehearse {
+    TestBandwidth {
         /// The padding of each ping.
         padding: u64,
     },
     /// A voter has timed all its links.
     Report(SurveyReport),
     /// The sender's clients are worse off since leadership has moved.
-    Objection,
+    Regression,
 }

@@ -6,7 +6,7 @@ use prost::Message;
 use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::body::{Answer, Frame, ReadIndexRequest};
+use super::body::{Frame, ReadIndexRequest, ReadIndexResponse};
 use super::encoding::{ALIVE, ANSWER, ASK, FORWARD, Fields, SNAPSHOT};
 
 #[derive(Clone, PartialEq, Message)]
@@ -25,7 +25,7 @@ struct Envelope {
     #[prost(message, optional, tag = "6")]
     ask: Option<ReadIndexRequest>,
     #[prost(message, optional, tag = "7")]
-    answer: Option<Answer>,
+    answer: Option<ReadIndexResponse>,
     #[prost(bool, tag = "8")]
     snapshot: bool,
 }

@@ -19,7 +19,7 @@ pub trait Keyed: Marked {
 }
 
 /// The keys to find.
-pub struct Wanted<'a, F> {
+pub struct KeyFilter<'a, F> {
     /// The lowest of them.
     pub start: &'a [u8],
     /// Whether a key is wanted. The wanted keys follow each other.
@@ -28,7 +28,7 @@ pub struct Wanted<'a, F> {
     pub steps: &'a Cell<u64>,
 }
 
-impl<F: Fn(&[u8]) -> bool> Wanted<'_, F> {
+impl<F: Fn(&[u8]) -> bool> KeyFilter<'_, F> {
     fn step(&self) {
         self.steps.set(self.steps.get() + 1);
     }
@@ -39,7 +39,7 @@ impl<T: Keyed> List<T> {
     pub fn with_keys<'a, F: Fn(&[u8]) -> bool + 'a>(
         &'a self,
         positions: Range<usize>,
-        wanted: Wanted<'a, F>,
+        wanted: KeyFilter<'a, F>,
     ) -> impl Iterator<Item = &'a T> {
         let mut at = positions.start;
         let end = positions.end.min(self.len());
@@ -76,12 +76,12 @@ impl<T: Keyed> List<T> {
         (node, first)
     }
 
-    fn scan<F: Fn(&[u8]) -> bool>(&self, offsets: Range<usize>, wanted: &Wanted<F>) -> Vec<&T> {
+    fn scan<F: Fn(&[u8]) -> bool>(&self, offsets: Range<usize>, wanted: &KeyFilter<F>) -> Vec<&T> {
         let items = self.range(offsets).inspect(|_| wanted.step());
         items.filter(|item| (wanted.contains)(item.key())).collect()
     }
 
-    fn look_up<F: Fn(&[u8]) -> bool>(&self, wanted: &Wanted<F>) -> Vec<&T> {
+    fn look_up<F: Fn(&[u8]) -> bool>(&self, wanted: &KeyFilter<F>) -> Vec<&T> {
         wanted.step();
         let order = self.order().get_or_init(|| {
             let mut keys = Vec::from_iter(self.iter().map(T::key).zip(0_u16..));
@@ -130,7 +130,7 @@ mod tests {
             let start = [round as u8, 0];
             let contains = |key: &[u8]| key[0] == start[0] && key[1] < 20;
             let steps = Cell::new(0);
-            let wanted = Wanted { start: &start, contains, steps: &steps };
+            let wanted = KeyFilter { start: &start, contains, steps: &steps };
             let found = Vec::from_iter(list.with_keys(positions.clone(), wanted));
             assert!(list.range(positions).filter(|key| contains(*key)).eq(found.iter().copied()));
             assert!(steps.get() < found.len() as u64 + 250, "{} steps", steps.get());

@@ -7,5 +7,5 @@ mod separators;
 mod tests;
 mod tree;
 
-pub use by_key::{Keyed, Wanted};
+pub use by_key::{KeyFilter, Keyed};
 pub use tree::{List, Marked};

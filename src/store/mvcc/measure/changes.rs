@@ -10,23 +10,23 @@ const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
 /// What the former leader knows about its own end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum OwnCause {
-    /// It was asked to transfer its role.
+pub enum StepDownCause {
+    /// The leader was asked to transfer its role.
     Transfer,
-    /// It transferred its role because its disk had stalled.
+    /// The leader transferred its role because its disk had stalled.
     StalledDisk,
-    /// Its process did not run for this long.
+    /// The leader's process did not run for this long.
     Paused(Micros),
-    /// It kept running, but no quorum answered.
+    /// The leader kept running, but no quorum answered.
     CutOff,
-    /// It kept running, and learned that the others had moved on.
+    /// The leader kept running, and learned that the others had moved on.
     Outvoted,
 }
 
 /// What a leader's last append says about its end (rule R38).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resignation {
-    /// It has chosen to transfer its role. Versions up to 0.4.0 always say this.
+    /// The leader has chosen to transfer its role. Versions up to 0.4.0 always say this.
     Transfer,
     /// No majority answers it.
     LostMajority,
@@ -43,7 +43,7 @@ pub struct LeaderChange {
     pub to: u8,
     /// When this member learned of the new leader.
     pub at: Micros,
-    /// For how long it had heard no leader.
+    /// For how long the member had heard no leader.
     pub silence: Micros,
     /// Whether the former leader's connection closed before this member gave it up.
     pub has_closed: bool,
@@ -53,7 +53,7 @@ pub struct LeaderChange {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_majority: bool,
     /// Set if this member is the former leader.
-    pub own_cause: Option<OwnCause>,
+    pub own_cause: Option<StepDownCause>,
     /// The longest time that one of its requests has waited, or waited in vain.
     pub longest_wait: Micros,
 }
@@ -73,7 +73,7 @@ pub struct LeaderEvidence {
     has_given_up: bool,
     has_closed: bool,
     resignation: Option<Resignation>,
-    own_cause: Option<OwnCause>,
+    own_cause: Option<StepDownCause>,
     deposed: Option<Deposed>,
     last_pause: Option<Pause>,
     /// Until when a transfer counts as the one that a stalled disk has started.
@@ -151,11 +151,11 @@ impl LeaderEvidence {
         // After a pause, the others have been without a leader since it began.
         self.heard_at = pause.map_or(now, |pause| pause.ended_at.since(pause.length));
         self.own_cause = Some(match (reason, pause) {
-            (Deposed::HandedOver, _) if is_stalled => OwnCause::StalledDisk,
-            (Deposed::HandedOver, _) => OwnCause::Transfer,
-            (_, Some(pause)) => OwnCause::Paused(pause.length),
-            (Deposed::NoQuorum, None) => OwnCause::CutOff,
-            (_, None) => OwnCause::Outvoted,
+            (Deposed::HandedOver, _) if is_stalled => StepDownCause::StalledDisk,
+            (Deposed::HandedOver, _) => StepDownCause::Transfer,
+            (_, Some(pause)) => StepDownCause::Paused(pause.length),
+            (Deposed::NoQuorum, None) => StepDownCause::CutOff,
+            (_, None) => StepDownCause::Outvoted,
         });
     }
 

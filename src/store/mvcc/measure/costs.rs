@@ -9,7 +9,7 @@ use crate::frame::Body;
 
 /// Why a leader asks more followers than a quorum needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Surplus {
+pub enum ExtraFollowerReason {
     /// Some answers have been late (rule R90).
     Spares,
     /// A follower may serve the entries before the leader has committed them (rule R93).
@@ -103,7 +103,7 @@ pub struct Costs {
 
 /// What no protocol could avoid if its leader commits, and it tolerates f failed members, gives
 /// each message one of these purposes, and serves each request and watcher as soon as this cluster
-/// did. The cluster's minimum is the sum over its members. [`Rounds`] has the proof.
+/// did. The cluster's minimum is the sum over its members. [`DisjointRequests`] has the proof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Minimum {
     /// f + 1 for each round at the leader: f members must hear of it, and the leader of them.
@@ -145,11 +145,11 @@ impl Minimum {
 /// Finds the largest set of requests of which no two were waiting at the same time. No message or
 /// sync can serve two of them, because it must come after a request arrives and before it ends.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rounds {
+pub struct DisjointRequests {
     ended_at: Micros,
 }
 
-impl Rounds {
+impl DisjointRequests {
     /// A request that arrived at `since` ends now. Adds it if it overlaps no request in the set,
     /// and returns whether it did. Taking those that end first is optimal.
     pub fn add(&mut self, since: Micros, now: Micros) -> bool {
@@ -163,11 +163,11 @@ impl Rounds {
 
 /// Counts the bytes of each entry once, however often it is sent or written.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct FirstCopies {
+pub struct UniqueEntryBytes {
     counted_through: Index,
 }
 
-impl FirstCopies {
+impl UniqueEntryBytes {
     /// The size of the commands in `entries` that were not counted before. They follow `after`.
     pub fn add(&mut self, after: Index, entries: &[Entry]) -> u64 {
         let known = self.counted_through.saturating_sub(after) as usize;

@@ -5,9 +5,9 @@ mod changes;
 mod costs;
 mod timeline;
 
-pub use changes::{LeaderChange, OwnCause};
+pub use changes::{LeaderChange, StepDownCause};
 pub(crate) use changes::{LeaderEvidence, Resignation};
-pub(crate) use costs::FirstCopies;
-pub use costs::{Costs, Minimum, Purpose, Rounds, Surplus, Traffic};
-pub(crate) use timeline::{Agreement, LeaderWrite, Progress};
-pub use timeline::{Awaited, Heavy, Timeline};
+pub(crate) use costs::UniqueEntryBytes;
+pub use costs::{Costs, DisjointRequests, ExtraFollowerReason, Minimum, Purpose, Traffic};
+pub(crate) use timeline::{Agreement, LeaderWrite, RequestProgress};
+pub use timeline::{Bottleneck, ExpensiveWrite, Timeline};

@@ -9,7 +9,7 @@ use crate::operation::Operation;
 
 /// What a request waited for last, before the cluster had agreed on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Awaited {
+pub enum Bottleneck {
     /// The leader, to which it was forwarded.
     #[default]
     Leader,
@@ -27,54 +27,54 @@ pub struct Agreement {
     /// When this member learned of it.
     pub at: Micros,
     /// What had been missing.
-    pub awaited: Awaited,
+    pub awaited: Bottleneck,
     /// How many requests shared it.
     pub requests: u32,
 }
 
 /// How far a waiting request has come.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
-    /// When it arrived.
+pub struct RequestProgress {
+    /// When the request arrived.
     pub since: Micros,
-    /// When it was last proposed, or passed to the leader.
+    /// When the request was last proposed, or passed to the leader.
     pub left_at: Option<Micros>,
     /// Set when the leader has answered this read.
     pub confirmed: Option<Agreement>,
 }
 
-impl Progress {
+impl RequestProgress {
     /// A request that arrives now.
-    pub const fn new(now: Micros) -> Progress {
-        Progress { since: now, left_at: None, confirmed: None }
+    pub const fn new(now: Micros) -> RequestProgress {
+        RequestProgress { since: now, left_at: None, confirmed: None }
     }
 }
 
 /// A write as its leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct LeaderWrite {
-    /// Whether it changes nothing but keys.
+    /// Whether the write changes nothing but keys.
     pub changes_only_keys: bool,
     /// The member at which its client waits.
     pub origin: Member,
-    /// When it arrived at the leader.
+    /// When the write arrived at the leader.
     pub since: Micros,
 }
 
 /// A write that took much work to apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Heavy {
-    /// Its entry.
+pub struct ExpensiveWrite {
+    /// The write's entry.
     pub index: Index,
     /// The member that it was sent to.
     pub origin: Member,
-    /// Its operation.
+    /// The write's operation.
     pub operation: Operation,
-    /// Its first key, if it has one.
+    /// The write's first key, if it has one.
     pub key: Bytes,
     /// The keys that it changed.
     pub keys: u64,
-    /// Its size.
+    /// The size of the write.
     pub bytes: u64,
 }
 
@@ -86,7 +86,7 @@ pub struct Timeline {
     /// From leaving the queue until the cluster had agreed.
     pub agreement: Micros,
     /// What the agreement waited for.
-    pub awaited: Awaited,
+    pub awaited: Bottleneck,
     /// From the agreement until the state was recent enough to answer.
     pub apply: Micros,
     /// Whether the cluster has agreed. Otherwise the request has failed.
@@ -96,5 +96,5 @@ pub struct Timeline {
     /// Whether there was no leader at some time.
     pub saw_election: bool,
     /// Another write that was applied meanwhile, and took much work.
-    pub behind: Option<Arc<Heavy>>,
+    pub behind: Option<Arc<ExpensiveWrite>>,
 }

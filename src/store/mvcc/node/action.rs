@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::ApplyJob;
 use crate::command::RequestId;
-use crate::control::{BudgetEvent, Delays, Plan, RequestKind};
+use crate::control::{BudgetEvent, Delays, RequestKind, TimerPlan};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
-use crate::frame::{Gain, ReadResult};
+use crate::frame::{LatencyGain, ReadResult};
 use crate::measure::{LeaderChange, Timeline};
 use crate::repair::{DamageEvent, RepairJob};
 use crate::snapshot::Snapshot;
@@ -32,8 +32,9 @@ pub enum Action {
     Write(Box<WriteJob>),
     /// Save a snapshot, and delete the files that it replaces. That takes five calls:
     /// [`SaveJob::run`], [`Disk::begin_retiring`](crate::disk::Disk::begin_retiring),
-    /// [`Front::write`](crate::disk::Front::write), [`Disk::retire`](crate::disk::Disk::retire)
-    /// and [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
+    /// [`LogSnapshot::write`](crate::disk::LogSnapshot::write),
+    /// [`Disk::retire`](crate::disk::Disk::retire) and
+    /// [`ValueFiles::remove_unused`](crate::values::ValueFiles::remove_unused). Then call
     /// [`on_saved`](super::Node::on_saved), even on failure.
     Save(Box<SaveJob>),
     /// Run the job on a thread that may wait for the disk, then call
@@ -64,26 +65,26 @@ pub enum Action {
 pub enum PlacementEvent {
     /// This leader begins the transfer.
     Moving {
-        /// Its successor.
+        /// The leader's successor.
         to: Member,
-        /// What it expects.
-        gain: Gain,
+        /// What the leader expects.
+        gain: LatencyGain,
     },
     /// This member has timed the requests of its own clients since the move.
     Measured {
         /// Which requests.
         kind: RequestKind,
-        /// Their usual time before the move.
+        /// The requests' usual time before the move.
         before: Micros,
-        /// Their usual time now.
+        /// The requests' usual time now.
         after: Micros,
     },
     /// This leader gives leadership back.
     Undoing {
-        /// Its predecessor.
+        /// The leader's predecessor.
         to: Member,
         /// The member whose clients are worse off.
-        objector: Member,
+        harmed_member: Member,
     },
 }
 
@@ -92,7 +93,7 @@ pub enum PlacementEvent {
 #[serde(rename_all = "snake_case")]
 pub enum Adjustment {
     /// These delays have led to new timers.
-    Timers(Delays, Plan),
+    Timers(Delays, TimerPlan),
     /// Writes now wait for others for this long.
     BatchWait(Micros),
 }

@@ -4,8 +4,8 @@ use laconic_raft::{Index, Micros};
 
 use super::Node;
 use super::action::Action;
-use super::clients::Ending;
-use super::parts::Work;
+use super::clients::RequestOutcome;
+use super::parts::ClientRequest;
 use crate::api::{AlarmRequest, alarm, alarm_action};
 use crate::apply::{Applied, OwnResult};
 use crate::command::Write;
@@ -56,11 +56,11 @@ impl Node {
             self.on_blocked(version);
         }
 
-        if let Some(heavy) = applied.heavy {
-            self.stats.on_heavy_write(now, heavy);
+        if let Some(write) = applied.last_expensive_write {
+            self.stats.on_expensive_write(now, write);
         }
         for OwnResult { index, request, result } in applied.results {
-            if let Some((_, timeline)) = self.finish(request, Ending::Applied(index)) {
+            if let Some((_, timeline)) = self.finish(request, RequestOutcome::Applied(index)) {
                 self.outbox.push(Action::Written(request, result, timeline));
             }
         }
@@ -90,7 +90,7 @@ impl Node {
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };
         let caller = self.state.auth.member();
         let command = self.encode_command(self.requests.next_id(), Write::Alarm(request), caller);
-        let id = self.add_request(self.now, Work::Write(command));
+        let id = self.add_request(self.now, ClientRequest::Write(command));
         self.applier.on_alarm_requested(id);
     }
 }

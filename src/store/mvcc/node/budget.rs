@@ -6,7 +6,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::Action;
-use crate::control::{Bounds, Budget, BudgetController, Pace};
+use crate::control::{BatchRate, Budget, BudgetController, GoalBounds};
 use crate::frame::{DiskMeter, Frame};
 
 impl Node {
@@ -27,8 +27,8 @@ impl Node {
     pub(super) fn new_budget_controller(&self) -> Option<Box<BudgetController>> {
         let goals = self.settings.goals;
         let may_wait = goals.batch_wait > Micros(0) || !goals.budget.is_empty();
-        let pace = Pace { gap: self.last_gap, longest_wait: self.longest_wait(Micros(0)) };
-        may_wait.then(|| Box::new(BudgetController::new(self.now, goals.budget, pace)))
+        let rate = BatchRate { gap: self.last_gap, longest_wait: self.longest_wait(Micros(0)) };
+        may_wait.then(|| Box::new(BudgetController::new(self.now, goals.budget, rate)))
     }
 
     /// The kernel has counted this for the process. Under a budget, call it several times a second.
@@ -37,10 +37,10 @@ impl Node {
     }
 
     /// Counts a leader's frame, and lets it carry the gap. A follower's frame carries its figures.
-    pub(super) fn charge(&mut self, frame: &mut Frame) {
+    pub(super) fn account_frame(&mut self, frame: &mut Frame) {
         if let Some(budget_controller) = &mut self.leadership.budget_controller {
             budget_controller.spending.on_message(&frame.body);
-            frame.extension.gap_us = budget_controller.pacer.pace.gap.0;
+            frame.extension.gap_us = budget_controller.pacer.rate.gap.0;
         } else if !self.settings.goals.budget.is_empty() {
             frame.extension.meter = Some(self.stats.disk_meter());
         }
@@ -60,15 +60,15 @@ impl Node {
                 self.outbox.push(Action::Budget(Box::new(news)));
             }
             self.record_wait(before, budget_controller.wait());
-            self.last_gap = budget_controller.pacer.pace.gap;
+            self.last_gap = budget_controller.pacer.rate.gap;
         }
         self.leadership.budget_controller = Some(budget_controller);
     }
 
-    fn bounds(&self) -> Bounds {
+    fn bounds(&self) -> GoalBounds {
         let delays = self.delays().unwrap_or_default();
         let planned = self.plan_for_goal().filter(|_| self.settings.goals.heartbeat.is_none());
-        Bounds {
+        GoalBounds {
             longest_wait: self.longest_wait(delays.round_trip),
             plan: planned.map(|(_, plan)| plan),
             shortest_timeout: delays.shortest_timeout(&self.settings.tuning),

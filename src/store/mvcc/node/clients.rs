@@ -9,11 +9,11 @@ use prost::Message;
 use super::Node;
 use super::action::Action;
 use super::names::{client_address, request_number};
-use super::parts::{Dispatch, Ended, Work};
+use super::parts::{ClientRequest, Dispatch, FinishedRequest};
 use crate::command::{Caller, Command, RequestId, Write};
 use crate::control::RequestKind;
 use crate::error::Error;
-use crate::frame::{Answer, Body, Query};
+use crate::frame::{Body, Query, ReadIndexResponse};
 use crate::measure::Timeline;
 
 /// On long links, confirmations overlap, and leave at least this far apart.
@@ -21,7 +21,7 @@ const READ_HOLD: Micros = Micros::from_millis(5);
 
 /// How a request ends.
 #[derive(Clone, Copy)]
-pub(super) enum Ending {
+pub(super) enum RequestOutcome {
     /// A write's entry at this index was applied. The write's result may still be an error.
     Applied(Index),
     /// A state is recent enough for the read.
@@ -41,23 +41,23 @@ impl Node {
     /// with an [`Action::Written`].
     pub fn write_as(&mut self, now: Micros, write: Write, caller: Option<Caller>) -> RequestId {
         let command = self.encode_command(self.requests.next_id(), write, caller);
-        self.start(now, Work::Write(command))
+        self.start(now, ClientRequest::Write(command))
     }
 
     /// Starts a linearizable read of any part of the state. It ends with an [`Action::Read`].
     pub fn read(&mut self, now: Micros) -> RequestId {
-        self.start(now, Work::Read)
+        self.start(now, ClientRequest::Read)
     }
 
     /// Starts a linearizable read for a watch request. Only late notices make that read necessary
     /// (rule R75), so it adds nothing to the minimum.
     pub fn catch_up(&mut self, now: Micros) -> RequestId {
-        self.start(now, Work::CatchUp)
+        self.start(now, ClientRequest::CatchUp)
     }
 
     /// Starts a question to the leader. It ends with an [`Action::Read`].
     pub fn query(&mut self, now: Micros, query: Query) -> RequestId {
-        self.start(now, Work::Query(query))
+        self.start(now, ClientRequest::Query(query))
     }
 
     /// Fails the writes whose clients have left, unless they are in a log or on their way to one.
@@ -92,7 +92,7 @@ impl Node {
 
     /// Fails every request that its client may repeat at another member (rule R72). A write that a
     /// leader may have got goes on waiting.
-    pub fn send_clients_away(&mut self) {
+    pub fn fail_retryable_requests(&mut self) {
         for id in self.requests.repeatable() {
             self.fail(id, Error::CutOff);
         }
@@ -118,7 +118,7 @@ impl Node {
         command.encode_to_vec().into()
     }
 
-    fn start(&mut self, now: Micros, work: Work) -> RequestId {
+    fn start(&mut self, now: Micros, work: ClientRequest) -> RequestId {
         let is_write = work.is_write();
         let id = self.add_request(now, work);
 
@@ -130,7 +130,7 @@ impl Node {
         id
     }
 
-    pub(super) fn add_request(&mut self, now: Micros, work: Work) -> RequestId {
+    pub(super) fn add_request(&mut self, now: Micros, work: ClientRequest) -> RequestId {
         self.now = now;
         let operation = if work.is_write() { OperationKind::Put } else { OperationKind::Get };
         let id = self.requests.add(now, work);
@@ -166,7 +166,7 @@ impl Node {
 
         if dispatch.is_local {
             self.enqueue(leader, outgoing.commands);
-            for ask in outgoing.asks {
+            for ask in outgoing.read_index_requests {
                 self.on_read_index_request(leader, dispatch.term, ask);
             }
             return;
@@ -175,7 +175,7 @@ impl Node {
         if !outgoing.commands.is_empty() {
             self.send(leader, Body::Forward(outgoing.commands));
         }
-        for ask in outgoing.asks {
+        for ask in outgoing.read_index_requests {
             self.send(leader, Body::ReadIndexRequest(ask));
         }
     }
@@ -202,7 +202,7 @@ impl Node {
     }
 
     /// The leader of `term` has answered a read or a query.
-    pub(super) fn on_answer(&mut self, term: Term, answer: Answer) {
+    pub(super) fn on_answer(&mut self, term: Term, answer: ReadIndexResponse) {
         // A former leader may have announced an index that the log will not reach (rule R93).
         if term < self.raft.term() && answer.needed_index() > self.raft.commit() {
             return;
@@ -219,44 +219,55 @@ impl Node {
     /// Ends the reads for which the state is recent enough.
     pub(super) fn finish_reads(&mut self) {
         while let Some((id, result)) = self.requests.pop_ready_read(self.state.index) {
-            if let Some((_, timeline)) = self.finish(id, Ending::Read) {
+            if let Some((_, timeline)) = self.finish(id, RequestOutcome::Read) {
                 self.outbox.push(Action::Read(id, Ok(result), timeline));
             }
         }
     }
 
     pub(super) fn fail(&mut self, id: RequestId, error: Error) {
-        let Some((work, timeline)) = self.finish(id, Ending::Failed) else { return };
+        let Some((work, timeline)) = self.finish(id, RequestOutcome::Failed) else { return };
         self.outbox.push(match work {
-            Work::Write(_) => Action::Written(id, Err(error), timeline),
-            Work::Read | Work::CatchUp | Work::Query(_) => Action::Read(id, Err(error), timeline),
+            ClientRequest::Write(_) => Action::Written(id, Err(error), timeline),
+            ClientRequest::Read | ClientRequest::CatchUp | ClientRequest::Query(_) => {
+                Action::Read(id, Err(error), timeline)
+            }
         });
     }
 
     /// Ends a request, and measures and records it. The caller must answer its client. Returns
     /// `None` if it has ended before.
-    pub(super) fn finish(&mut self, id: RequestId, ending: Ending) -> Option<(Work, Timeline)> {
+    pub(super) fn finish(
+        &mut self,
+        id: RequestId,
+        ending: RequestOutcome,
+    ) -> Option<(ClientRequest, Timeline)> {
         let (work, progress) = self.requests.remove(id)?;
         let (outcome, index) = match ending {
-            Ending::Applied(index) => (AnswerKind::Ok, Some(index)),
-            Ending::Read => (AnswerKind::Ok, None),
-            Ending::Failed => (AnswerKind::Fail, None),
+            RequestOutcome::Applied(index) => (AnswerKind::Ok, Some(index)),
+            RequestOutcome::Read => (AnswerKind::Ok, None),
+            RequestOutcome::Failed => (AnswerKind::Fail, None),
         };
         assert!(index.is_none() || work.is_write(), "an entry answers the read {id}");
 
         let writing_since = self.writer.in_progress().map(|write| write.since);
-        let is_avoidable = matches!(work, Work::CatchUp);
-        let ended =
-            Ended { is_read: !work.is_write(), is_avoidable, progress, index, writing_since };
+        let is_avoidable = matches!(work, ClientRequest::CatchUp);
+        let ended = FinishedRequest {
+            is_read: !work.is_write(),
+            is_avoidable,
+            progress,
+            index,
+            writing_since,
+        };
         let reads = self.settings.tuning.reads;
         let timeline = self.stats.on_request_ended(self.now, &self.raft, reads, &ended);
 
         let kind = if work.is_write() { RequestKind::Write } else { RequestKind::Read };
         let took = match ending {
-            Ending::Applied(_) | Ending::Read => self.now.since(progress.since),
-            Ending::Failed => self.settings.request_timeout,
+            RequestOutcome::Applied(_) | RequestOutcome::Read => self.now.since(progress.since),
+            RequestOutcome::Failed => self.settings.request_timeout,
         };
-        self.judge_placement(kind, took);
+        self.evaluate_placement(kind, took);
 
         // In a record, index 0 means that the request has no entry.
         let entry = self.raft.log().position(index.unwrap_or(0));

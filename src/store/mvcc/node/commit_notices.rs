@@ -59,7 +59,7 @@ impl Node {
 
         for follower in self.raft.lacks_commit().iter() {
             if now >= self.notice_due_at(follower) {
-                self.drive(|raft, out| raft.send_commit(now, follower, out));
+                self.call_core(|raft, out| raft.send_commit(now, follower, out));
                 self.time_spare_follower(follower);
             }
         }

@@ -4,7 +4,7 @@
 use laconic_raft::{Index, Member};
 
 use super::Node;
-use super::parts::Announced;
+use super::parts::ReceivedAnnouncement;
 use crate::control::is_worth_announcing;
 
 impl Node {
@@ -54,7 +54,7 @@ impl Node {
             let index = announcements.awaited_by(follower);
             if index > self.raft.commit().max(self.raft.announced_to(follower)) {
                 announcements.highest = announcements.highest.max(index);
-                self.drive(|raft, out| raft.announce(now, follower, index, out));
+                self.call_core(|raft, out| raft.announce(now, follower, index, out));
             }
         }
     }
@@ -76,7 +76,7 @@ impl Node {
     /// This follower has accepted an append that announces `index`.
     pub(super) fn on_announcement(&mut self, index: Index) {
         let index = index.max(self.announced_by_leader().unwrap_or(0));
-        self.announced = Some(Announced { term: self.raft.term(), index });
+        self.announced = Some(ReceivedAnnouncement { term: self.raft.term(), index });
     }
 
     /// The last index that the leader of this term has announced to this follower. `None` if that
@@ -86,19 +86,19 @@ impl Node {
     }
 
     /// The announced index, while this follower has not committed that far.
-    pub(super) fn open_announcement(&self) -> Option<Index> {
+    pub(super) fn uncommitted_announcement(&self) -> Option<Index> {
         self.announced_by_leader().filter(|index| *index > self.raft.commit())
     }
 
     /// Commits the announced entries that this follower has synced.
     pub(super) fn commit_early(&mut self) {
-        let Some(index) = self.open_announcement() else { return };
+        let Some(index) = self.uncommitted_announcement() else { return };
         if self.writer.has_lost_directory() {
             return;
         }
 
         let now = self.now;
-        self.drive(|raft, out| raft.commit_announced(now, index, out));
+        self.call_core(|raft, out| raft.commit_announced(now, index, out));
         if self.raft.commit() == index {
             self.stats.on_notice(index);
         }

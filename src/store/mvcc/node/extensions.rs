@@ -18,12 +18,13 @@ impl Node {
                     extension.announced = Some(self.raft.announced_to(to));
                 }
                 if append.transfer().is_some() {
-                    extension.succession = self.leadership.handover.and_then(|it| it.succession);
+                    extension.transfer_reason =
+                        self.leadership.handover.and_then(|it| it.transfer_reason);
                     extension.has_lost_majority = self.stats.evidence().has_lost_majority();
                 }
             }
             Message::AppendReply(_) => {
-                let is_sound = self.raft.is_sound_voter() && !self.writer.has_lost_directory();
+                let is_sound = self.raft.is_healthy_voter() && !self.writer.has_lost_directory();
                 extension.sync_us = is_sound.then(|| self.timers.sync().0);
             }
             _ => {}
@@ -42,8 +43,8 @@ impl Node {
                 if !extension.has_no_lease {
                     self.leased_until = self.leased_until.max(self.now + append.promise);
                 }
-                if let Some(succession) = extension.succession {
-                    self.placement.on_succession(self.now, from, succession);
+                if let Some(transfer_reason) = extension.transfer_reason {
+                    self.placement.on_transfer_reason(self.now, from, transfer_reason);
                 }
             }
             Message::AppendReply(_) => {

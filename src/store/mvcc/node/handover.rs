@@ -4,7 +4,7 @@ use laconic_raft::{Member, MemberSet, Micros, Successor};
 
 use super::Node;
 use super::parts::Handover;
-use crate::frame::Succession;
+use crate::frame::TransferReason;
 
 impl Node {
     /// Transfers leadership to one of `candidates`, if this member leads. Writes wait until the
@@ -21,24 +21,28 @@ impl Node {
         if to == self.origin.member {
             self.leadership.search.is_pinned = true;
         } else {
-            let succession = Succession { to: to.0.into(), gain: None, pause_us: 0 };
-            self.begin_handover(MemberSet::only(to), Some(succession));
+            let transfer_reason = TransferReason { to: to.0.into(), gain: None, pause_us: 0 };
+            self.begin_handover(MemberSet::only(to), Some(transfer_reason));
         }
     }
 
-    pub(super) fn begin_handover(&mut self, candidates: MemberSet, succession: Option<Succession>) {
+    pub(super) fn begin_handover(
+        &mut self,
+        candidates: MemberSet,
+        transfer_reason: Option<TransferReason>,
+    ) {
         if self.raft.is_leader() {
             let until = self.now + self.settings.tuning.election_timeout_min();
             self.leadership.handover =
-                Some(Handover { candidates, until, succession, latest: until });
+                Some(Handover { candidates, until, transfer_reason, latest: until });
         }
     }
 
     pub(super) fn continue_handover(&mut self) {
         let Some(Handover { candidates, until, .. }) = self.leadership.handover else { return };
         let now = self.now;
-        match self.drive(|raft, out| raft.prepare_successor(now, candidates, out)) {
-            Successor::Ready => self.drive(|raft, out| raft.hand_over_to(now, candidates, out)),
+        match self.call_core(|raft, out| raft.prepare_successor(now, candidates, out)) {
+            Successor::Ready => self.call_core(|raft, out| raft.hand_over_to(now, candidates, out)),
             Successor::CatchingUp if now < until => {}
             Successor::CatchingUp | Successor::Unreachable => {
                 self.leadership.handover = None;

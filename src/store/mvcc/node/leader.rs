@@ -4,16 +4,16 @@
 use laconic_raft::{Index, Input, Member, Micros, Term};
 
 use super::Node;
-use super::parts::{Confirmed, LeaderWork, Proposal, Question, Timer};
+use super::parts::{ConfirmedWork, LeaderWork, PendingReadIndex, Proposal, Timer};
 use crate::command::{NO_REQUEST, Write};
-use crate::frame::{Answer, Body, Query, ReadIndexRequest, ReadResult};
+use crate::frame::{Body, Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
 
 /// The most leases that expire in one turn.
 const MAX_EXPIRIES: usize = 1_000;
 
 impl Node {
     /// Does all that is due, if this member leads.
-    pub(super) fn lead(&mut self) {
+    pub(super) fn run_leader_duties(&mut self) {
         if !self.raft.is_leader() {
             return;
         }
@@ -51,10 +51,10 @@ impl Node {
         ask: ReadIndexRequest,
     ) {
         self.leadership.shares.on_request(self.now, from, 0);
-        let work = LeaderWork::Answer(Question { from, ask, announced: self.announced() });
+        let work = LeaderWork::Answer(PendingReadIndex { from, ask, announced: self.announced() });
         if self.raft.is_confirmed_by(from, term) {
             let commit = self.raft.commit();
-            self.leadership.confirmations.add_confirmed(Confirmed { work, commit });
+            self.leadership.confirmations.add_confirmed(ConfirmedWork { work, commit });
         } else {
             self.confirm(work);
         }
@@ -81,11 +81,11 @@ impl Node {
         }
     }
 
-    fn answer(&mut self, question: Question, commit: Index, result: ReadResult) {
-        let Question { from: to, ask, announced } = question;
+    fn answer(&mut self, question: PendingReadIndex, commit: Index, result: ReadResult) {
+        let PendingReadIndex { from: to, ask, announced } = question;
         // The result of a query comes from this state, so the asker's must not be older.
-        let answer =
-            Answer::new(ask, commit.max(self.state.index), result).with_announced(announced);
+        let answer = ReadIndexResponse::new(ask, commit.max(self.state.index), result)
+            .with_announced(announced);
 
         if to == self.origin.member {
             self.on_answer(self.raft.term(), answer);
@@ -194,7 +194,7 @@ impl Node {
         });
         // The leader removes itself last, by handing over to a voter that stays.
         if let Some((rank, _)) = leaving.min_by_key(|(rank, _)| *rank == self.origin.member) {
-            self.drive(|raft, out| raft.take_out(now, rank, out));
+            self.call_core(|raft, out| raft.take_out(now, rank, out));
         }
 
         // The core has room for one learner. Its present one comes first, then a future voter.
@@ -206,7 +206,7 @@ impl Node {
         if let Some((rank, member)) = next {
             let since = members.slots[rank.rank()].since;
             let becomes_voter = !member.is_learner;
-            self.drive(|raft, out| raft.admit(now, rank, since, becomes_voter, out));
+            self.call_core(|raft, out| raft.admit(now, rank, since, becomes_voter, out));
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::repair::DamageEvent;
 impl Node {
     /// What the directory must remember, if another member has found it outdated. The caller must
     /// then raise that flag, and start anew (rule R80).
-    pub fn objection(&self) -> Option<Flag> {
+    pub fn outdated_flag(&self) -> Option<Flag> {
         self.raft.outdated()?;
         Some(if self.raft.has_caught_up() { Flag::Forked } else { Flag::Outdated })
     }
@@ -23,7 +23,7 @@ impl Node {
     /// Goes on behind the gap if it is closed, or else asks the next member for a state that does.
     pub(super) fn repair_log(&mut self) {
         let now = self.now;
-        self.drive(|raft, out| raft.continue_recovery(now, out));
+        self.call_core(|raft, out| raft.continue_recovery(now, out));
         let Some(loss) = self.raft.loss() else { return };
         if self.log_repair.take_loss_report() {
             let finding = "the log lacks entries that this member has acknowledged";

@@ -81,7 +81,7 @@ impl Node {
             }
             (Body::Answer(answer), _) => self.on_answer(term, answer),
             (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
-            (Body::Fetch(fetch), _) => self.repairs.on_question(from, fetch),
+            (Body::Fetch(fetch), _) => self.repairs.on_fetch(from, fetch),
             (Body::Copies(copies), _) => self.on_copies(from, copies),
             (Body::WantState(index), _) => self.send_state(from, index),
             (Body::State, Some(snapshot)) => self.take_state(from, term, snapshot),
@@ -91,7 +91,7 @@ impl Node {
             }
             (Body::Survey(number, step), _) if is_same_term => self.on_survey(from, number, step),
             (Body::Alive, _) if is_same_term => {
-                self.drive(|raft, out| raft.on_alive(now, from, out));
+                self.call_core(|raft, out| raft.on_alive(now, from, out));
             }
             _ => return Disposition::Stale,
         }
@@ -120,7 +120,7 @@ impl Node {
             // A pre-vote can carry a question about the sender's membership or its disk.
             Message::PreVote(asked) => {
                 let refused = self.raft.refused(now);
-                self.drive(|raft, out| raft.change_members(now, from, *asked, out));
+                self.call_core(|raft, out| raft.change_members(now, from, *asked, out));
                 if self.raft.refused(now).without(refused).contains(from) {
                     self.outbox.push(Action::Damage(DamageEvent::Refused { rank: from.0 }));
                 }
@@ -158,14 +158,14 @@ impl Node {
         if self.raft.leader() == Some(member) {
             self.subscription.repeat();
         }
-        self.drive(|raft, out| raft.probe(now, member, out));
+        self.call_core(|raft, out| raft.probe(now, member, out));
     }
 
     /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
     pub fn on_disconnected(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.stats.evidence_mut().on_closed(member);
-        self.drive(|raft, out| raft.on_unreachable(now, member, out));
+        self.call_core(|raft, out| raft.on_unreachable(now, member, out));
     }
 
     /// The machine of `member` has refused a new connection. Call this once for each outage.
@@ -193,7 +193,7 @@ impl Node {
     fn replace_if_ended(&mut self, member: Member) {
         if self.liveness.has_ended(member) {
             let Node { now, leased_until, .. } = *self;
-            self.drive(|raft, out| raft.on_refused(now, member, leased_until, out));
+            self.call_core(|raft, out| raft.on_refused(now, member, leased_until, out));
         }
     }
 
@@ -201,7 +201,7 @@ impl Node {
     /// bytes come in, because all other frames wait behind it (rule R53).
     pub fn on_bytes(&mut self, now: Micros, member: Member) {
         self.now = now;
-        self.drive(|raft, out| raft.on_alive(now, member, out));
+        self.call_core(|raft, out| raft.on_alive(now, member, out));
         // Only a leader and its followers wait for each other's answers.
         if self.raft.is_leader() || self.raft.leader() == Some(member) {
             self.report_alive(member);
@@ -219,11 +219,14 @@ impl Node {
     /// Passes one input to the core, and performs its outputs.
     pub(super) fn step(&mut self, input: Input) -> Option<Handled> {
         let now = self.now;
-        self.drive(|raft, out| raft.step(now, input, out))
+        self.call_core(|raft, out| raft.step(now, input, out))
     }
 
     /// Calls the core, and performs its outputs. Any such call can end this member's leadership.
-    pub(super) fn drive<T>(&mut self, call: impl FnOnce(&mut Raft, &mut Vec<Output>) -> T) -> T {
+    pub(super) fn call_core<T>(
+        &mut self,
+        call: impl FnOnce(&mut Raft, &mut Vec<Output>) -> T,
+    ) -> T {
         let mut outputs = Vec::new();
         let result = call(&mut self.raft, &mut outputs);
 
@@ -235,12 +238,12 @@ impl Node {
         }
 
         for output in outputs {
-            self.perform(output);
+            self.perform_output(output);
         }
         result
     }
 
-    fn perform(&mut self, output: Output) {
+    fn perform_output(&mut self, output: Output) {
         match output {
             Output::Send { to, message, .. } => {
                 for member in to.receivers(self.origin.member, self.ranks_in_use()).iter() {
@@ -318,7 +321,7 @@ impl Node {
             _ => self.raft.term(),
         };
         let mut frame = Frame::new(self.outbox.next_number(), term, body);
-        self.charge(&mut frame);
+        self.account_frame(&mut frame);
         self.write_extension(to, &mut frame);
         let encoded = frame.encode();
 

@@ -66,8 +66,8 @@ use crate::disk::{Recovered, may_repeat};
 use crate::measure::Costs;
 use crate::state::{RANKS, State};
 use parts::{
-    Announced, Applier, Leadership, Liveness, LogRepair, LogWriter, NodeStats, Outbox, Pace,
-    Repairs, Requests, Scrub, SnapshotTransfers, Snapshotter, Subscription,
+    Applier, DiskLag, Leadership, Liveness, LogRepair, LogWriter, NodeStats, Outbox,
+    ReceivedAnnouncement, Repairs, Requests, Scrub, SnapshotTransfers, Snapshotter, Subscription,
 };
 
 /// One member of the store.
@@ -87,21 +87,21 @@ pub struct Node {
     requests: Requests,
     subscription: Subscription,
     writer: LogWriter,
-    pace: Pace,
+    disk_lag: DiskLag,
     applier: Applier,
     snapshotter: Snapshotter,
     transfers: SnapshotTransfers,
     repairs: Repairs,
     log_repair: LogRepair,
     scrub: Scrub,
-    /// It is empty unless this member leads, and begins anew with each term.
+    /// The leader's state is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
     /// The latest leader's gap between batches. The next leader begins with it (rule R85).
     last_gap: Micros,
     /// Until when a leader's read lease may rely on this member's promises (rule R91).
     leased_until: Micros,
     liveness: Liveness,
-    announced: Option<Announced>,
+    announced: Option<ReceivedAnnouncement>,
     placement: Placement,
     timers: Timers,
     stats: NodeStats,
@@ -130,7 +130,7 @@ impl Node {
         if let Some(loss) = recovered.loss {
             raft.recover_from(loss);
         }
-        raft.begin_roll_call(now, recovered.is_in_doubt);
+        raft.begin_vote_restriction(now, recovered.is_in_doubt);
         let mut snapshotter = Snapshotter::new(replayed);
         if recovered.lacks_parity {
             snapshotter.request_soon(&state.keys);
@@ -154,7 +154,7 @@ impl Node {
             requests,
             subscription: Subscription::default(),
             writer: LogWriter::new(term),
-            pace: Pace::default(),
+            disk_lag: DiskLag::default(),
             applier: Applier::default(),
             snapshotter,
             transfers: SnapshotTransfers::new(now),
@@ -204,7 +204,7 @@ impl Node {
         // writes, and its wake sends them. Anything further has a deadline, and gets the next turn.
         for _ in 0..2 {
             self.dispatch_requests();
-            self.lead();
+            self.run_leader_duties();
             if now >= self.raft.deadline() {
                 self.step(Input::Wake);
             }
@@ -223,7 +223,7 @@ impl Node {
         self.start_apply_job();
         self.finish_reads();
         self.finish_reads_of_users();
-        self.check_pace();
+        self.check_disk_lag();
         self.assert_invariants();
         self.outbox.take_actions()
     }

@@ -8,7 +8,7 @@ use laconic_wal::Written;
 
 use super::Node;
 use super::action::Action;
-use super::parts::{DiskFault, HeldMessage, Indexes, Pace, SlowWriteReaction};
+use super::parts::{DiskFault, DiskLag, HeldMessage, LogIndexes, SlowWriteReaction};
 use crate::disk::WriteJob;
 use crate::error::Error;
 use crate::frame::Body;
@@ -97,7 +97,7 @@ impl Node {
     fn may_delay_sync(&self) -> bool {
         let is_awaited = self.writer.has_held_messages()
             || self.snapshotter.is_waiting_for_sync()
-            || self.open_announcement().is_some();
+            || self.uncommitted_announcement().is_some();
         if is_awaited || !self.is_steady_follower() {
             return false;
         }
@@ -158,7 +158,7 @@ impl Node {
 
         // The held messages may leave now (rule R34), and a leader's own copy counts (rule R35).
         self.send_released(released);
-        self.drive(|raft, out| raft.on_stored(now, out));
+        self.call_core(|raft, out| raft.on_stored(now, out));
     }
 
     /// Tells the leader that this member is alive, although its disk holds up the answers. The
@@ -195,32 +195,35 @@ impl Node {
     }
 
     /// Compares the progress of a member whose disk has a fault with that of the others.
-    pub(super) fn check_pace(&mut self) {
-        self.pace = match self.disk_fault() {
+    pub(super) fn check_disk_lag(&mut self) {
+        self.disk_lag = match self.disk_fault() {
             // No member is ahead of the leader, which first transfers its role (rule R54).
-            _ if self.raft.is_leader() => Pace::Unhindered,
-            None => self.pace.with_working_disk(self.state.index),
-            Some(fault) => {
-                self.pace.with_fault(self.now, fault, self.indexes(), self.settings.stall_time())
-            }
+            _ if self.raft.is_leader() => DiskLag::NotLagging,
+            None => self.disk_lag.with_working_disk(self.state.index),
+            Some(fault) => self.disk_lag.with_fault(
+                self.now,
+                fault,
+                self.indexes(),
+                self.settings.stall_time(),
+            ),
         };
     }
 
     /// Storing a part of an arriving snapshot has taken `write_time`, and has not ended.
     pub fn on_snapshot_stalled(&mut self, write_time: Micros) {
         let stall_time = self.settings.stall_time();
-        self.pace = self.pace.with_stalled_snapshot(write_time, self.indexes(), stall_time);
+        self.disk_lag = self.disk_lag.with_stalled_snapshot(write_time, self.indexes(), stall_time);
     }
 
-    fn indexes(&self) -> Indexes {
+    fn indexes(&self) -> LogIndexes {
         let committed = self.raft.status().heard_commit;
-        Indexes { applied: self.state.index, received: self.raft.commit(), committed }
+        LogIndexes { applied: self.state.index, received: self.raft.commit(), committed }
     }
 
     /// Whether a frozen disk or a lost directory keeps this member from serving, while the others
     /// commit without it (rule R72). The answer is as of the last turn.
     pub const fn is_left_behind(&self) -> bool {
-        matches!(self.pace, Pace::LeftBehind { .. })
+        matches!(self.disk_lag, DiskLag::LeftBehind { .. })
     }
 
     /// When a leader takes the next step about its write in progress.
@@ -256,7 +259,7 @@ impl Node {
         match write.slow_write_reaction {
             SlowWriteReaction::OnTime => {
                 self.writer.on_overdue();
-                self.drive(|raft, out| raft.on_write_overdue(now, out));
+                self.call_core(|raft, out| raft.on_write_overdue(now, out));
             }
             SlowWriteReaction::Overdue => {
                 // Writes pause during a transfer, so a failed one is not repeated at once.

@@ -9,17 +9,17 @@ use laconic_raft::{Member, MemberSet, Micros};
 use super::Node;
 use super::action::{Action, PlacementEvent};
 use crate::control::{
-    MAX_PADDING, Protocol, RequestKind, Search, Step, Survey, Verdict, commit_time,
+    LeaderSearch, MAX_PADDING, MoveOutcome, Protocol, RequestKind, SearchStep, Survey, commit_time,
 };
-use crate::frame::{Body, Gain, Succession, SurveyReport, SurveyStep};
+use crate::frame::{Body, LatencyGain, SurveyReport, SurveyStep, TransferReason};
 
 impl Node {
     /// The search of a leader that is elected now.
-    pub(super) fn new_search(&self) -> Search {
-        let mut search = Search::new(self.now);
+    pub(super) fn new_search(&self) -> LeaderSearch {
+        let mut search = LeaderSearch::new(self.now);
         let me = u32::from(self.origin.member.0);
-        if let Some(succession) = self.placement.succession.filter(|it| it.to == me) {
-            search.is_pinned = succession.gain.is_none();
+        if let Some(transfer_reason) = self.placement.transfer_reason.filter(|it| it.to == me) {
+            search.is_pinned = transfer_reason.gain.is_none();
         }
         search
     }
@@ -33,7 +33,7 @@ impl Node {
         let followers = self.other_voters();
         let voters = followers.len() + 1;
         if !self.may_transfer_leadership()
-            || !self.usual_commit_time().is_some_and(Search::may_gain)
+            || !self.usual_commit_time().is_some_and(LeaderSearch::may_gain)
         {
             return self.leadership.search.postpone(now, voters);
         }
@@ -47,22 +47,22 @@ impl Node {
         };
 
         match self.leadership.search.next_step(now, self.origin.member, protocol, unfit) {
-            Step::Survey if self.has_busy_links() => {}
-            Step::Survey => {
+            SearchStep::Survey if self.has_busy_links() => {}
+            SearchStep::Survey => {
                 let number = self.leadership.search.begin_survey(now, followers);
                 self.ping_voters(number, 0);
             }
-            Step::Rehearse { member, padding } => {
+            SearchStep::TestBandwidth { member, padding } => {
                 let number = self.leadership.search.begin_survey(now, followers);
-                self.send(member, Body::Survey(number, SurveyStep::Rehearse { padding }));
+                self.send(member, Body::Survey(number, SurveyStep::TestBandwidth { padding }));
             }
-            Step::Move { to, gain } => {
+            SearchStep::Move { to, gain } => {
                 self.leadership.search.postpone(now, voters);
                 self.transfer_for_latency(to, gain);
             }
-            Step::Stay => self.leadership.search.postpone(now, voters),
-            Step::TooNarrow => {
-                // Each rehearsal fills those links for a moment, so it must stay rare.
+            SearchStep::Stay => self.leadership.search.postpone(now, voters),
+            SearchStep::LowBandwidth => {
+                // Each bandwidth test fills those links for a moment, so it must stay rare.
                 self.leadership.search.postpone(now, voters);
                 self.placement.pause(now, self.placement.next_pause());
             }
@@ -91,12 +91,13 @@ impl Node {
         in_flight > self.settings.tuning.batch_most_bytes
     }
 
-    fn transfer_for_latency(&mut self, to: Member, gain: Gain) {
+    fn transfer_for_latency(&mut self, to: Member, gain: LatencyGain) {
         let pause = self.placement.next_pause();
-        let succession = Succession { to: to.0.into(), gain: Some(gain), pause_us: pause.0 };
-        self.placement.on_succession(self.now, self.origin.member, succession);
+        let transfer_reason =
+            TransferReason { to: to.0.into(), gain: Some(gain), pause_us: pause.0 };
+        self.placement.on_transfer_reason(self.now, self.origin.member, transfer_reason);
         self.outbox.push(Action::Placement(PlacementEvent::Moving { to, gain }));
-        self.begin_handover(MemberSet::only(to), Some(succession));
+        self.begin_handover(MemberSet::only(to), Some(transfer_reason));
     }
 
     fn ping_voters(&mut self, number: u64, padding: u64) {
@@ -118,10 +119,10 @@ impl Node {
                     self.ping_voters(number, 0);
                 }
             }
-            SurveyStep::Rehearse { padding } if is_from_leader => {
+            SurveyStep::TestBandwidth { padding } if is_from_leader => {
                 self.ping_voters(number, padding.min(MAX_PADDING));
             }
-            SurveyStep::Rehearse { .. } => {}
+            SurveyStep::TestBandwidth { .. } => {}
             SurveyStep::Pong(_) => {
                 let name = (self.raft.term(), number);
                 if let Some(round_trips_us) = self.placement.survey.on_pong(self.now, name, from) {
@@ -129,13 +130,13 @@ impl Node {
                 }
             }
             SurveyStep::Report(report) => self.leadership.search.on_report(number, from, report),
-            SurveyStep::Objection => self.undo_move(from),
+            SurveyStep::Regression => self.undo_move(from),
         }
     }
 
     fn offers_to_lead(&self) -> bool {
         let has_working_disk = !self.is_stalled(self.now) && !self.writer.has_lost_directory();
-        self.settings.places_leader && has_working_disk && self.placement.is_fit(self.now)
+        self.settings.places_leader && has_working_disk && self.placement.is_eligible(self.now)
     }
 
     fn report(&mut self, number: u64, round_trips_us: BTreeMap<u32, u64>) {
@@ -154,10 +155,10 @@ impl Node {
                 *time_us = usual.map_or(*time_us, |usual| usual.0.min(*time_us));
             }
         }
-        self.tell_leader(number, SurveyStep::Report(report));
+        self.send_to_leader(number, SurveyStep::Report(report));
     }
 
-    fn tell_leader(&mut self, number: u64, step: SurveyStep) {
+    fn send_to_leader(&mut self, number: u64, step: SurveyStep) {
         match self.raft.leader() {
             Some(leader) if leader == self.origin.member => self.on_survey(leader, number, step),
             Some(leader) => self.send(leader, Body::Survey(number, step)),
@@ -166,41 +167,42 @@ impl Node {
     }
 
     /// A request of this member's clients has ended. After a move, it counts for or against that.
-    pub(super) fn judge_placement(&mut self, kind: RequestKind, took: Micros) {
+    pub(super) fn evaluate_placement(&mut self, kind: RequestKind, took: Micros) {
         self.placement.clients.on_request(kind, took);
         if self.raft.leader().and_then(|it| self.placement.move_on_trial(it)).is_none() {
             return;
         }
 
-        match self.placement.clients.judge(self.now, kind, took) {
-            Some(Verdict::Measured { before, after }) => {
+        match self.placement.clients.evaluate_move(self.now, kind, took) {
+            Some(MoveOutcome::Measured { before, after }) => {
                 self.outbox.push(Action::Placement(PlacementEvent::Measured {
                     kind,
                     before,
                     after,
                 }));
             }
-            // An objection belongs to no survey, and surveys are numbered from 1.
-            Some(Verdict::WorseOff) => self.tell_leader(0, SurveyStep::Objection),
+            // A report of a regression belongs to no survey, and surveys are numbered from 1.
+            Some(MoveOutcome::WorseOff) => self.send_to_leader(0, SurveyStep::Regression),
             None => {}
         }
     }
 
-    /// The clients of `objector` are worse off since this member has got leadership.
-    fn undo_move(&mut self, objector: Member) {
+    /// The clients of `harmed_member` are worse off since this member has got leadership.
+    fn undo_move(&mut self, harmed_member: Member) {
         let Some(last) = self.placement.move_on_trial(self.origin.member) else { return };
         let is_free = self.leadership.handover.is_none() && !self.leadership.search.is_pinned;
         if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
             return;
         }
         // The link of a member with few clients may have got worse, and the others would pay.
-        if !self.leadership.shares.is_major(objector) {
+        if !self.leadership.shares.is_major(harmed_member) {
             return;
         }
 
         // Writes wait during each attempt, so there is only one.
         self.placement.end_trial();
-        self.outbox.push(Action::Placement(PlacementEvent::Undoing { to: last.from, objector }));
+        self.outbox
+            .push(Action::Placement(PlacementEvent::Undoing { to: last.from, harmed_member }));
         self.transfer_back(last.from);
     }
 }

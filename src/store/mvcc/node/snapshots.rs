@@ -55,7 +55,7 @@ impl Node {
             return;
         }
         self.snapshotter.check_directory(&self.state);
-        // A running job may be giving values their places.
+        // A running job may be giving values their locations.
         if self.applier.is_busy() {
             return;
         }
@@ -123,7 +123,7 @@ impl Node {
         let pause_until = now + self.settings.tuning.election_timeout_min();
         if self.transfers.end(member, pause_until) == Transfer::CatchUp {
             // The follower's answer to the next append shows whether it has the snapshot.
-            self.drive(|raft, out| raft.resume_after(now, member, index, out));
+            self.call_core(|raft, out| raft.resume_after(now, member, index, out));
         }
     }
 
@@ -146,7 +146,7 @@ impl Node {
     pub(super) fn install(&mut self, term: Term, snapshot: Snapshot) {
         let now = self.now;
         // The core declines a snapshot that is outdated, or whose entries it has (rule R46).
-        let replaces_log = self.drive(|raft, out| raft.install(now, term, &snapshot.base, out));
+        let replaces_log = self.call_core(|raft, out| raft.install(now, term, &snapshot.base, out));
         if replaces_log {
             self.replace_state(snapshot.state.clone());
             self.writer.store_next(snapshot);

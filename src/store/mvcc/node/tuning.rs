@@ -6,9 +6,9 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
 use super::action::{Action, Adjustment};
-use crate::control::{BudgetController, Delays, Goals, Plan, Timers};
+use crate::control::{BudgetController, Delays, Goals, TimerPlan, Timers};
 use crate::frame::Body;
-use crate::measure::Surplus;
+use crate::measure::ExtraFollowerReason;
 
 impl Node {
     /// The controller's goals.
@@ -26,7 +26,7 @@ impl Node {
         self.timers.on_pause(now, length);
         self.placement.on_delay(now, length);
         self.stats.evidence_mut().on_pause(now, length);
-        // Any member may lead next, and any may grow impatient. A short pause matters to none.
+        // Any member may lead next, and any may start an election. A short pause affects neither.
         let matters = length.0 >= self.settings.tuning.election_timeout_min_us / 4;
         if matters && self.settings.goals.failover.is_some() {
             self.now = now;
@@ -39,12 +39,13 @@ impl Node {
     /// Keeps this member from taking a pause like the recent ones for a crash or a stalled disk.
     pub(super) fn allow_for_pauses(&mut self) {
         if self.settings.goals.failover.is_some() {
-            self.settings.usual_silence = Plan::silence_for(self.timers.longest_pause(self.now));
+            self.settings.usual_silence =
+                TimerPlan::max_silence_after(self.timers.longest_pause(self.now));
         }
     }
 
     /// What a leader with a failover goal has measured, and the timers that it aims at.
-    pub fn plan(&self) -> Option<(Delays, Plan)> {
+    pub fn plan(&self) -> Option<(Delays, TimerPlan)> {
         let (delays, plan) = self.plan_for_goal()?;
         let speedup = self.budget_controller().map_or(1, BudgetController::speedup);
         Some((delays, plan.sped_up(speedup, delays.shortest_timeout(&self.settings.tuning))))
@@ -56,14 +57,14 @@ impl Node {
     }
 
     /// The slowest timers that meet the failover goal.
-    pub(super) fn plan_for_goal(&self) -> Option<(Delays, Plan)> {
+    pub(super) fn plan_for_goal(&self) -> Option<(Delays, TimerPlan)> {
         if !self.raft.is_leader() {
             return None;
         }
         let goals = self.settings.goals;
         let failover = goals.failover?;
         let delays = self.delays()?;
-        Some((delays, Plan::new(failover, goals.heartbeat, delays, &self.settings.tuning)))
+        Some((delays, TimerPlan::new(failover, goals.heartbeat, delays, &self.settings.tuning)))
     }
 
     /// Lets a leader's controller decide. It needs no timer, because heartbeats wake the leader.
@@ -77,7 +78,7 @@ impl Node {
             return;
         };
         // The operator hears of this step, which may be only a part of the way.
-        let step = Plan {
+        let step = TimerPlan {
             timeout: next.election_timeout_min(),
             heartbeat: next.heartbeat_interval(),
             failover: plan.failover,
@@ -91,7 +92,7 @@ impl Node {
     pub(super) fn time_spare_follower(&mut self, member: Member) {
         let now = self.now;
         if self.raft.is_left_out(member) && self.timers.is_stale(now, member) {
-            self.drive(|raft, out| raft.probe(now, member, out));
+            self.call_core(|raft, out| raft.probe(now, member, out));
         }
     }
 
@@ -115,7 +116,7 @@ impl Node {
     pub(super) fn can_afford_followers(&self, are_asked: bool) -> bool {
         let factor = if are_asked { 1.0 } else { 2.0 };
         self.budget_controller()
-            .is_none_or(|budget_controller| budget_controller.has_room_for(factor))
+            .is_none_or(|budget_controller| budget_controller.has_headroom_for(factor))
     }
 
     /// An `append` that wants an answer leaves for `to`.
@@ -127,9 +128,9 @@ impl Node {
         let has_spares = self.raft.tuning().quorum_spares > 0;
         let surplus = match append.cause {
             Cause::Replicate if self.leadership.announcements.sends_third_copy => {
-                Surplus::ThirdCopy
+                ExtraFollowerReason::ThirdCopy
             }
-            Cause::Replicate | Cause::Confirm if has_spares => Surplus::Spares,
+            Cause::Replicate | Cause::Confirm if has_spares => ExtraFollowerReason::Spares,
             _ => return,
         };
         let place = spares.count_request(self.now, to, append.round, surplus);

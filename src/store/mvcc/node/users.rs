@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::Node;
 use super::action::Action;
-use super::clients::Ending;
+use super::clients::RequestOutcome;
 use crate::command::{CommandSummary, RequestId};
 use crate::frame::ReadResult;
 
@@ -31,7 +31,7 @@ impl Node {
         }
         self.same_users_through = through;
         for id in self.requests.take_reads_of_users(through) {
-            if let Some((_, timeline)) = self.finish(id, Ending::Read) {
+            if let Some((_, timeline)) = self.finish(id, RequestOutcome::Read) {
                 self.outbox.push(Action::Read(id, Ok(ReadResult::Confirmed), timeline));
             }
         }

@@ -13,10 +13,10 @@ use laconic_raft::{Index, Member, MemberSet, Micros};
 
 use super::Node;
 use super::action::Action;
-use super::parts::Round;
-use crate::frame::{Body, Copies, Copy};
-use crate::repair::{DamageEvent, Finished, RepairJob, RepairResult, Task};
-use crate::values::{Backlog, Damage, Version};
+use super::parts::FetchRound;
+use crate::frame::{Body, Copy, FetchResponse};
+use crate::repair::{DamageEvent, RepairJob, RepairJobKind, RepairResult, TaskResult};
+use crate::values::{Damage, DamageSummary, Version};
 
 /// One round asks for as much as the smallest segment has, but at least for one value.
 const ROUND_SEGMENTS: usize = 1;
@@ -36,11 +36,11 @@ impl Node {
     }
 
     /// Whether so many repaired values wait in memory that they must be saved first.
-    fn has_many_repaired(&self, backlog: Backlog) -> bool {
+    fn has_many_repaired(&self, backlog: DamageSummary) -> bool {
         backlog.repaired_bytes >= REPAIRED_SEGMENTS * self.segment_bytes()
     }
 
-    fn should_begin_round(&self, backlog: Backlog) -> bool {
+    fn should_begin_round(&self, backlog: DamageSummary) -> bool {
         let has_work =
             backlog.has_awaited || (backlog.has_background && !self.has_many_repaired(backlog));
         has_work && !self.repairs.has_round() && !self.repairs.has_given_up()
@@ -157,13 +157,13 @@ impl Node {
     /// `member` can be reached again. It may have missed the last question.
     pub(super) fn ask_again(&mut self, member: Member) {
         self.repairs.expedite_retry(self.now);
-        if let Some(fetch) = self.repairs.open_question(member) {
+        if let Some(fetch) = self.repairs.unanswered_fetch(member) {
             self.send(member, Body::Fetch(fetch));
         }
     }
 
     /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
-    pub(super) fn on_copies(&mut self, from: Member, answer: Copies) {
+    pub(super) fn on_copies(&mut self, from: Member, answer: FetchResponse) {
         self.repairs.on_answer(from, answer.round, answer.applied);
         self.take_copies(from, answer.copies);
     }
@@ -215,13 +215,13 @@ impl Node {
             }
             self.repairs.plan_retry(self.now);
             if self.applier.is_blocked_by(version) {
-                self.pass_blocked_entry(version, &round);
+                self.resolve_blocked_entry(version, &round);
             }
         }
     }
 
     /// The next entry needs the value of `version`, and `round` has brought no copy of it.
-    fn pass_blocked_entry(&mut self, version: &Version, round: &Round) {
+    fn resolve_blocked_entry(&mut self, version: &Version, round: &FetchRound) {
         let blocked: Index = self.state.index + 1;
         let past = round.answers.iter().filter(|(_, applied)| *applied >= blocked);
         // Only a leader's state can also be ahead of this member's log.
@@ -246,16 +246,16 @@ impl Node {
         self.applier.block(version, self.now + pause);
     }
 
-    fn start_repair_job(&mut self, backlog: Backlog) {
+    fn start_repair_job(&mut self, backlog: DamageSummary) {
         if self.repairs.is_job_running() {
             return;
         }
-        let task = if let Some((member, fetch)) = self.repairs.take_question() {
-            Task::Serve(member, fetch)
+        let task = if let Some((member, fetch)) = self.repairs.take_fetch() {
+            RepairJobKind::Serve(member, fetch)
         } else if backlog.has_unchecked {
-            Task::Check(self.damage().take_unchecked())
+            RepairJobKind::Check(self.damage().take_unchecked())
         } else if let Some(step) = self.scrub.take_step(self.now, &self.state.keys) {
-            Task::Scrub(step)
+            RepairJobKind::Scrub(step)
         } else {
             return;
         };
@@ -269,9 +269,9 @@ impl Node {
         self.now = now;
         self.repairs.end_job();
         match result.0 {
-            Finished::Served(member, copies) => self.send(member, Body::Copies(copies)),
-            Finished::Checked => {}
-            Finished::Scrubbed(next) => self.scrub.continue_at(next),
+            TaskResult::Served(member, copies) => self.send(member, Body::Copies(copies)),
+            TaskResult::Checked => {}
+            TaskResult::Scrubbed(next) => self.scrub.continue_at(next),
         }
     }
 }

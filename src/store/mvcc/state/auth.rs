@@ -7,7 +7,7 @@ use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType};
 use prost::{DecodeError, Message};
 
-use super::coverage::{Coverage, Coverages};
+use super::coverage::{Coverage, CoverageCache};
 use super::keys::in_range;
 use super::table::Table;
 use crate::api::{Bytes, GrantPermissionRequest, Permission, Role, User, UserRoleRequest};
@@ -30,7 +30,7 @@ pub struct Auth {
     pub roles: Table<Role>,
     /// The key that signs simple tokens. It is empty until the first login, and in no backup.
     pub token_key: Bytes,
-    coverages: Coverages,
+    coverages: CoverageCache,
 }
 
 /// An [`Auth`] as it is stored on disk, so field numbers must never change.
@@ -233,7 +233,7 @@ impl Auth {
                 self.roles.insert(role);
             }
         }
-        self.coverages = Coverages::default();
+        self.coverages = CoverageCache::default();
         self.changes = self.changes.saturating_add(1);
         Ok(())
     }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use super::table::Table;
 use crate::api::permission::{READ, READ_WRITE, WRITE};
 use crate::api::{Permission, Role, User};
-use crate::key_range::{End, KeyRange};
+use crate::key_range::{KeyRange, RangeEnd};
 use crate::lock::locked;
 
 /// A role with more permissions is merged once for all its users. Smaller ones are merged for each
@@ -24,7 +24,7 @@ pub enum Access {
 }
 
 /// Some permissions, as sorted ranges that do not touch each other.
-struct Merged {
+struct MergedRanges {
     readable: Vec<KeyRange>,
     writable: Vec<KeyRange>,
 }
@@ -35,7 +35,7 @@ fn merge(permissions: &[&Permission], kind: i32) -> Vec<KeyRange> {
     ranges.retain(|range| range.end.is_after(&range.start));
     ranges.sort();
     ranges.dedup_by(|next, earlier| {
-        let has_gap = matches!(&earlier.end, End::Before(end) if *end < next.start);
+        let has_gap = matches!(&earlier.end, RangeEnd::Before(end) if *end < next.start);
         if !has_gap && earlier.end < next.end {
             earlier.end = next.end.clone();
         }
@@ -44,13 +44,13 @@ fn merge(permissions: &[&Permission], kind: i32) -> Vec<KeyRange> {
     ranges
 }
 
-impl Merged {
-    fn of<'a>(roles: impl IntoIterator<Item = &'a Role>) -> Arc<Merged> {
+impl MergedRanges {
+    fn of<'a>(roles: impl IntoIterator<Item = &'a Role>) -> Arc<MergedRanges> {
         let all = Vec::from_iter(roles.into_iter().flat_map(|role| &role.permissions));
-        Arc::new(Merged { readable: merge(&all, READ), writable: merge(&all, WRITE) })
+        Arc::new(MergedRanges { readable: merge(&all, READ), writable: merge(&all, WRITE) })
     }
 
-    fn reach(&self, access: Access, key: &[u8]) -> Option<&End> {
+    fn reach(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
         let ranges = match access {
             Access::Read => &self.readable,
             Access::Write => &self.writable,
@@ -62,30 +62,30 @@ impl Merged {
 
 /// The permissions of one user.
 #[derive(Clone)]
-pub struct Coverage(Arc<[Arc<Merged>]>);
+pub struct Coverage(Arc<[Arc<MergedRanges>]>);
 
 impl Coverage {
     /// The end of an allowed range that has `key`; `None` if `key` is not allowed.
-    pub fn reach(&self, access: Access, key: &[u8]) -> Option<&End> {
+    pub fn reach(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
         self.0.iter().filter_map(|merged| merged.reach(access, key)).max()
     }
 }
 
 /// What has been computed for one set of users and roles. Its locks are held only for a look-up.
 #[derive(Default)]
-pub struct Coverages {
+pub struct CoverageCache {
     users: Mutex<BTreeMap<String, Coverage>>,
-    large_roles: Mutex<BTreeMap<String, Arc<Merged>>>,
+    large_roles: Mutex<BTreeMap<String, Arc<MergedRanges>>>,
 }
 
 /// Users and roles are cloned to be changed, so the clone starts empty.
-impl Clone for Coverages {
-    fn clone(&self) -> Coverages {
-        Coverages::default()
+impl Clone for CoverageCache {
+    fn clone(&self) -> CoverageCache {
+        CoverageCache::default()
     }
 }
 
-impl Coverages {
+impl CoverageCache {
     /// The coverage of `user`, if it has been computed.
     pub fn get(&self, user: &User) -> Option<Coverage> {
         locked(&self.users).get(&user.name).cloned()
@@ -97,16 +97,16 @@ impl Coverages {
         let (small, large): (Vec<_>, Vec<_>) =
             own.partition(|role| role.permissions.len() <= SMALL_ROLE);
         let large = large.into_iter().map(|role| self.of_large_role(role));
-        let coverage = Coverage(large.chain([Merged::of(small)]).collect());
+        let coverage = Coverage(large.chain([MergedRanges::of(small)]).collect());
         locked(&self.users).insert(user.name.clone(), coverage.clone());
         coverage
     }
 
-    fn of_large_role(&self, role: &Role) -> Arc<Merged> {
+    fn of_large_role(&self, role: &Role) -> Arc<MergedRanges> {
         if let Some(merged) = locked(&self.large_roles).get(&role.name) {
             return merged.clone();
         }
-        let merged = Merged::of([role]);
+        let merged = MergedRanges::of([role]);
         locked(&self.large_roles).insert(role.name.clone(), merged.clone());
         merged
     }

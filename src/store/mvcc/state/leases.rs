@@ -14,7 +14,7 @@ impl Marked for Lease {
 pub struct Leases(List<Lease>);
 
 impl Leases {
-    /// Their number.
+    /// The number of leases.
     pub const fn len(&self) -> usize {
         self.0.len()
     }

@@ -20,7 +20,7 @@ pub struct Slot {
     /// The member as clients see it.
     #[prost(message, required, tag = "1")]
     pub member: MemberInfo,
-    /// Its first incarnation; 0 for an initial member (rule R39).
+    /// The member's first incarnation; 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
     pub since: u32,
     /// The index of its removal. Protobuf has 0 for an absent number, so a member has 0.
@@ -29,14 +29,14 @@ pub struct Slot {
 }
 
 impl Slot {
-    /// Whether its member was removed.
+    /// Whether the slot's member was removed.
     pub const fn is_removed(&self) -> bool {
         self.removed_at > 0
     }
 }
 
 impl MemberInfo {
-    /// Whether it has ever started. As in etcd, a member announces its name when it does.
+    /// Whether the member has ever started. As in etcd, a member announces its name when it does.
     pub fn has_started(&self) -> bool {
         !self.name.is_empty()
     }

@@ -46,16 +46,16 @@ pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
 pub use sizes::{RangeSizes, written_value_bytes};
 pub use table::{Named, Table};
-pub(crate) use txn::{Client, OnLoss};
-pub use unread::Draft;
+pub(crate) use txn::{ClientLocation, LostValuePolicy};
+pub use unread::DraftResponse;
 
 use crate::api::{AlarmMember, Bytes, Request, Response, alarm};
 use crate::command::{Lease, Write};
 use crate::error::{ApplyError, Error};
-use crate::values::Source;
+use crate::values::SourceEntry;
 use loader::Loader;
 use read_limit::ReadLimit;
-use txn::{Answer, Txn, looks_back};
+use txn::{ResponseStatus, Txn, needs_prior_state};
 
 /// What a lease or a member costs towards the quota. A lease takes at least that in etcd.
 const ITEM_BYTES: u64 = 28;
@@ -85,7 +85,7 @@ pub struct State {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     /// The response to a [`Write::Keys`] whose client waits at this member.
-    Keys(Draft),
+    Keys(DraftResponse),
     /// The alarms that [`Write::Alarm`] listed or changed.
     Alarms(Vec<AlarmMember>),
     /// Any other write succeeded, and left this revision.
@@ -127,7 +127,8 @@ impl State {
     /// # Errors
     /// As in etcd, or if a value is damaged.
     pub fn read(&self, request: &Request) -> Result<Response, Error> {
-        self.answer(request, Loader::eager(ReadLimit::of(&self.keys))).map(Draft::into_response)
+        self.answer(request, Loader::eager(ReadLimit::of(&self.keys)))
+            .map(DraftResponse::into_response)
     }
 
     /// Answers a request that writes nothing, but leaves the values that are not in memory unread.
@@ -135,26 +136,31 @@ impl State {
     ///
     /// # Errors
     /// As in etcd.
-    pub fn draft(&self, request: &Request) -> Result<Draft, Error> {
+    pub fn draft(&self, request: &Request) -> Result<DraftResponse, Error> {
         self.answer(request, Loader::lazy(ReadLimit::of(&self.keys)))
     }
 
-    fn answer(&self, request: &Request, mut loader: Loader) -> Result<Draft, Error> {
+    fn answer(&self, request: &Request, mut loader: Loader) -> Result<DraftResponse, Error> {
         // The ranges are counted while they run. The comparisons must be counted before.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
         self.alarms.check_readable()?;
 
         if let Request::Range(request) = request {
             let response = range::read(&self.keys, request, &mut loader)?;
-            return Ok(Draft::new(Response::Range(response), &self.keys, loader, Vec::new()));
+            return Ok(DraftResponse::new(
+                Response::Range(response),
+                &self.keys,
+                loader,
+                Vec::new(),
+            ));
         }
 
         let mut keys = self.keys.clone();
-        let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), OnLoss::Wait);
+        let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), LostValuePolicy::Wait);
         match txn.run(request).map_err(ApplyError::on_a_view)? {
-            Answer::Built(draft) => Ok(draft),
-            Answer::Failed(error) => Err(error),
-            Answer::Unwanted => unreachable!("the client of a read is here"),
+            ResponseStatus::Built(draft) => Ok(draft),
+            ResponseStatus::Failed(error) => Err(error),
+            ResponseStatus::Unwanted => unreachable!("the client of a read is here"),
         }
     }
 
@@ -192,7 +198,12 @@ impl State {
     /// # Errors
     /// As in etcd, or if a value is damaged.
     pub fn apply(&mut self, write: Write) -> Result<Outcome, Error> {
-        let applied = self.apply_entry(write, Source::default(), Client::Here, OnLoss::Wait);
+        let applied = self.apply_entry(
+            write,
+            SourceEntry::default(),
+            ClientLocation::Here,
+            LostValuePolicy::Wait,
+        );
         let mut outcome = applied.map_err(ApplyError::on_a_view)?;
 
         if let Outcome::Keys(draft) = &mut outcome {
@@ -209,9 +220,9 @@ impl State {
     pub(crate) fn apply_entry(
         &mut self,
         write: Write,
-        source: Source,
-        client: Client,
-        on_loss: OnLoss,
+        source: SourceEntry,
+        client: ClientLocation,
+        on_loss: LostValuePolicy,
     ) -> Result<Outcome, ApplyError> {
         match write {
             Write::Keys(op) => {
@@ -254,9 +265,9 @@ impl State {
     fn write_keys(
         &mut self,
         request: &Request,
-        source: Source,
-        client: Client,
-        on_loss: OnLoss,
+        source: SourceEntry,
+        client: ClientLocation,
+        on_loss: LostValuePolicy,
     ) -> Result<Outcome, ApplyError> {
         self.alarms.check_corruption()?;
         if request.has_put() {
@@ -267,8 +278,9 @@ impl State {
         }
 
         // While a clone exists, each change copies its nodes. So most requests do without one.
-        let before = looks_back(request).then(|| self.keys.clone());
-        let loader = (client == Client::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
+        let before = needs_prior_state(request).then(|| self.keys.clone());
+        let loader =
+            (client == ClientLocation::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
         let txn = Txn::new(&mut self.keys, before.as_ref(), &self.leases, loader, on_loss);
         let result = txn.run(request);
         if result.is_err() {
@@ -281,15 +293,15 @@ impl State {
 
         self.close_revision(source);
         match answer {
-            Answer::Built(draft) => Ok(Outcome::Keys(draft)),
-            Answer::Unwanted => Ok(Outcome::Done(self.keys.revision())),
-            Answer::Failed(error) => Err(error.after_effect().into()),
+            ResponseStatus::Built(draft) => Ok(Outcome::Keys(draft)),
+            ResponseStatus::Unwanted => Ok(Outcome::Done(self.keys.revision())),
+            ResponseStatus::Failed(error) => Err(error.after_effect().into()),
         }
     }
 
     /// Ends the revision in progress, whose values came from `source`, and counts it for the
     /// limits.
-    fn close_revision(&mut self, source: Source) {
+    fn close_revision(&mut self, source: SourceEntry) {
         if self.limits.are_touched(&self.keys) {
             Arc::make_mut(&mut self.limits).on_revision(&self.keys);
         }
@@ -327,7 +339,7 @@ impl State {
             self.keys.delete(key);
         }
         // Deletions have no values that the log could hold.
-        self.close_revision(Source::default());
+        self.close_revision(SourceEntry::default());
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl RangeRequest {
             && is_within(created, self.min_create_revision, self.max_create_revision)
     }
 
-    /// Whether it wants another order than that of the index, which ascends by key.
+    /// Whether the request wants another order than that of the index, which ascends by key.
     fn needs_sorting(&self) -> bool {
         self.sort_target != sort_target::KEY || self.sort_order == sort_order::DESCEND
     }

@@ -37,7 +37,7 @@ impl ReadLimit {
         self.bytes
     }
 
-    /// How many bytes it has counted since it was `earlier`.
+    /// How many bytes the limit has counted since it was `earlier`.
     pub const fn bytes_since(self, earlier: ReadLimit) -> u64 {
         earlier.bytes - self.bytes
     }

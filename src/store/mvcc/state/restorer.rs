@@ -49,7 +49,7 @@ impl Restorer {
         }
         match &mut self.copier {
             Some(copier) => copier.add([&version], &whole.value)?,
-            None => self.keys.values_mut().keep_unplaced(&version, whole.value),
+            None => self.keys.values_mut().keep_in_memory(&version, whole.value),
         }
         Ok(())
     }

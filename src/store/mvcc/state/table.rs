@@ -7,7 +7,7 @@ use crate::list::{List, Marked};
 
 /// An item of a [`Table`].
 pub trait Named: Clone {
-    /// Its name, which never changes.
+    /// The item's name, which never changes.
     fn name(&self) -> &str;
 }
 

@@ -9,14 +9,14 @@ use super::keys::{Keys, Slot};
 use super::leases::Leases;
 use super::loader::Loader;
 use super::range::{self, header};
-use super::unread::{Deferred, Draft};
+use super::unread::{DeferredRange, DraftResponse};
 use crate::api::*;
 use crate::error::{ApplyError, Blocked, Error};
 use crate::values::Version;
 
 /// Where the client of a write waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Client {
+pub enum ClientLocation {
     /// At this member, which must build a response.
     Here,
     /// At another member, or nowhere, as in a replay. No response is built (rule R56).
@@ -25,25 +25,25 @@ pub enum Client {
 
 /// What a write does if its effect depends on a value that cannot be read (rule R61).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnLoss {
-    /// It is blocked, because another member may have the value.
+pub enum LostValuePolicy {
+    /// The write is blocked, because another member may have the value.
     Wait,
-    /// No member has it. A put that keeps the value takes effect, and keeps it lost. A transaction
-    /// that compares its order fails.
-    GoOn,
+    /// No member has the value. A put that keeps the value takes effect, and keeps it lost. A
+    /// transaction that compares its order fails.
+    Proceed,
 }
 
 /// What became of the response to a request that has taken effect.
-pub(super) enum Answer {
-    Built(Draft),
+pub(super) enum ResponseStatus {
+    Built(DraftResponse),
     /// The client is elsewhere.
     Unwanted,
-    /// It is too large, or has a value that this member cannot read.
+    /// The response is too large, or has a value that this member cannot read.
     Failed(Error),
 }
 
 /// How far the response has come.
-enum Responding {
+enum ResponseProgress {
     Within(Loader),
     Unwanted,
     Failed(Error),
@@ -56,11 +56,11 @@ pub(super) struct Txn<'a> {
     /// The keys before the request, if it needs them after a write.
     before: Option<&'a Keys>,
     leases: &'a Leases,
-    responding: Responding,
-    on_loss: OnLoss,
+    responding: ResponseProgress,
+    on_loss: LostValuePolicy,
     /// How many ranges the response has so far, and those that are left to the client's thread.
     ranges: usize,
-    deferred: Vec<Deferred>,
+    deferred: Vec<DeferredRange>,
     /// How many puts, ranges and deletions have run, and how many of them were needless puts.
     operations: usize,
     no_op_puts: usize,
@@ -68,12 +68,12 @@ pub(super) struct Txn<'a> {
 
 /// Whether `request` may need the earlier state after a write: to compare, or to fail and undo it.
 /// Other requests can only fail before their first write.
-pub fn looks_back(request: &Request) -> bool {
+pub fn needs_prior_state(request: &Request) -> bool {
     let Request::Txn(txn) = request else { return false };
     txn.operations().any(|operation| match operation {
         // An earlier operation may have deleted the key.
         Request::Put(put) => put.ignore_value || put.ignore_lease,
-        // Its comparisons run after the operations before it.
+        // A nested transaction's comparisons run after the operations before it.
         Request::Txn(_) => true,
         Request::Range(_) | Request::DeleteRange(_) => false,
     })
@@ -86,16 +86,16 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
 }
 
 impl<'a> Txn<'a> {
-    /// A request that writes and [`looks_back`] needs a clone of `keys` as `before`. Without a
+    /// A request that writes and [`needs_prior_state`] needs a clone of `keys` as `before`. Without a
     /// `loader`, no response is built.
     pub fn new(
         keys: &'a mut Keys,
         before: Option<&'a Keys>,
         leases: &'a Leases,
         loader: Option<Loader>,
-        on_loss: OnLoss,
+        on_loss: LostValuePolicy,
     ) -> Txn<'a> {
-        let responding = loader.map_or(Responding::Unwanted, Responding::Within);
+        let responding = loader.map_or(ResponseProgress::Unwanted, ResponseProgress::Within);
         Txn {
             keys,
             before,
@@ -110,17 +110,17 @@ impl<'a> Txn<'a> {
     }
 
     /// Runs a request. After an error, the caller must go back to `before`, if that is set.
-    pub fn run(mut self, request: &Request) -> Result<Answer, ApplyError> {
+    pub fn run(mut self, request: &Request) -> Result<ResponseStatus, ApplyError> {
         self.check(request)?;
         let response = self.execute(request)?;
         Ok(match self.responding {
-            Responding::Within(loader) => {
-                let mut draft = Draft::new(response, self.keys, loader, self.deferred);
+            ResponseProgress::Within(loader) => {
+                let mut draft = DraftResponse::new(response, self.keys, loader, self.deferred);
                 draft.is_no_op = self.operations > 0 && self.no_op_puts == self.operations;
-                Answer::Built(draft)
+                ResponseStatus::Built(draft)
             }
-            Responding::Unwanted => Answer::Unwanted,
-            Responding::Failed(error) => Answer::Failed(error),
+            ResponseProgress::Unwanted => ResponseStatus::Unwanted,
+            ResponseProgress::Failed(error) => ResponseStatus::Failed(error),
         })
     }
 
@@ -134,11 +134,11 @@ impl<'a> Txn<'a> {
         &mut self,
         build: impl FnOnce(&Keys, &mut Loader) -> Result<T, Error>,
     ) -> Option<T> {
-        let Responding::Within(loader) = &mut self.responding else { return None };
+        let ResponseProgress::Within(loader) = &mut self.responding else { return None };
         match build(self.keys, loader) {
             Ok(part) => Some(part),
             Err(error) => {
-                self.responding = Responding::Failed(error);
+                self.responding = ResponseProgress::Failed(error);
                 None
             }
         }
@@ -214,10 +214,11 @@ impl<'a> Txn<'a> {
         self.ranges += 1;
         let may_be_slow =
             !request.range_end.is_empty() || request.sort_target == sort_target::VALUE;
-        let is_lazy = matches!(&self.responding, Responding::Within(it) if it.missing.is_some());
+        let is_lazy =
+            matches!(&self.responding, ResponseProgress::Within(it) if it.missing.is_some());
         if may_be_slow && is_lazy {
             let keys = self.keys.clone();
-            self.deferred.push(Deferred { position, keys, request: request.clone() });
+            self.deferred.push(DeferredRange { position, keys, request: request.clone() });
             return RangeResponse::default();
         }
         self.respond(|keys, loader| range::read(keys, request, loader)).unwrap_or_default()
@@ -242,7 +243,7 @@ impl<'a> Txn<'a> {
                 new.lease = numbers.lease;
             }
             // Only the client's member counts these, so the others need not hash the value.
-            let is_asked = matches!(self.responding, Responding::Within(_));
+            let is_asked = matches!(self.responding, ResponseProgress::Within(_));
             if is_asked && numbers.lease == new.lease && old.has_value(&put.value) {
                 self.no_op_puts += 1;
             }
@@ -264,7 +265,9 @@ impl<'a> Txn<'a> {
         // The digest of the new version covers its value.
         match self.keys.required_value(&old) {
             Ok(value) => Ok(self.keys.set_same(slot, KeyValue { value, ..new }, &old)),
-            Err(_) if self.on_loss == OnLoss::GoOn => Ok(self.keys.set_lost(slot, &new, &old)),
+            Err(_) if self.on_loss == LostValuePolicy::Proceed => {
+                Ok(self.keys.set_lost(slot, &new, &old))
+            }
             Err(blocked) => Err(blocked),
         }
     }

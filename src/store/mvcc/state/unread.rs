@@ -11,8 +11,8 @@ use crate::values::Storage;
 
 /// A range of a transaction that has not run yet.
 #[derive(Clone, Debug)]
-pub(super) struct Deferred {
-    /// Its position among the ranges of the response.
+pub(super) struct DeferredRange {
+    /// The range's position among the ranges of the response.
     pub position: usize,
     /// The keys as they were at its place in the transaction.
     pub keys: Keys,
@@ -22,16 +22,16 @@ pub(super) struct Deferred {
 #[derive(Clone, Debug)]
 struct UnloadedValues {
     missing: Missing,
-    /// It keeps the files of those values. It is `None` only if none is missing.
+    /// The storage keeps the files of those values. It is `None` only if none is missing.
     storage: Option<Storage>,
-    deferred: Vec<Deferred>,
+    deferred: Vec<DeferredRange>,
     /// What those ranges may still read.
     limit: ReadLimit,
 }
 
 /// A response that may still lack values and ranges.
 #[derive(Clone, Debug)]
-pub struct Draft {
+pub struct DraftResponse {
     response: Response,
     unread: Option<Box<UnloadedValues>>,
     pub(super) is_no_op: bool,
@@ -65,8 +65,8 @@ fn collect_ranges<'a>(response: &'a mut Response, found: &mut Vec<&'a mut RangeR
 }
 
 impl UnloadedValues {
-    /// Its position and its value, if a single value is all that the response lacks, and the
-    /// operating system has that in memory.
+    /// The position and the bytes of the missing value, if a single value is all that the response
+    /// lacks, and the operating system has that in memory.
     fn only_value_if_cached(&self) -> Option<(usize, Bytes)> {
         let lacks_one_value = self.missing.len() == 1 && self.deferred.is_empty();
         if !lacks_one_value {
@@ -98,7 +98,7 @@ impl UnloadedValues {
     fn run_ranges(&mut self, response: &mut Response) -> Result<(), Error> {
         let mut all = Vec::new();
         collect_ranges(response, &mut all);
-        while let Some(Deferred { position, keys, request }) = self.deferred.last() {
+        while let Some(DeferredRange { position, keys, request }) = self.deferred.last() {
             let mut loader = Loader::eager(self.limit);
             *all[*position] = range::read(keys, request, &mut loader)?;
             self.limit = loader.limit;
@@ -108,21 +108,21 @@ impl UnloadedValues {
     }
 }
 
-impl Draft {
+impl DraftResponse {
     /// The `response` that `loader` has built from `keys`. It lacks the `deferred` ranges.
     pub(super) fn new(
         response: Response,
         keys: &Keys,
         loader: Loader,
-        deferred: Vec<Deferred>,
-    ) -> Draft {
+        deferred: Vec<DeferredRange>,
+    ) -> DraftResponse {
         let missing = loader.missing.unwrap_or_default();
         if missing.is_empty() && deferred.is_empty() {
             return response.into();
         }
         let storage = keys.values().storage().cloned();
         let unread = UnloadedValues { missing, storage, deferred, limit: loader.limit };
-        Draft { response, unread: Some(Box::new(unread)), is_no_op: false }
+        DraftResponse { response, unread: Some(Box::new(unread)), is_no_op: false }
     }
 
     /// Whether the request has only put the values and leases that its keys had already.
@@ -138,7 +138,7 @@ impl Draft {
         loaded.chain(missing.map(|(_, version)| version.numbers().value_bytes)).sum()
     }
 
-    /// Whether it lacks nothing.
+    /// Whether the response lacks nothing.
     pub const fn is_complete(&self) -> bool {
         self.unread.is_none()
     }
@@ -174,15 +174,15 @@ impl Draft {
     }
 }
 
-impl From<Response> for Draft {
-    fn from(response: Response) -> Draft {
-        Draft { response, unread: None, is_no_op: false }
+impl From<Response> for DraftResponse {
+    fn from(response: Response) -> DraftResponse {
+        DraftResponse { response, unread: None, is_no_op: false }
     }
 }
 
 /// Only complete drafts are equal.
-impl PartialEq for Draft {
-    fn eq(&self, other: &Draft) -> bool {
+impl PartialEq for DraftResponse {
+    fn eq(&self, other: &DraftResponse) -> bool {
         self.is_complete() && other.is_complete() && self.response == other.response
     }
 }

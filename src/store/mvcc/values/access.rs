@@ -1,7 +1,7 @@
 //! Reads the values of one state: the newest from memory, and the others from their files.
 //!
 //! A member may apply an entry before its own log has it. So a new value stays in memory until its
-//! place is known, and then for as long as it is among the latest.
+//! location is known, and then for as long as it is among the latest.
 
 use std::sync::Arc;
 
@@ -23,13 +23,13 @@ const CACHE_OVERHEAD_BYTES: usize = 200;
 /// The log entry from which values were decoded. They are slices of its command. The default is
 /// for changes that come from no entry.
 #[derive(Clone, Debug, Default)]
-pub struct Source {
+pub struct SourceEntry {
     pub(crate) index: Index,
     pub(crate) term: Term,
     pub(crate) command: Bytes,
 }
 
-impl Source {
+impl SourceEntry {
     /// Where `value` begins in the command; `None` if it comes from elsewhere.
     ///
     /// This compares addresses, so a value must never be copied between its decoding and its put.
@@ -42,17 +42,17 @@ impl Source {
 
 /// A value in memory.
 #[derive(Clone, Debug)]
-struct Cached {
+struct CachedValue {
     version: Version,
     value: Bytes,
 }
 
-impl Cached {
-    fn has_place(&self) -> bool {
-        self.version.place().is_some()
+impl CachedValue {
+    fn has_location(&self) -> bool {
+        self.version.location().is_some()
     }
 
-    /// Whether it comes before `other` by revision and key.
+    /// Whether the value comes before `other` by revision and key.
     fn is_before(&self, other: &Version) -> bool {
         (self.version.revision(), self.version.key()) < (other.revision(), other.key())
     }
@@ -66,12 +66,12 @@ impl Cached {
 #[derive(Debug)]
 struct CachedRevision {
     revision: Revision,
-    source: Source,
+    source: SourceEntry,
     /// By key.
-    values: Vec<Cached>,
+    values: Vec<CachedValue>,
 }
 
-impl Marked for Cached {
+impl Marked for CachedValue {
     type Mark = ();
 
     fn mark(&self) {}
@@ -84,7 +84,7 @@ impl Marked for Arc<CachedRevision> {
 }
 
 impl CachedRevision {
-    /// Its memory. The values keep their whole command alive.
+    /// The revision's memory. The values keep their whole command alive.
     fn bytes(&self) -> usize {
         let values = self.values.iter().map(|cached| &cached.value);
         let others = values.filter(|value| self.source.offset_of(value).is_none());
@@ -92,14 +92,14 @@ impl CachedRevision {
         self.source.command.len() + other_bytes + self.values.len() * CACHE_OVERHEAD_BYTES
     }
 
-    /// Gives the values their places in the log, if that has written their entry. Returns whether
-    /// nothing is left to wait for.
+    /// Gives the values their locations in the log, if that has written their entry. Returns
+    /// whether nothing is left to wait for.
     fn locate(&self, positions: &LogPositions) -> bool {
         let Some(command_at) = positions.find(self.source.index, self.source.term) else {
             let has_no_entry = self.source.command.is_empty();
-            return has_no_entry || self.values.iter().all(Cached::has_place);
+            return has_no_entry || self.values.iter().all(CachedValue::has_location);
         };
-        for Cached { version, value } in &self.values {
+        for CachedValue { version, value } in &self.values {
             if let Some(offset) = self.source.offset_of(value) {
                 version.settle_at(command_at.advanced(offset));
             }
@@ -111,23 +111,23 @@ impl CachedRevision {
 /// The values of one state. By default it has no files, and all values stay in memory.
 ///
 /// A value passes from `in_progress` to `recent`. When it leaves that cache, it is either in a
-/// file or in `unplaced`. So every value can always be read.
+/// file or in `memory_only`. So every value can always be read.
 #[derive(Clone, Debug, Default)]
 pub struct Values {
     storage: Option<Storage>,
     /// The values of the revision in progress.
-    in_progress: Vec<Cached>,
+    in_progress: Vec<CachedValue>,
     /// The latest revisions, oldest first.
     recent: List<Arc<CachedRevision>>,
     /// How many of the recent revisions no longer wait for the log. Only they may be evicted.
     located: usize,
-    /// Their memory.
+    /// The memory of the located revisions.
     located_bytes: usize,
     /// The evicted values that no entry has, by revision and key. A put with `ignore_value` makes
-    /// one if the old value has no place to share yet. They stay here until the next snapshot has
-    /// copied them to a file.
-    unplaced: List<Cached>,
-    total_unplaced_bytes: u64,
+    /// one if the old value has no location to share yet. They stay here until the next snapshot
+    /// has copied them to a file.
+    memory_only: List<CachedValue>,
+    total_memory_only_bytes: u64,
 }
 
 impl Values {
@@ -148,34 +148,34 @@ impl Values {
     /// The memory of its values. This looks at each of them.
     pub fn memory_bytes(&self) -> usize {
         let recent = self.recent.iter().flat_map(|revision| &revision.values);
-        recent.chain(self.unplaced.iter()).map(|cached| cached.value.len()).sum()
+        recent.chain(self.memory_only.iter()).map(|cached| cached.value.len()).sum()
     }
 
     /// The size of all values that have ever had to wait in memory for a snapshot. It only grows.
-    pub const fn total_unplaced_bytes(&self) -> u64 {
-        self.total_unplaced_bytes
+    pub const fn total_memory_only_bytes(&self) -> u64 {
+        self.total_memory_only_bytes
     }
 
     /// Adds a value of the revision in progress.
     pub fn add(&mut self, version: &Version, value: Bytes) {
-        // An empty value needs neither memory nor a place.
+        // An empty value needs neither memory nor a location.
         if !value.is_empty() {
-            self.in_progress.push(Cached { version: version.clone(), value });
+            self.in_progress.push(CachedValue { version: version.clone(), value });
         }
     }
 
     /// Adds a version of the revision in progress that has the same `value` as `old`.
     pub fn add_same(&mut self, version: &Version, value: Bytes, old: &Version) {
-        // A repaired value still has its damaged place.
+        // A repaired value still has its damaged location.
         let storage = self.storage.as_ref().filter(|storage| !storage.damage().is_repaired(old));
-        match storage.and_then(|storage| storage.files().share_place(old, version.revision())) {
-            Some(place) => version.settle_at(place),
+        match storage.and_then(|storage| storage.files().share_location(old, version.revision())) {
+            Some(location) => version.settle_at(location),
             None => self.add(version, value),
         }
     }
 
     /// Ends the revision in progress. Its values were decoded from `source`.
-    pub fn close_revision(&mut self, revision: Revision, source: Source) {
+    pub fn close_revision(&mut self, revision: Revision, source: SourceEntry) {
         let mut values = std::mem::take(&mut self.in_progress);
         if values.is_empty() {
             return;
@@ -186,13 +186,13 @@ impl Values {
     }
 
     /// Keeps a value that no entry has, until a snapshot copies it to a file.
-    pub fn keep_unplaced(&mut self, version: &Version, value: Bytes) {
-        let (at, _) = self.unplaced.search(|cached| cached.is_before(version));
-        self.total_unplaced_bytes += value.len() as u64;
-        self.unplaced.insert(at, Cached { version: version.clone(), value });
+    pub fn keep_in_memory(&mut self, version: &Version, value: Bytes) {
+        let (at, _) = self.memory_only.search(|cached| cached.is_before(version));
+        self.total_memory_only_bytes += value.len() as u64;
+        self.memory_only.insert(at, CachedValue { version: version.clone(), value });
     }
 
-    /// Prepares a save: gives a place to every value that the log has. Returns those that still
+    /// Prepares a save: gives a location to every value that the log has. Returns those that still
     /// have none, which the save must copy.
     pub fn locate_all(&self) -> Vec<(Version, Bytes)> {
         if let Some(storage) = &self.storage {
@@ -201,11 +201,12 @@ impl Values {
             }
         }
         let recent = self.recent.iter().flat_map(|revision| &revision.values);
-        let unplaced = self.unplaced.iter().chain(recent).filter(|cached| !cached.has_place());
-        unplaced.map(|cached| (cached.version.clone(), cached.value.clone())).collect()
+        let memory_only =
+            self.memory_only.iter().chain(recent).filter(|cached| !cached.has_location());
+        memory_only.map(|cached| (cached.version.clone(), cached.value.clone())).collect()
     }
 
-    /// Gives new values their places, and frees the memory of the oldest. Call this between two
+    /// Gives new values their locations, and frees the memory of the oldest. Call this between two
     /// entries, when all up to `applied` are applied.
     pub fn settle(&mut self, applied: Index) {
         assert!(self.in_progress.is_empty(), "a revision is still in progress");
@@ -229,8 +230,8 @@ impl Values {
         }
 
         // A save has copied these meanwhile.
-        while self.unplaced.first().is_some_and(Cached::has_place) {
-            self.unplaced.remove(0);
+        while self.memory_only.first().is_some_and(CachedValue::has_location) {
+            self.memory_only.remove(0);
         }
     }
 
@@ -240,8 +241,8 @@ impl Values {
         self.located -= 1;
         self.located_bytes -= oldest.bytes();
         for cached in &oldest.values {
-            if !cached.has_place() {
-                self.keep_unplaced(&cached.version, cached.value.clone());
+            if !cached.has_location() {
+                self.keep_in_memory(&cached.version, cached.value.clone());
             }
         }
     }
@@ -260,7 +261,7 @@ impl Values {
         }
         let cached = self
             .find_recent(version)
-            .or_else(|| self.find_unplaced(version))
+            .or_else(|| self.find_memory_only(version))
             .or_else(|| self.find_in_progress(version));
         Some(cached?.value.clone())
     }
@@ -287,7 +288,7 @@ impl Values {
         self.recent.first().is_some_and(|oldest| oldest.revision <= version.revision())
     }
 
-    fn find_recent(&self, version: &Version) -> Option<&Cached> {
+    fn find_recent(&self, version: &Version) -> Option<&CachedValue> {
         // Most reads of a large store are for older values, and need no search.
         if !self.may_be_recent(version) {
             return None;
@@ -299,12 +300,12 @@ impl Values {
         values.get(at).filter(|cached| cached.belongs_to(version))
     }
 
-    fn find_unplaced(&self, version: &Version) -> Option<&Cached> {
-        let (_, found) = self.unplaced.search(|cached| cached.is_before(version));
+    fn find_memory_only(&self, version: &Version) -> Option<&CachedValue> {
+        let (_, found) = self.memory_only.search(|cached| cached.is_before(version));
         found.filter(|cached| cached.belongs_to(version))
     }
 
-    fn find_in_progress(&self, version: &Version) -> Option<&Cached> {
+    fn find_in_progress(&self, version: &Version) -> Option<&CachedValue> {
         if self.in_progress.first()?.version.revision() != version.revision() {
             return None;
         }

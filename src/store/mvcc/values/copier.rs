@@ -10,7 +10,7 @@ use std::sync::Arc;
 use laconic_wal::Files;
 
 use super::files::ValueFiles;
-use super::place::{FileId, Place};
+use super::location::{FileId, ValueLocation};
 use super::version::Version;
 
 /// A file of copies is as large as this many of the smallest segments.
@@ -19,19 +19,19 @@ const FILE_SEGMENTS: usize = 16;
 const WRITE_BYTES: usize = 256 << 10;
 
 /// A file of copies that is not synced yet.
-struct Unfinished {
+struct UnsyncedFile {
     id: FileId,
     /// How many bytes the file has.
     written: usize,
     /// The bytes that follow those.
     buffer: Vec<u8>,
     /// The versions that will point into this file once it is synced.
-    moves: Vec<(Version, Place)>,
+    moves: Vec<(Version, ValueLocation)>,
 }
 
-impl Unfinished {
-    const fn new(id: FileId) -> Unfinished {
-        Unfinished { id, written: 0, buffer: Vec::new(), moves: Vec::new() }
+impl UnsyncedFile {
+    const fn new(id: FileId) -> UnsyncedFile {
+        UnsyncedFile { id, written: 0, buffer: Vec::new(), moves: Vec::new() }
     }
 
     const fn bytes(&self) -> usize {
@@ -54,7 +54,7 @@ impl Unfinished {
 pub struct Copier {
     files: Arc<ValueFiles>,
     directory: Box<dyn Files>,
-    unfinished: Option<Unfinished>,
+    unfinished: Option<UnsyncedFile>,
     finished: Vec<FileId>,
 }
 
@@ -73,10 +73,10 @@ impl Copier {
     ) -> io::Result<()> {
         let file = match &mut self.unfinished {
             Some(file) => file,
-            None => self.unfinished.insert(Unfinished::new(self.files.next_copies()?)),
+            None => self.unfinished.insert(UnsyncedFile::new(self.files.next_copies()?)),
         };
-        let place = Place::new(file.id, file.bytes());
-        file.moves.extend(versions.into_iter().map(|version| (version.clone(), place)));
+        let location = ValueLocation::new(file.id, file.bytes());
+        file.moves.extend(versions.into_iter().map(|version| (version.clone(), location)));
         file.buffer.extend(value);
         if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {
             self.finish_file()
@@ -94,10 +94,10 @@ impl Copier {
         file.write_buffer(&mut *self.directory)?;
         self.directory.sync(&file.id.name())?;
         self.directory.sync_folder()?;
-        // If somebody has deleted the new file, the versions must keep their places (rule R89).
+        // If somebody has deleted the new file, the versions must keep their locations (rule R89).
         self.files.opened(file.id)?;
-        for (version, place) in &file.moves {
-            version.move_to(*place);
+        for (version, location) in &file.moves {
+            version.move_to(*location);
         }
         self.files.space().count_added(file.written as u64);
         self.finished.push(file.id);

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use laconic_raft::Index;
 
+use super::location::FileId;
 use super::open_file::OpenFile;
-use super::place::FileId;
 use crate::lock::locked;
 
 /// The older files that the next start needs, as of the last snapshot.
@@ -24,7 +24,7 @@ pub struct CurrentFiles {
     saved_index: Mutex<Option<Index>>,
     last_segment: Mutex<Option<FileId>>,
     older: Mutex<Arc<OlderFiles>>,
-    /// The state file and the log's front, by name.
+    /// The state file and the log snapshot, by name.
     open: Mutex<BTreeMap<String, OpenFile>>,
 }
 
@@ -64,7 +64,8 @@ impl CurrentFiles {
         locked(&self.open).insert(name.to_owned(), file);
     }
 
-    /// Closes the state file and the front, because a save replaces them and needs their space.
+    /// Closes the state file and the log snapshot, because a save replaces them and needs their
+    /// space.
     pub fn close(&self) {
         // Closing may wait for the disk, so it happens after the lock is released.
         let _closed = std::mem::take(&mut *locked(&self.open));

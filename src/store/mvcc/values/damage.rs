@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use super::place::FileId;
+use super::location::FileId;
 use super::version::{Revision, Version};
 use crate::api::Bytes;
 use crate::lock::locked;
@@ -14,9 +14,9 @@ use crate::lock::locked;
 /// Why a value cannot be had now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unavailable {
-    /// The other members are being asked for it. Try again soon.
+    /// The other members are being asked for the value. Try again soon.
     Repairing,
-    /// They were asked, and none that answered has it.
+    /// The other members were asked, and none that answered has the value.
     Lost,
 }
 
@@ -103,7 +103,7 @@ impl Damage {
         }
         // A save may have stored the repair since the read failed.
         let failed_file = finding.as_ref().map(|(file, _)| *file);
-        if version.place().map(|place| place.file()) != failed_file {
+        if version.location().map(|location| location.file()) != failed_file {
             return Err(Unavailable::Repairing);
         }
         let was_awaited = cases.awaited.contains_key(&name);
@@ -247,9 +247,9 @@ impl Damage {
     }
 
     /// What is left to do.
-    pub fn backlog(&self) -> Backlog {
+    pub fn backlog(&self) -> DamageSummary {
         let cases = locked(&self.0);
-        Backlog {
+        DamageSummary {
             has_findings: !cases.findings.is_empty(),
             has_unchecked: !cases.unchecked.is_empty(),
             has_awaited: !cases.awaited.is_empty(),
@@ -262,7 +262,7 @@ impl Damage {
 
 /// A summary of [`Damage`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Backlog {
+pub struct DamageSummary {
     pub has_findings: bool,
     pub has_unchecked: bool,
     pub has_awaited: bool,

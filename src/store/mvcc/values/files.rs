@@ -9,9 +9,9 @@ use std::{fmt, io};
 use laconic_wal::Volume;
 
 use super::current::CurrentFiles;
+use super::location::{FileId, ValueLocation};
 use super::open_file::OpenFile;
-use super::place::{FileId, Place};
-use super::retention::{Generation, Pinned, Retention, Unused};
+use super::retention::{Generation, PinnedView, Retention, UnusedFiles};
 use super::space::Space;
 use super::version::{Revision, Version};
 use crate::lock::locked;
@@ -42,7 +42,7 @@ pub enum Removal {
     HeldBack,
     /// Only the files that a backup or a transfer needs are left. Try again later.
     Pinned {
-        /// Their size.
+        /// The size of the files.
         bytes: u64,
     },
 }
@@ -144,13 +144,18 @@ impl ValueFiles {
         locked(&self.retention).after_sweep(before)
     }
 
-    /// See [`Retention::share_place`]. Under the lock, a save cannot miss that the file is in use.
-    pub(super) fn share_place(&self, old: &Version, revision: Revision) -> Option<Place> {
-        locked(&self.retention).share_place(old, revision)
+    /// See [`Retention::share_location`]. Under the lock, a save cannot miss that the file is in
+    /// use.
+    pub(super) fn share_location(
+        &self,
+        old: &Version,
+        revision: Revision,
+    ) -> Option<ValueLocation> {
+        locked(&self.retention).share_location(old, revision)
     }
 
     /// Keeps the files of `view` for as long as it exists.
-    pub(crate) fn pin(&self, view: Weak<dyn Pinned>) {
+    pub(crate) fn pin(&self, view: Weak<dyn PinnedView>) {
         locked(&self.retention).pin(view);
     }
 
@@ -166,25 +171,25 @@ impl ValueFiles {
     }
 
     /// Reads bytes that the operating system has in memory, and returns whether it had them.
-    pub(super) fn read_cached(&self, place: Place, buffer: &mut [u8]) -> bool {
-        let file = self.if_open(place.file());
-        file.is_some_and(|file| file.reader.read_cached(place.offset(), buffer))
+    pub(super) fn read_cached(&self, location: ValueLocation, buffer: &mut [u8]) -> bool {
+        let file = self.if_open(location.file());
+        file.is_some_and(|file| file.reader.read_cached(location.offset(), buffer))
     }
 
     /// Like [`ValueFiles::read`], but no cache can hide what the device has.
-    pub(super) fn read_device(&self, place: Place, buffer: &mut [u8]) -> io::Result<()> {
-        match self.device.open(&place.file().name()) {
-            Ok(file) => file.read_at(place.offset(), buffer),
+    pub(super) fn read_device(&self, location: ValueLocation, buffer: &mut [u8]) -> io::Result<()> {
+        match self.device.open(&location.file().name()) {
+            Ok(file) => file.read_at(location.offset(), buffer),
             // The file may be deleted but still open, or the process may lack a descriptor.
-            Err(_) => self.read(place, buffer),
+            Err(_) => self.read(location, buffer),
         }
     }
 
     /// Reads bytes without checking them.
-    pub(crate) fn read(&self, place: Place, buffer: &mut [u8]) -> io::Result<()> {
+    pub(crate) fn read(&self, location: ValueLocation, buffer: &mut [u8]) -> io::Result<()> {
         // The read itself holds no lock, so a slow one does not delay the others.
-        let file = self.opened(place.file())?;
-        file.reader.read_at(place.offset(), buffer)
+        let file = self.opened(location.file())?;
+        file.reader.read_at(location.offset(), buffer)
     }
 
     /// Opens a file ahead of any read, so that a repair or a backup gets its values even after
@@ -272,7 +277,7 @@ impl ValueFiles {
         let mut removal = Removal::Done;
         if !files.is_empty() {
             let holders = pinned.iter().map(Arc::downgrade).collect();
-            locked(&self.retention).keep_unused(Unused { files, holders, ..unused });
+            locked(&self.retention).keep_unused(UnusedFiles { files, holders, ..unused });
             removal = Removal::Pinned { bytes: self.unused_bytes() };
         }
         drop(clean_up);

@@ -1,13 +1,13 @@
 //! Where the values are. A value is written once, as a part of its log entry, and is read from
-//! there later. Memory has only its key and its *place*: a file and an offset.
+//! there later. Memory has only its key and its *location*: a file and an offset.
 //!
 //! # The lifecycle of a value
 //!
 //! 1. A put makes a [`Version`]. The value stays in memory, because a member may apply an entry
 //!    before its own log has it.
-//! 2. The log writes the entry into a *segment* (`log-N`), and notes where in `LogPositions`.
-//!    After the next apply job the version has its place, and the value may leave memory. A put
-//!    with `ignore_value` has no value in its entry, so its version shares the old one's place.
+//! 2. The log writes the entry into a *segment* (`log-N`), and notes where in `LogPositions`. After
+//!    the next apply job the version has its location, and the value may leave memory. A put with
+//!    `ignore_value` has no value in its entry, so its version shares the old one's location.
 //! 3. A newer version replaces it, and a compaction drops it. Its bytes are now garbage, but they
 //!    stay in their file. Files are only ever deleted whole.
 //! 4. A snapshot is saved. If less than half of a file is still in use, the save first copies the
@@ -42,10 +42,10 @@
 //!
 //! # The files of this module
 //!
-//! - `place` and `version` have the small types that memory is full of.
+//! - `location` and `version` have the small types that memory is full of.
 //! - `access` keeps the newest values of one state in memory, and `storage` reads the others.
 //! - `damage` has the values that could not be read, until they are repaired.
-//! - `positions` passes the places of new entries from the log's thread to the state.
+//! - `positions` passes the locations of new entries from the log's thread to the state.
 //! - `files` opens, reads and deletes the files, and `retention` decides when they may go.
 //! - `copier` writes the files of copies.
 //! - `space` measures the directory, and `reserve` holds space for a clean-up.
@@ -56,8 +56,8 @@ mod copier;
 mod current;
 mod damage;
 mod files;
+mod location;
 mod open_file;
-mod place;
 mod positions;
 mod reserve;
 mod retention;
@@ -65,17 +65,17 @@ mod space;
 mod storage;
 mod version;
 
-pub(crate) use access::{Source, Values};
+pub(crate) use access::{SourceEntry, Values};
 pub(crate) use copier::Copier;
 pub use damage::Unavailable;
-pub(crate) use damage::{Backlog, Damage};
+pub(crate) use damage::{Damage, DamageSummary};
 pub use files::{Removal, ValueFiles};
+pub(crate) use location::{FileId, ValueLocation};
 pub(crate) use open_file::OpenFile;
-pub(crate) use place::{FileId, Place};
 pub(crate) use positions::LogPositions;
 pub use retention::Generation;
-pub(crate) use retention::Pinned;
+pub(crate) use retention::PinnedView;
 pub use space::Space;
 pub(crate) use storage::Storage;
-pub(crate) use version::Numbers;
+pub(crate) use version::VersionMetadata;
 pub use version::{Revision, Version};

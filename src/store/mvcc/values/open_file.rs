@@ -22,7 +22,7 @@ impl OpenFile {
         Ok(OpenFile { stamp: reader.stamp(), reader })
     }
 
-    /// Its size now; `None` if that is unknown, or if the file was truncated.
+    /// The file's size now; `None` if that is unknown, or if the file was truncated.
     pub fn whole_size(&self) -> Option<u64> {
         let bytes = self.reader.stamp()?.bytes;
         (bytes >= self.stamp?.bytes).then_some(bytes)

@@ -6,27 +6,32 @@ use std::sync::Mutex;
 
 use laconic_raft::{Entry, Index, Term};
 
-use super::place::Place;
+use super::location::ValueLocation;
 use crate::lock::locked;
 
-/// Where the commands of new entries begin. An entry is forgotten once its values have places.
+/// Where the commands of new entries begin. An entry is forgotten once its values have locations.
 #[derive(Debug, Default)]
-pub struct LogPositions(Mutex<BTreeMap<Index, (Term, Place)>>);
+pub struct LogPositions(Mutex<BTreeMap<Index, (Term, ValueLocation)>>);
 
 impl LogPositions {
-    /// Notes that `entries` follow `after`, and that their commands begin at `places`.
-    pub fn note(&self, after: Index, entries: &[Entry], places: impl Iterator<Item = Place>) {
+    /// Notes that `entries` follow `after`, and that their commands begin at `locations`.
+    pub fn note(
+        &self,
+        after: Index,
+        entries: &[Entry],
+        locations: impl Iterator<Item = ValueLocation>,
+    ) {
         let mut known = locked(&self.0);
-        for (index, (entry, place)) in (after + 1..).zip(entries.iter().zip(places)) {
-            known.insert(index, (entry.term, place));
+        for (index, (entry, location)) in (after + 1..).zip(entries.iter().zip(locations)) {
+            known.insert(index, (entry.term, location));
         }
     }
 
     /// Where the command of an entry begins; `None` if the log has not written it yet. The term
     /// matters, because the files may still have an entry at that index which was overwritten.
-    pub fn find(&self, index: Index, term: Term) -> Option<Place> {
-        let (written_term, place) = *locked(&self.0).get(&index)?;
-        (written_term == term).then_some(place)
+    pub fn find(&self, index: Index, term: Term) -> Option<ValueLocation> {
+        let (written_term, location) = *locked(&self.0).get(&index)?;
+        (written_term == term).then_some(location)
     }
 
     /// Forgets the entries before `index`.

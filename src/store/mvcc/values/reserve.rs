@@ -6,10 +6,11 @@ use std::io;
 use laconic_wal::Volume;
 use laconic_wal::names::RESERVE;
 
-/// Its size, in multiples of the smallest segment. Half of the largest file of values fits into it,
-/// and so do a few segments and a small state file.
+/// The size of the reserve, in multiples of the smallest segment. Half of the largest file of
+/// values fits into it, and so do a few segments and a small state file.
 const SEGMENTS: usize = 12;
-/// It is made only where this many times its size is free, so that it never fills a disk itself.
+/// The reserve is made only where this many times its size is free, so that it never fills a disk
+/// itself.
 const MIN_FREE_FACTOR: u64 = 3;
 
 /// The free space. If the file system does not say, only a write can show that it is full.

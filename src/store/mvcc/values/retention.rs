@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::{Arc, Weak};
 
-use super::place::{FileId, Place};
+use super::location::{FileId, ValueLocation};
 use super::version::{Revision, Version};
 
 /// How far a state has come in dropping compacted versions. Only a sweep drops a version that
@@ -17,7 +17,7 @@ use super::version::{Revision, Version};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Generation {
     /// A new lineage begins with each state that is read from a disk or received from a leader.
-    /// States of different lineages have their values in different places.
+    /// States of different lineages have their values in different locations.
     lineage: u64,
     /// How many sweeps this lineage has had.
     sweeps: u64,
@@ -31,19 +31,19 @@ impl Generation {
 }
 
 /// A view that can last.
-pub trait Pinned: Debug + Send + Sync {
+pub trait PinnedView: Debug + Send + Sync {
     /// The files with its values. This looks at all its versions.
     fn files(&self) -> BTreeSet<FileId>;
 }
 
 /// The files that a saved snapshot does not need.
 #[derive(Debug)]
-pub struct Unused {
+pub struct UnusedFiles {
     /// The generation of that snapshot.
     pub saved: Generation,
     pub files: Vec<FileId>,
     /// The pinned views that were found to need all of these files; empty if none was asked.
-    pub holders: Vec<Weak<dyn Pinned>>,
+    pub holders: Vec<Weak<dyn PinnedView>>,
 }
 
 /// The unused files, and the views that keep them.
@@ -52,11 +52,11 @@ pub struct Retention {
     last_lineage: u64,
     /// A view holds its generation in an `Arc`. So it is in use while that can be upgraded.
     generations: Vec<Weak<Generation>>,
-    pinned: Vec<Weak<dyn Pinned>>,
-    /// The files in which a new version has taken over the place of an old one, each with the
+    pinned: Vec<Weak<dyn PinnedView>>,
+    /// The files in which a new version has taken over the location of an old one, each with the
     /// latest such revision. An earlier snapshot does not know that they are in use.
     shared: BTreeMap<FileId, Revision>,
-    unused: Option<Unused>,
+    unused: Option<UnusedFiles>,
 }
 
 impl Retention {
@@ -78,21 +78,21 @@ impl Retention {
         generation
     }
 
-    pub fn pin(&mut self, view: Weak<dyn Pinned>) {
+    pub fn pin(&mut self, view: Weak<dyn PinnedView>) {
         self.pinned.retain(|held| held.strong_count() > 0);
         self.pinned.push(view);
     }
 
-    pub fn pinned(&self) -> Vec<Arc<dyn Pinned>> {
+    pub fn pinned(&self) -> Vec<Arc<dyn PinnedView>> {
         self.pinned.iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// The place of `old`, for a version of `revision` that has the same value.
-    pub fn share_place(&mut self, old: &Version, revision: Revision) -> Option<Place> {
-        let place = old.place()?;
-        let latest = self.shared.entry(place.file()).or_default();
+    /// The location of `old`, for a version of `revision` that has the same value.
+    pub fn share_location(&mut self, old: &Version, revision: Revision) -> Option<ValueLocation> {
+        let location = old.location()?;
+        let latest = self.shared.entry(location.file()).or_default();
         *latest = revision.max(*latest);
-        Some(place)
+        Some(location)
     }
 
     /// A state of the generation `saved` at `revision` is on disk, and needs none of these `files`.
@@ -101,7 +101,8 @@ impl Retention {
         self.shared.retain(|_, latest| *latest > revision);
         // The snapshot has moved all its values out of the others, so no version can share them.
         files.retain(|file| !self.shared.contains_key(file));
-        self.unused = (!files.is_empty()).then_some(Unused { saved, files, holders: Vec::new() });
+        self.unused =
+            (!files.is_empty()).then_some(UnusedFiles { saved, files, holders: Vec::new() });
     }
 
     /// Forgets the unused files, until the next snapshot lists them again.
@@ -123,18 +124,18 @@ impl Retention {
 
     /// Whether all unused files are known to be needed by pinned views that still exist.
     pub fn is_pinned(&self) -> bool {
-        let Some(Unused { holders, .. }) = &self.unused else { return false };
+        let Some(UnusedFiles { holders, .. }) = &self.unused else { return false };
         !holders.is_empty() && holders.iter().all(|view| view.strong_count() > 0)
     }
 
     /// Takes the unused files. Only pinned views may need them.
-    pub fn take_unused(&mut self) -> Option<Unused> {
+    pub fn take_unused(&mut self) -> Option<UnusedFiles> {
         assert!(!self.is_held_back(), "a file would be deleted under its reader");
         self.unused.take()
     }
 
     /// Puts back the files that pinned views need.
-    pub fn keep_unused(&mut self, unused: Unused) {
+    pub fn keep_unused(&mut self, unused: UnusedFiles) {
         assert!(self.unused.is_none(), "an outdated list of unused files replaces a newer one");
         self.unused = Some(unused);
     }
@@ -143,7 +144,7 @@ impl Retention {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::values::version::Numbers;
+    use crate::values::version::VersionMetadata;
 
     const FILES: [FileId; 2] = [FileId::segment(1), FileId::copies(1)];
 
@@ -175,8 +176,14 @@ mod tests {
     fn r60_a_file_stays_for_a_later_version_that_shares_a_place_in_it() {
         let mut retention = Retention::default();
         let saved = retention.begin_lineage();
-        let old = Version::new(b"key", 2, Numbers::default(), 0, Some(Place::new(FILES[0], 100)));
-        retention.share_place(&old, 8);
+        let old = Version::new(
+            b"key",
+            2,
+            VersionMetadata::default(),
+            0,
+            Some(ValueLocation::new(FILES[0], 100)),
+        );
+        retention.share_location(&old, 8);
         retention.set_unused(*saved, 7, FILES.into());
         assert_eq!(retention.unused(), [FILES[1]]);
         retention.set_unused(*saved, 8, FILES.into());

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use super::damage::{Damage, Unavailable, Urgency};
 use super::files::ValueFiles;
-use super::place::{FileId, Place};
+use super::location::{FileId, ValueLocation};
 use super::positions::LogPositions;
 use super::retention::Generation;
 use super::version::Version;
 use crate::api::Bytes;
 
-/// A way to fill a buffer from a place: through the kernel's cache, or from the device.
-type Read = fn(&ValueFiles, Place, &mut [u8]) -> io::Result<()>;
+/// A way to fill a buffer from a location: through the kernel's cache, or from the device.
+type Read = fn(&ValueFiles, ValueLocation, &mut [u8]) -> io::Result<()>;
 
 /// One read of several values takes at most this much.
 const MAX_RUN_BYTES: u64 = 64 << 10;
@@ -21,13 +21,15 @@ const MAX_RUN_BYTES: u64 = 64 << 10;
 const MAX_GAP_BYTES: u64 = 256;
 
 /// How many of `versions` follow each other closely in one file, from `start` on. Also their bytes.
-fn run_at(start: Place, versions: &[&Version]) -> (usize, u64) {
+fn run_at(start: ValueLocation, versions: &[&Version]) -> (usize, u64) {
     let mut end = start.offset();
     let mut count = 0;
     for version in versions {
-        let Some(place) = version.place().filter(|it| it.file() == start.file()) else { break };
-        let own_end = place.offset() + version.numbers().value_bytes;
-        let is_close = (end..=end + MAX_GAP_BYTES).contains(&place.offset());
+        let Some(location) = version.location().filter(|it| it.file() == start.file()) else {
+            break;
+        };
+        let own_end = location.offset() + version.numbers().value_bytes;
+        let is_close = (end..=end + MAX_GAP_BYTES).contains(&location.offset());
         if !is_close || own_end - start.offset() > MAX_RUN_BYTES {
             break;
         }
@@ -105,7 +107,7 @@ impl Storage {
     }
 
     fn read_run_with(&self, versions: &[&Version], read: Read) -> Vec<Bytes> {
-        let Some(start) = versions.first().and_then(|it| it.place()) else { return Vec::new() };
+        let Some(start) = versions.first().and_then(|it| it.location()) else { return Vec::new() };
         let (count, bytes) = run_at(start, versions);
         if count < 2 {
             return Vec::new();
@@ -117,7 +119,7 @@ impl Storage {
         let run = Bytes::from(run);
         let value_of = |version: &&Version| {
             // A save may have moved the value meanwhile. Then the check fails.
-            let first = version.place()?.offset().checked_sub(start.offset())? as usize;
+            let first = version.location()?.offset().checked_sub(start.offset())? as usize;
             let value = run.get(first..first + version.numbers().value_bytes as usize)?;
             version.has_value(value).then(|| run.slice_ref(value))
         };
@@ -127,15 +129,15 @@ impl Storage {
     /// The value of `version`, if the operating system has it in memory.
     pub fn read_cached(&self, version: &Version) -> Option<Bytes> {
         let mut value = vec![0; version.numbers().value_bytes as usize];
-        let is_read = self.files.read_cached(version.place()?, &mut value);
+        let is_read = self.files.read_cached(version.location()?, &mut value);
         (is_read && version.has_value(&value)).then(|| value.into())
     }
 
     /// Reads `versions` from the device, and starts the repair of each that fails. A read of the
     /// device is slow, so neighbours share one.
     pub fn check_all(&self, mut versions: Vec<&Version>) {
-        // A save may move a value at any time, so each place is looked up only once.
-        versions.sort_by_cached_key(|version| version.place());
+        // A save may move a value at any time, so each location is looked up only once.
+        versions.sort_by_cached_key(|version| version.location());
         let mut rest = &versions[..];
         while let Some(first) = rest.first() {
             let sound = self.read_run_with(rest, ValueFiles::read_device).len();
@@ -148,7 +150,7 @@ impl Storage {
     }
 
     fn check(&self, version: &Version) {
-        if version.place().is_none() {
+        if version.location().is_none() {
             return;
         }
         match self.read_checked(version, ValueFiles::read_device) {
@@ -163,10 +165,13 @@ impl Storage {
         let _ = self.damage.report(version, finding, Urgency::Background);
     }
 
-    /// Describes the failure to read the value at `place`.
-    pub fn finding(&self, place: Place, error: &dyn Display) -> (FileId, String) {
-        let path = self.files.volume().path_of(&place.file().name());
-        (place.file(), format!("{path}: cannot read the value at byte {}: {error}", place.offset()))
+    /// Describes the failure to read the value at `location`.
+    pub fn finding(&self, location: ValueLocation, error: &dyn Display) -> (FileId, String) {
+        let path = self.files.volume().path_of(&location.file().name());
+        (
+            location.file(),
+            format!("{path}: cannot read the value at byte {}: {error}", location.offset()),
+        )
     }
 
     /// The error is `None` if no file has the value.
@@ -177,17 +182,17 @@ impl Storage {
     ) -> Result<Bytes, Option<(FileId, String)>> {
         let mut value = vec![0; version.numbers().value_bytes as usize];
         loop {
-            let place = version.place().ok_or(None)?;
-            let error = match read(&self.files, place, &mut value) {
+            let location = version.location().ok_or(None)?;
+            let error = match read(&self.files, location, &mut value) {
                 Ok(()) if version.has_value(&value) => return Ok(value.into()),
                 Ok(()) => "it is damaged".to_owned(),
                 Err(error) => error.to_string(),
             };
-            // A save may have moved the value and deleted its old file since the place was read.
+            // A save may have moved the value and deleted its old file since the location was read.
             // Then the next attempt finds it.
-            let has_moved = version.place() != Some(place);
+            let has_moved = version.location() != Some(location);
             if !has_moved {
-                return Err(Some(self.finding(place, &error)));
+                return Err(Some(self.finding(location, &error)));
             }
         }
     }

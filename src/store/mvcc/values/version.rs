@@ -7,7 +7,7 @@ use prost::encoding::encode_varint;
 use triomphe::ThinArc;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::place::Place;
+use super::location::ValueLocation;
 use crate::api::{Bytes, KeyValue};
 use crate::list::Marked;
 
@@ -16,7 +16,7 @@ pub type Revision = i64;
 
 /// The numbers of a version that are rarely needed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Numbers {
+pub struct VersionMetadata {
     pub create_revision: Revision,
     /// How often the key was put since its creation. As in etcd, a deletion has 0.
     pub version: i64,
@@ -25,9 +25,9 @@ pub struct Numbers {
     pub value_bytes: u64,
 }
 
-impl Numbers {
-    pub fn of(whole: &KeyValue) -> Numbers {
-        Numbers {
+impl VersionMetadata {
+    pub fn of(whole: &KeyValue) -> VersionMetadata {
+        VersionMetadata {
             create_revision: whole.create_revision,
             version: whole.version,
             lease: whole.lease,
@@ -47,19 +47,19 @@ const MAX_TAIL_BYTES: usize = 4 * 10 + 1;
 struct Header {
     revision: Revision,
     digest: u64,
-    /// A packed [`Place`]. It is the only part that changes, so all views see it when a value
-    /// moves, and none of them needs the old file for this version any more.
-    place: AtomicU64,
+    /// A packed [`ValueLocation`]. It is the only part that changes, so all views see it when a
+    /// value moves, and none of them needs the old file for this version any more.
+    location: AtomicU64,
 }
 
 /// One version of a key, or its deletion. Clones share it.
 ///
-/// After the header come the key, the `Numbers` as varints, and a byte with their length.
+/// After the header come the key, the `VersionMetadata` as varints, and a byte with their length.
 #[derive(Clone)]
 pub struct Version(ThinArc<Header, u8>);
 
 /// State files store this hash and members compare it, so it must never change.
-fn digest_of(key: &[u8], revision: Revision, numbers: Numbers, value: &[u8]) -> u64 {
+fn digest_of(key: &[u8], revision: Revision, numbers: VersionMetadata, value: &[u8]) -> u64 {
     let numbers = [numbers.create_revision, revision, numbers.version, numbers.lease];
     let mut digest = xxh3_64_with_seed(numbers.map(i64::to_le_bytes).as_flattened(), 0);
     digest = xxh3_64_with_seed(key, digest);
@@ -83,9 +83,9 @@ fn take_varint(bytes: &mut &[u8]) -> u64 {
 }
 
 impl Version {
-    /// The version that `whole` describes. Its value has no place yet.
+    /// The version that `whole` describes. Its value has no location yet.
     pub(crate) fn of(whole: &KeyValue) -> Version {
-        let numbers = Numbers::of(whole);
+        let numbers = VersionMetadata::of(whole);
         let digest = digest_of(&whole.key, whole.mod_revision, numbers, &whole.value);
         Version::new(&whole.key, whole.mod_revision, numbers, digest, None)
     }
@@ -94,7 +94,7 @@ impl Version {
     /// matches its digest, and all members that make it get the same one.
     pub(crate) fn with_lost_value(whole: &KeyValue, old: &Version) -> Version {
         let value_bytes = old.numbers().value_bytes;
-        let numbers = Numbers { value_bytes, ..Numbers::of(whole) };
+        let numbers = VersionMetadata { value_bytes, ..VersionMetadata::of(whole) };
         let digest = digest_of(&whole.key, whole.mod_revision, numbers, &[]) ^ old.digest();
         Version::new(&whole.key, whole.mod_revision, numbers, digest, None)
     }
@@ -102,9 +102,9 @@ impl Version {
     pub(crate) fn new(
         key: &[u8],
         revision: Revision,
-        numbers: Numbers,
+        numbers: VersionMetadata,
         digest: u64,
-        place: Option<Place>,
+        location: Option<ValueLocation>,
     ) -> Version {
         let mut bytes = Vec::with_capacity(key.len() + MAX_TAIL_BYTES);
         bytes.extend(key);
@@ -115,7 +115,7 @@ impl Version {
         // The length comes last, so that the key is found without decoding the numbers.
         let numbers_bytes = bytes.len() - key.len();
         bytes.push(numbers_bytes as u8);
-        let header = Header { revision, digest, place: Place::pack(place).into() };
+        let header = Header { revision, digest, location: ValueLocation::pack(location).into() };
         Version(ThinArc::from_header_and_slice(header, &bytes))
     }
 
@@ -124,7 +124,7 @@ impl Version {
         &self.0.header.header
     }
 
-    /// Its key.
+    /// The version's key.
     #[inline]
     pub fn key(&self) -> &[u8] {
         let bytes = &self.0.slice;
@@ -139,14 +139,14 @@ impl Version {
         self.header().revision
     }
 
-    pub(crate) fn numbers(&self) -> Numbers {
+    pub(crate) fn numbers(&self) -> VersionMetadata {
         let mut rest = &self.0.slice[self.key().len()..];
         let mut next = || take_varint(&mut rest);
         let value_bytes = next();
         let version = next() as i64;
         let create_revision = next() as i64;
         let lease = next() as i64;
-        Numbers { create_revision, version, lease, value_bytes }
+        VersionMetadata { create_revision, version, lease, value_bytes }
     }
 
     /// The revision that created its key.
@@ -154,7 +154,7 @@ impl Version {
         self.numbers().create_revision
     }
 
-    /// Its lease, or 0.
+    /// The version's lease, or 0.
     pub fn lease(&self) -> i64 {
         self.numbers().lease
     }
@@ -171,31 +171,33 @@ impl Version {
             && digest_of(self.key(), self.revision(), numbers, value) == self.digest()
     }
 
-    /// Where its value is; `None` if that is empty, not written yet, or has arrived as lost.
-    pub(crate) fn place(&self) -> Option<Place> {
-        Place::unpack(self.header().place.load(Ordering::Acquire))
+    /// Where the version's value is; `None` if that is empty, not written yet, or has arrived as
+    /// lost.
+    pub(crate) fn location(&self) -> Option<ValueLocation> {
+        ValueLocation::unpack(self.header().location.load(Ordering::Acquire))
     }
 
     /// Points to a copy of its value. That copy must be synced (rule R60).
-    pub(crate) fn move_to(&self, place: Place) {
-        self.header().place.store(Place::pack(Some(place)), Ordering::Release);
+    pub(crate) fn move_to(&self, location: ValueLocation) {
+        self.header().location.store(ValueLocation::pack(Some(location)), Ordering::Release);
     }
 
-    /// Sets its first place. A value that was copied meanwhile stays there.
-    pub(crate) fn settle_at(&self, place: Place) {
-        let packed = Place::pack(Some(place));
-        let own = &self.header().place;
-        let _ = own.compare_exchange(Place::NONE, packed, Ordering::AcqRel, Ordering::Acquire);
+    /// Sets its first location. A value that was copied meanwhile stays there.
+    pub(crate) fn settle_at(&self, location: ValueLocation) {
+        let packed = ValueLocation::pack(Some(location));
+        let own = &self.header().location;
+        let _ =
+            own.compare_exchange(ValueLocation::NONE, packed, Ordering::AcqRel, Ordering::Acquire);
     }
 
-    /// Whether it has another clone.
+    /// Whether the version has another clone.
     pub(super) fn is_shared(&self) -> bool {
         ThinArc::strong_count(&self.0) > 1
     }
 
     /// The version as the API shows it.
     pub fn with_value(&self, value: Bytes) -> KeyValue {
-        let Numbers { create_revision, version, lease, .. } = self.numbers();
+        let VersionMetadata { create_revision, version, lease, .. } = self.numbers();
         let key = Bytes::copy_from_slice(self.key());
         KeyValue { key, create_revision, mod_revision: self.revision(), version, value, lease }
     }

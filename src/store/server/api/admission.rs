@@ -12,7 +12,7 @@ use std::time::Duration;
 use laconic_history::counts::prefixes;
 use laconic_history::{ServedRequest, Stage};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, Rates, Window, cost_of};
+use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, RateLimiter, Window, cost_of};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
@@ -28,7 +28,7 @@ const MAX_READS: u64 = 1_024;
 /// Each long read holds its result in memory, so only this many run at a time.
 const MAX_SCANS: u64 = 8;
 /// A list has its turn for this long. One that is huge or waits for the disk lets others begin.
-const LIST_TURN: Duration = Duration::from_millis(2);
+const LIST_TIME_SLICE: Duration = Duration::from_millis(2);
 
 /// The resource of Kubernetes that `key` belongs to; empty for any other key.
 fn resource(key: &[u8]) -> &[u8] {
@@ -70,7 +70,7 @@ pub struct Admission {
     lists: Gate,
     scans: Gate,
     sorts: Gate,
-    pub rates: Mutex<Rates>,
+    pub rates: Mutex<RateLimiter>,
 }
 
 impl Admission {
@@ -156,7 +156,7 @@ impl Admission {
         ticket.wait().await?;
         self.count_wait(began);
         let mut read = pin!(read);
-        let in_turn = timeout(LIST_TURN, &mut read).await;
+        let in_turn = timeout(LIST_TIME_SLICE, &mut read).await;
         drop(ticket);
         let Ok(result) = in_turn else { return read.await };
         if self.lists.waiting() > 0 {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_history::Stock;
+use laconic_history::ResourceKind;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::ResponseHeader;
 use laconic_mvcc::state::State;
@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::admission::Admission;
-use super::answers::Answers;
+use super::answers::ResponseLedger;
 use crate::flags::Flags;
 use crate::member::handle::Handle;
 use crate::member::identity::Identity;
@@ -34,7 +34,7 @@ pub struct Api {
     pub meters: Arc<Meters>,
     pub subscribers: Arc<Subscribers>,
     pub admission: Admission,
-    pub answers: Arc<Answers>,
+    pub answers: Arc<ResponseLedger>,
     pub passwords: Passwords,
     pub tokens: Tokens,
     /// Cancelled when this member stops taking clients.
@@ -59,7 +59,7 @@ impl Api {
                 subscribers.clone(),
                 telemetry.profiler.clone(),
             ),
-            answers: Answers::new(),
+            answers: ResponseLedger::new(),
             node,
             profiler: telemetry.profiler.clone(),
             meters: telemetry.meters.clone(),
@@ -79,9 +79,9 @@ impl Api {
         tokio::time::sleep(OPEN_ENDED_GRACE).await;
     }
 
-    /// Begins to count what the client of the current call holds of `stock`.
-    pub fn resource_guard(&self, stock: Stock) -> ResourceGuard {
-        self.meters.client_resources.open(stock, account::client())
+    /// Begins to count what the client of the current call holds of this `resource_kind`.
+    pub fn resource_guard(&self, resource_kind: ResourceKind) -> ResourceGuard {
+        self.meters.client_resources.open(resource_kind, account::client())
     }
 
     /// A place for one more watcher; `None` at `--max-watchers`.

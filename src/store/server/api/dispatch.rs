@@ -14,16 +14,16 @@ use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use laconic_common::tls::der;
-use laconic_history::{ErrorKind, Operation, RequestError, Stock};
+use laconic_history::{ErrorKind, Operation, RequestError, ResourceKind};
 use laconic_mvcc::Error;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::answers::{Answer, AnswerBody, Backlog, Transport};
+use super::answers::{Answer, ConnectionBacklog, ResponseBody, Transport};
 use super::context::Api;
 use super::gateway::{self, browsers};
 use super::grpc::access::{self, CREDENTIALS, Credentials};
@@ -36,9 +36,9 @@ use crate::connections::limit::IdleConnections;
 use crate::connections::listen::{
     Connection, ConnectionInfo, HANDSHAKE_TIMEOUT, Serve, Stream, reject,
 };
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::member::view::View;
-use crate::security::unauthenticated::{Counted, Protocol};
+use crate::security::unauthenticated::{CountedStream, Protocol};
 use crate::tasks;
 use crate::telemetry::metrics::Rejection;
 use crate::telemetry::sensors::client_resources::ResourceGuard;
@@ -73,10 +73,10 @@ pub enum PortKind {
 
 /// What a connection whose client is sent elsewhere has done so far.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Leaving {
-    /// It has started no call that needs a quorum, so the client may repeat them all.
+enum GoAwayState {
+    /// The connection has started no call that needs a quorum, so the client may repeat them all.
     NothingStarted,
-    /// It may have writes in progress, which the client must not repeat.
+    /// The connection may have writes in progress, which the client must not repeat.
     AfterRunningCalls,
 }
 
@@ -95,7 +95,7 @@ struct Session {
     service: ClientService,
     connection: ConnectionInfo,
     client: Client,
-    backlog: Arc<Backlog>,
+    backlog: Arc<ConnectionBacklog>,
     /// Whether this connection serves calls that need a quorum. The first such call decides.
     is_admitted: OnceLock<bool>,
     has_backup: AtomicBool,
@@ -143,7 +143,7 @@ impl ClientService {
         let close = CancellationToken::new();
         let transport =
             if is_http2 { Transport::Http2 } else { Transport::Http1 { close: close.clone() } };
-        let backlog = Backlog::new(self.api.answers.clone(), transport);
+        let backlog = ConnectionBacklog::new(self.api.answers.clone(), transport);
         let session = Arc::new(Session {
             service: self,
             client: Client {
@@ -165,11 +165,16 @@ impl ClientService {
             let memory_account = memory_account.clone();
             if is_http2 {
                 let stream = tokio::io::join(authority::replace(input), output);
-                session.serve_http2(Counted::new(stream, Protocol::Http2, memory_account)).await
+                session
+                    .serve_http2(CountedStream::new(stream, Protocol::Http2, memory_account))
+                    .await
             } else {
                 let stream = tokio::io::join(input, output);
-                let served =
-                    session.serve_http1(Counted::new(stream, Protocol::Http1, memory_account));
+                let served = session.serve_http1(CountedStream::new(
+                    stream,
+                    Protocol::Http1,
+                    memory_account,
+                ));
                 close.run_until_cancelled(served).await.unwrap_or(Ok(()))
             }
         };
@@ -187,10 +192,12 @@ impl ClientService {
     fn count_connection(&self, client: &Arc<str>, info: &ConnectionInfo) -> ResourceGuard {
         self.api.profiler.with_usage(|usage| usage.add_action(client, Operation::Connect, &[]));
         let resource_guard =
-            self.api.meters.client_resources.open(Stock::Connections, client.clone());
+            self.api.meters.client_resources.open(ResourceKind::Connections, client.clone());
         resource_guard.add(&[]);
-        resource_guard
-            .set_connection(info.certificate.as_ref().and_then(der::life), info.streams.clone());
+        resource_guard.set_connection(
+            info.certificate.as_ref().and_then(der::validity),
+            info.streams.clone(),
+        );
         resource_guard
     }
 
@@ -200,7 +207,8 @@ impl ClientService {
     async fn delay_handshake(&self) {
         let mut views = self.api.node.subscribe_to_views();
         let until = Instant::now() + LEADERLESS_DELAY;
-        let can_serve = |view: &Arc<View>| view.is_ready && view.standing != Standing::CannotServe;
+        let can_serve =
+            |view: &Arc<View>| view.is_ready && view.availability != Availability::CannotServe;
         tokio::select! {
             _ = views.wait_for(can_serve) => return,
             () = sleep_until(until.max(self.elected_by)) => {}
@@ -322,7 +330,7 @@ impl Session {
         let origin = browsers::allowed_origin(&api.flags, request.headers());
         // The boxes keep these futures from enlarging that of every gRPC call.
         let mut answer = match browsers::intercept(&api.flags, &self.connection, &request) {
-            Some(answer) => answer.map(AnswerBody::from),
+            Some(answer) => answer.map(ResponseBody::from),
             None if is_grpc => Box::pin(self.call(request)).await,
             None => Box::pin(self.answer_http(request)).await,
         };
@@ -337,7 +345,7 @@ impl Session {
         let route = Route::of(request.uri().path());
         let method = &route.method;
         if let Some(leaving) = self.refusal(method, request.headers()) {
-            return Box::pin(self.send_elsewhere(method, &request, leaving)).await;
+            return Box::pin(self.redirect_client(method, &request, leaving)).await;
         }
         if method.operation == Operation::Backup {
             self.has_backup.store(true, Ordering::Relaxed);
@@ -345,14 +353,14 @@ impl Session {
 
         let call = Call::open(api.clone(), &self.client, method, request.headers()).await;
         let answer = route.answer(call, &self.backlog, request.map(Body::new)).await;
-        if api.node.cannot_serve() && grpc::was_sent_away(&answer) {
+        if api.node.cannot_serve() && grpc::was_redirected(&answer) {
             self.leave.cancel();
         }
         answer
     }
 
     /// How to refuse a call that needs a quorum, if this member cannot serve it.
-    fn refusal(&self, method: &Method, headers: &HeaderMap) -> Option<Leaving> {
+    fn refusal(&self, method: &Method, headers: &HeaderMap) -> Option<GoAwayState> {
         if !method.needs_ready_member() {
             return None;
         }
@@ -361,11 +369,11 @@ impl Session {
         // A client that requires a leader expects etcd's error.
         let is_sent_away = api.node.cannot_serve()
             && !grpc::requires_leader(headers)
-            && grpc::is_sent_away(method, headers);
+            && grpc::is_redirected(method, headers);
         if !self.is_admitted.get_or_init(|| api.node.view().is_ready && !is_sent_away) {
-            Some(Leaving::NothingStarted)
+            Some(GoAwayState::NothingStarted)
         } else {
-            is_sent_away.then_some(Leaving::AfterRunningCalls)
+            is_sent_away.then_some(GoAwayState::AfterRunningCalls)
         }
     }
 
@@ -391,16 +399,16 @@ impl Session {
         // cannot use HTTP/2 without TLS.
         let may_read_keys = has_grpc && request.version() == hyper::Version::HTTP_2;
         if may_read_keys && evidence::PATHS.contains(&path) {
-            return self.explain(&request).await.map(AnswerBody::from);
+            return self.explain(&request).await.map(ResponseBody::from);
         }
         if may_read_keys && path == evidence::QUORUM {
-            return evidence::quorum(api).map(AnswerBody::from);
+            return evidence::quorum(api).map(ResponseBody::from);
         }
         let has_gateway = has_grpc && api.flags.enable_grpc_gateway;
         if !has_gateway || !gateway::owns(path) {
             return pages::answer(api, request.uri(), request.headers())
                 .await
-                .map(AnswerBody::from);
+                .map(ResponseBody::from);
         }
         let open = async |method: &'static Method, headers: HeaderMap| {
             if !api.node.view().is_ready && method.needs_ready_member() {
@@ -415,7 +423,7 @@ impl Session {
     async fn explain(&self, request: &Request<Incoming>) -> hyper::Response<Body> {
         let api = &self.service.api;
         let credentials = self.client.credentials.with(request.headers());
-        match CREDENTIALS.scope(credentials, access::confirm(api, Need::Root)).await {
+        match CREDENTIALS.scope(credentials, access::confirm(api, RequiredPermission::Root)).await {
             Ok(()) => {
                 if api.node.is_auth_enabled() {
                     self.client.memory_account.on_authenticated();
@@ -431,11 +439,11 @@ impl Session {
 
     /// Makes the client leave this connection and repeat its call, even if that is a write. gRPC
     /// libraries do so once after [`NOTHING_STARTED`], but that frame would cut off a backup.
-    async fn send_elsewhere(
+    async fn redirect_client(
         &self,
         method: &Method,
         request: &Request<Incoming>,
-        leaving: Leaving,
+        leaving: GoAwayState,
     ) -> Answer {
         let error = RequestError::new(ErrorKind::Unavailable, "this member cannot serve now");
         self.service.api.profiler.count_error(&self.client.name, method.operation, &[], error);
@@ -443,7 +451,7 @@ impl Session {
         // The Go client retries the status below more often than a refused connection.
         let prefers_status = grpc::is_go_client(request.headers());
         let has_backup = self.has_backup.load(Ordering::Relaxed);
-        if leaving == Leaving::NothingStarted && is_http2 && !prefers_status && !has_backup {
+        if leaving == GoAwayState::NothingStarted && is_http2 && !prefers_status && !has_backup {
             self.refuse.cancel();
             // hyper drops this future with the connection.
             std::future::pending::<()>().await;

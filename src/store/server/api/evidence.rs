@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode, Uri};
 use laconic_history::counts::{Observation, Peer, Storage};
-use laconic_history::{Detail, MemberHistory, Packed, Quorum, directory, unix_now};
+use laconic_history::{CompressedSlice, Detail, MemberHistory, Quorum, directory, unix_now};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::MemberInfo;
 use laconic_raft::Micros;
@@ -65,8 +65,10 @@ async fn history(api: &Api, age: Micros) -> Result<MemberHistory, Error> {
     // A driver that is stuck is a reason to ask, so its last figures must do then.
     let _ = tokio::time::timeout(DRIVER_TIMEOUT, api.node.ask(DriverEvent::ReadNode)).await;
     let (state, slices) = api.meters.ask(|reply| HistoryRequest::Read { age, reply }).await?;
-    let unpack =
-        move || MemberHistory { slices: slices.iter().map(Packed::unpack).collect(), ..state };
+    let unpack = move || MemberHistory {
+        slices: slices.iter().map(CompressedSlice::unpack).collect(),
+        ..state
+    };
     tasks::blocking(unpack).await.ok_or(Error::Stopped)
 }
 

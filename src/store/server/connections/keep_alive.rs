@@ -42,14 +42,14 @@ impl KeepAlive {
     }
 
     /// The connection's `stream`, for hyper.
-    pub fn observe<S>(&self, stream: S) -> Observed<S> {
-        Observed { stream, connection: self.clone() }
+    pub fn observe<S>(&self, stream: S) -> ObservedStream<S> {
+        ObservedStream { stream, connection: self.clone() }
     }
 
     /// The headers of a request are complete. Drop the result with the body of its response.
-    pub fn on_request(&self) -> Serving {
+    pub fn on_request(&self) -> ActiveRequest {
         self.0.send_replace(Phase::Serving);
-        Serving(self.clone())
+        ActiveRequest(self.clone())
     }
 
     /// Ends when the headers of a request are overdue. Until then, it keeps the connection in the
@@ -79,21 +79,21 @@ impl KeepAlive {
 }
 
 /// A request whose response is not complete.
-pub struct Serving(KeepAlive);
+pub struct ActiveRequest(KeepAlive);
 
-impl Drop for Serving {
+impl Drop for ActiveRequest {
     fn drop(&mut self) {
         self.0.advance(&[Phase::Serving], Phase::Sending);
     }
 }
 
 /// A stream that reports when a request begins, and when a response has left.
-pub struct Observed<S> {
+pub struct ObservedStream<S> {
     stream: S,
     connection: KeepAlive,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Observed<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context,
@@ -105,7 +105,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Observed<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Observed<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for ObservedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context,

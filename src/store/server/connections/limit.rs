@@ -18,7 +18,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// A limit on open connections. Each holds one permit.
 pub struct ConnectionLimit {
     size: usize,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     pub idle: Arc<IdleConnections>,
 }
 
@@ -26,7 +26,7 @@ impl ConnectionLimit {
     pub fn new(size: usize) -> Arc<ConnectionLimit> {
         Arc::new(ConnectionLimit {
             size,
-            places: Arc::new(Semaphore::new(size)),
+            permits: Arc::new(Semaphore::new(size)),
             idle: Arc::default(),
         })
     }
@@ -35,13 +35,13 @@ impl ConnectionLimit {
     /// for the longest time; `None` if there is no such connection.
     pub async fn enter(&self) -> Option<OwnedSemaphorePermit> {
         loop {
-            if let Ok(place) = self.places.clone().try_acquire_owned() {
+            if let Ok(place) = self.permits.clone().try_acquire_owned() {
                 return Some(place);
             }
 
             let (_, close) = locked(&self.idle.by_age).pop_first()?;
             close.cancel();
-            if let Ok(place) = timeout(CLOSE_TIMEOUT, self.places.clone().acquire_owned()).await {
+            if let Ok(place) = timeout(CLOSE_TIMEOUT, self.permits.clone().acquire_owned()).await {
                 return place.ok();
             }
         }
@@ -49,7 +49,7 @@ impl ConnectionLimit {
 
     /// Waits until all connections have ended. No others are admitted meanwhile.
     pub async fn until_empty(&self) {
-        let _all = self.places.acquire_many(self.size as u32).await;
+        let _all = self.permits.acquire_many(self.size as u32).await;
     }
 }
 
@@ -62,20 +62,20 @@ pub struct IdleConnections {
 
 impl IdleConnections {
     /// Lists a connection until the result is dropped. `close` is cancelled if its place is needed.
-    pub fn add(self: &Arc<Self>, close: CancellationToken) -> Listed {
+    pub fn add(self: &Arc<Self>, close: CancellationToken) -> IdleEntry {
         let serial = self.serials.fetch_add(1, Ordering::Relaxed);
         locked(&self.by_age).insert(serial, close);
-        Listed { list: self.clone(), serial }
+        IdleEntry { list: self.clone(), serial }
     }
 }
 
 /// An entry of [`IdleConnections`].
-pub struct Listed {
+pub struct IdleEntry {
     list: Arc<IdleConnections>,
     serial: u64,
 }
 
-impl Drop for Listed {
+impl Drop for IdleEntry {
     fn drop(&mut self) {
         locked(&self.list.by_age).remove(&self.serial);
     }

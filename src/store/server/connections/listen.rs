@@ -23,7 +23,7 @@ use crate::flags::Flags;
 use crate::security::tls::Tls;
 use crate::tasks::{self, BoxFuture, locked};
 use crate::telemetry::metrics::Rejection;
-use crate::telemetry::sensors::client_links::{Measured, OpenStreams};
+use crate::telemetry::sensors::client_links::{MeasuredStream, OpenStreams};
 
 /// How long a new connection may take for its first byte and its handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,7 +47,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 pub struct ConnectionInfo {
     pub address: IpAddr,
     pub is_tls: bool,
-    /// Its certificate, which a trusted authority has signed.
+    /// The other end's certificate, which a trusted authority has signed.
     pub certificate: Option<CertificateDer<'static>>,
     pub streams: OpenStreams,
 }
@@ -327,7 +327,7 @@ async fn secure(
     if stream.peek(&mut first).await.ok()? == 0 {
         return None;
     }
-    let stream = Measured::new(stream, is_measured.then_some(from), streams);
+    let stream = MeasuredStream::new(stream, is_measured.then_some(from), streams);
     let uses_tls = first == [TLS_HANDSHAKE];
     let Some(tls) = tls else {
         if uses_tls {

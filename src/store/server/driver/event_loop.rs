@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::instruments::Instruments;
 use super::publisher::Publisher;
 use super::tracer::Tracer;
-use super::waiting::Waiting;
+use super::waiting::WaitingClients;
 use super::workers::{self, DirectoryState, Workers};
 use super::{budget, placement};
 use crate::flags::Flags;
@@ -73,7 +73,7 @@ pub struct Dependencies {
     pub telemetry: Telemetry,
     pub subscribers: Arc<Subscribers>,
     pub peers: Arc<Peers>,
-    pub waiting: Waiting,
+    pub waiting: WaitingClients,
 }
 
 /// Owns a member's node. Nothing on its thread may block, or heartbeats would be late.
@@ -90,7 +90,7 @@ pub struct Driver {
     instruments: Instruments,
     tracer: Box<Tracer>,
     publisher: Publisher,
-    waiting: Waiting,
+    waiting: WaitingClients,
     /// The latest records, for `laconic trace`.
     recent: VecDeque<Record>,
     /// The results of the jobs that this thread has done itself.
@@ -166,8 +166,8 @@ impl Driver {
             self.check_pause();
             self.turn();
 
-            if let Some(flag) = self.node.objection() {
-                return self.accept_objection(flag).await;
+            if let Some(flag) = self.node.outdated_flag() {
+                return self.mark_directory_outdated(flag).await;
             }
             if self.is_time_to_leave() {
                 tracing::warn!("this member was removed from the cluster");
@@ -191,7 +191,7 @@ impl Driver {
     }
 
     /// Makes the directory remember that another member knows a later state of it.
-    async fn accept_objection(&self, flag: Flag) -> Result<Exit, Failure> {
+    async fn mark_directory_outdated(&self, flag: Flag) -> Result<Exit, Failure> {
         let values = self.handle.value_files().expect("a member's state has files");
         let raised = tasks::blocking(move || flag.raise(&mut values.volume().files()?)).await;
         raised.transpose().map_err(|error| self.failure(error))?;
@@ -274,8 +274,8 @@ impl Driver {
 
     fn turn(&mut self) {
         self.node.withdraw(|id| self.waiting.is_abandoned(id));
-        if self.publisher.sends_clients_away() {
-            self.node.send_clients_away();
+        if self.publisher.redirects_clients() {
+            self.node.fail_retryable_requests();
         }
         self.node.set_watch_interest(self.subscribers.watch_index.interest());
 
@@ -340,7 +340,7 @@ impl Driver {
     /// Whether a stop must wait. If files are lacking, it also waits for room on a full disk.
     fn needs_repair(&self, directory: DirectoryState) -> bool {
         match directory {
-            DirectoryState::Whole => self.node.is_repairing(),
+            DirectoryState::Intact => self.node.is_repairing(),
             DirectoryState::LacksFiles => self.node.can_save_alone(),
             DirectoryState::LacksIdentity | DirectoryState::ReturnedWithoutFiles => true,
             DirectoryState::Lost => false,

@@ -1,7 +1,7 @@
 //! Tells the log and the metrics what a leader does to serve clients faster (rules R90 and R92).
 
 use laconic_mvcc::control::RequestKind;
-use laconic_mvcc::frame::Gain;
+use laconic_mvcc::frame::LatencyGain;
 use laconic_mvcc::node::{Node, PlacementEvent};
 use metrics::counter;
 
@@ -14,7 +14,7 @@ fn shown(time_us: u64) -> String {
 
 pub fn report(event: PlacementEvent, node: &Node) {
     match event {
-        PlacementEvent::Moving { to, gain: Gain { before_us, predicted_us } } => {
+        PlacementEvent::Moving { to, gain: LatencyGain { before_us, predicted_us } } => {
             counter!(PLACEMENTS.name).increment(1);
             tracing::info!(
                 before_us,
@@ -38,12 +38,12 @@ pub fn report(event: PlacementEvent, node: &Node) {
                 shown(before.0)
             );
         }
-        PlacementEvent::Undoing { to, objector } => {
+        PlacementEvent::Undoing { to, harmed_member } => {
             let members = &node.state().members;
             tracing::warn!(
                 "giving the lead back to {}, because the clients of {} are now worse off",
                 name_of(members, to),
-                name_of(members, objector)
+                name_of(members, harmed_member)
             );
         }
     }

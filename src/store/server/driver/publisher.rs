@@ -12,7 +12,7 @@ use laconic_mvcc::state::{Members, State};
 use laconic_raft::Member;
 use tokio::sync::watch;
 
-use crate::member::contact::{Contact, Standing};
+use crate::member::contact::{Availability, Contact};
 use crate::member::events::LinkState;
 use crate::member::subscribers::Subscribers;
 use crate::member::view::View;
@@ -68,9 +68,9 @@ impl Publisher {
     }
 
     /// Whether this member has served clients, and now cannot.
-    pub fn sends_clients_away(&self) -> bool {
+    pub fn redirects_clients(&self) -> bool {
         let view = self.views.borrow();
-        view.is_ready && view.standing == Standing::CannotServe
+        view.is_ready && view.availability == Availability::CannotServe
     }
 
     pub fn set_link(&self, member: Member, state: LinkState) {
@@ -97,11 +97,11 @@ impl Publisher {
         let old = self.views.borrow().clone();
         let state = node.state();
         let now = self.profiler.clock.now();
-        let standing =
+        let availability =
             self.contact.update(now, node, &*self.peers, old.connected, old.not_upgraded());
         let leader = self.contact.leader(node);
         let has_same_leader =
-            (old.term, old.leader, old.standing) == (node.raft().term(), leader, standing);
+            (old.term, old.leader, old.availability) == (node.raft().term(), leader, availability);
         // A compaction changes the keys without an entry, step by step.
         let has_same_state = old.state.index == state.index
             && old.state.keys.history_from() == state.keys.history_from()
@@ -109,7 +109,7 @@ impl Publisher {
         if has_same_leader && has_same_state && old.announced == node.announced() {
             return;
         }
-        self.views.send_replace(Arc::new(View { leader, standing, ..old.updated(node) }));
+        self.views.send_replace(Arc::new(View { leader, availability, ..old.updated(node) }));
         self.subscribers.unauthenticated.set_auth_enabled(state.auth.is_enabled);
 
         let has_woken_watchers = self.subscribers.watch_index.advance_if_quick(&state.keys);
@@ -126,7 +126,7 @@ impl Publisher {
         }
         log_new_alarms(&old.state, state);
         if old.is_ready {
-            log_new_standing(old.standing, standing, node);
+            log_availability_change(old.availability, availability, node);
         }
 
         // The old view may be the last owner of what was replaced or deleted.
@@ -146,7 +146,7 @@ fn wake_streams(
     first: Arc<View>,
     wakeups: &Receiver<()>,
 ) {
-    let service_of = |view: &View| (view.term, view.leader, view.standing, view.is_ready);
+    let service_of = |view: &View| (view.term, view.leader, view.availability, view.is_ready);
     let mut service = service_of(&first);
     // As the last owner of earlier users and roles, this thread also frees them.
     let mut auth = first.state.auth.clone();
@@ -162,9 +162,9 @@ fn wake_streams(
     }
 }
 
-fn log_new_standing(old: Standing, new: Standing, node: &Node) {
+fn log_availability_change(old: Availability, new: Availability, node: &Node) {
     match (old, new) {
-        (Standing::InContact | Standing::LastSurvivor, Standing::CannotServe) => {
+        (Availability::Available | Availability::LastSurvivor, Availability::CannotServe) => {
             let cause = if node.is_left_behind() {
                 "this member cannot store what the others commit"
             } else {
@@ -172,7 +172,9 @@ fn log_new_standing(old: Standing, new: Standing, node: &Node) {
             };
             tracing::warn!("{cause}, so it sends its clients elsewhere");
         }
-        (Standing::CannotServe, Standing::InContact) => tracing::info!("this member serves again"),
+        (Availability::CannotServe, Availability::Available) => {
+            tracing::info!("this member serves again")
+        }
         _ => {}
     }
 }

@@ -32,7 +32,7 @@ impl Answer {
 }
 
 /// Each request's client, from the time that the node takes the request until it answers.
-pub struct Waiting {
+pub struct WaitingClients {
     writes: FxHashMap<RequestId, Waiter<Outcome>>,
     reads: FxHashMap<RequestId, Waiter<ReadResult>>,
     /// The answers of this turn. They wake the clients' threads once, and not each by itself.
@@ -45,9 +45,9 @@ fn add<T>(waiters: &mut FxHashMap<RequestId, Waiter<T>>, id: RequestId, waiter: 
     assert!(replaced.is_none(), "the node never uses a request's ID twice");
 }
 
-impl Waiting {
+impl WaitingClients {
     /// No client waits yet. The answers are delivered on `client_threads`.
-    pub fn new(client_threads: &Runtime) -> Waiting {
+    pub fn new(client_threads: &Runtime) -> WaitingClients {
         // The requests in progress bound this queue.
         let (batches, mut queued) = mpsc::unbounded_channel::<Vec<Answer>>();
         tasks::spawn_on(client_threads, async move {
@@ -56,7 +56,7 @@ impl Waiting {
             }
         });
         let (writes, reads) = Default::default();
-        Waiting { writes, reads, answers: Vec::new(), batches }
+        WaitingClients { writes, reads, answers: Vec::new(), batches }
     }
 
     fn answer(&mut self, is_client: bool, answer: Answer) {

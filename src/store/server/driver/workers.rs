@@ -10,7 +10,7 @@ use laconic_common::Failure;
 use laconic_history::WorkMeter;
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{
-    Disk, Front, LogState, NeededFiles, SaveJob, SaveResult, Saved, WriteJob,
+    Disk, LogSnapshot, LogState, NeededFiles, SaveJob, SaveResult, SavedSnapshot, WriteJob,
 };
 use laconic_mvcc::node::{Applied, ApplyJob, Node};
 use laconic_mvcc::repair::RepairJob;
@@ -46,7 +46,7 @@ const RESERVED_BYTES: u64 = 128 << 20;
 /// Whether a member's directory has all that its next start needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum DirectoryState {
-    Whole,
+    Intact,
     /// Both copies of the identity were deleted, and are not written again yet.
     LacksIdentity,
     /// A needed file was deleted, replaced or truncated, and its repair has not ended.
@@ -59,9 +59,9 @@ pub enum DirectoryState {
 enum LogJob {
     Write(Box<WriteJob>),
     /// Get the log ready for a saved snapshot.
-    BeginRetiring(Arc<SaveJob>, Saved, Sender<(Saved, Option<Front>)>),
+    BeginRetiring(Arc<SaveJob>, SavedSnapshot, Sender<(SavedSnapshot, Option<LogSnapshot>)>),
     /// Give up the files that a saved snapshot replaces.
-    Retire(Arc<SaveJob>, Saved, Sender<Result<SaveResult, StoreError>>),
+    Retire(Arc<SaveJob>, SavedSnapshot, Sender<Result<SaveResult, StoreError>>),
     /// Make the last write, because the member stops. It has this commit index.
     Seal(Index, oneshot::Sender<Result<(), StoreError>>),
 }
@@ -101,7 +101,7 @@ pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
 
 /// Raises the alarm if the disk is nearly full. That stops all puts, so a member does not raise it
 /// if other files have filled its disk and the cluster can do without it.
-fn check_room(directory: &Directory, handle: &Handle) {
+fn check_free_space(directory: &Directory, handle: &Handle) {
     let Ok(room) = directory.room() else { return };
     let view = handle.view();
 
@@ -194,8 +194,8 @@ fn run_log_writer(
                 let _ = done.send(disk.seal(commit));
             }
             LogJob::BeginRetiring(job, mut saved, done) => {
-                let front = disk.begin_retiring(&job.snapshot, &mut saved)?;
-                let _ = done.send((saved, front));
+                let log_snapshot = disk.begin_retiring(&job.snapshot, &mut saved)?;
+                let _ = done.send((saved, log_snapshot));
             }
             LogJob::Retire(job, saved, done) => {
                 let retired = disk.retire(&job.snapshot, &saved);
@@ -207,7 +207,7 @@ fn run_log_writer(
 
         if unchecked >= CHECKED_BYTES {
             unchecked = 0;
-            check_room(disk.files(), handle);
+            check_free_space(disk.files(), handle);
         }
     }
     Ok(())
@@ -238,9 +238,9 @@ fn save(
     // Only the log's thread decides about the log's files. If it has stopped, the save fails.
     let (done, begun) = channel();
     let _ = log.send(LogJob::BeginRetiring(job.clone(), saved, done));
-    let Ok((mut saved, front)) = begun.recv() else { return Ok(SaveResult::Failed) };
-    if let Some(front) = front {
-        front.write(values, &mut saved);
+    let Ok((mut saved, log_snapshot)) = begun.recv() else { return Ok(SaveResult::Failed) };
+    if let Some(log_snapshot) = log_snapshot {
+        log_snapshot.write(values, &mut saved);
     }
 
     let (done, retired) = channel();
@@ -294,7 +294,7 @@ fn repair_files(directory: &OwnDirectory, handle: &Handle, log: LogState) -> boo
 }
 
 fn directory_state(directory: &OwnDirectory, handle: &Handle) -> DirectoryState {
-    let has_files = || directory.needed_files.are_whole(&handle.view().state.keys);
+    let has_files = || directory.needed_files.are_intact(&handle.view().state.keys);
     if is_lost(directory, handle) {
         let needs_copies = directory.has_returned() && !(directory.has_identity() && has_files());
         return if needs_copies {
@@ -307,7 +307,7 @@ fn directory_state(directory: &OwnDirectory, handle: &Handle) -> DirectoryState 
     if !directory.has_identity() {
         DirectoryState::LacksIdentity
     } else if has_files() {
-        DirectoryState::Whole
+        DirectoryState::Intact
     } else {
         DirectoryState::LacksFiles
     }
@@ -453,7 +453,7 @@ impl Workers {
     pub async fn directory_state(&self, handle: &Arc<Handle>) -> DirectoryState {
         let (directory, handle) = (self.directory.clone(), handle.clone());
         let look = move || directory_state(&directory, &handle);
-        tasks::blocking(look).await.unwrap_or(DirectoryState::Whole)
+        tasks::blocking(look).await.unwrap_or(DirectoryState::Intact)
     }
 
     /// Copies the deleted files back into a directory that was away. Returns false if that fails.

@@ -21,7 +21,7 @@ pub enum Program {
 }
 
 /// These were meant for one start, or for the earlier cluster. A name also stands for longer ones.
-const LEFT_BEHIND: [&str; 10] = [
+const DROPPED_FLAGS: [&str; 10] = [
     "bump-revision",
     "discovery",
     "force-new-cluster",
@@ -68,7 +68,7 @@ pub fn merged_variables(
         let is_only_ours = flag.and_then(Arg::get_help_heading) == Some("Laconic only");
         // Flags that Laconic ignores are kept for the way back.
         let is_known = flag.is_some() || unsupported::ignored_because(plain).is_some();
-        let is_left_behind = LEFT_BEHIND.iter().any(|start| name.starts_with(start))
+        let is_left_behind = DROPPED_FLAGS.iter().any(|start| name.starts_with(start))
             || (is_only_ours && program == Program::Etcd);
         if setting.value.is_empty() || !is_known || is_left_behind {
             continue;

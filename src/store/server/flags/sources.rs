@@ -31,7 +31,7 @@ pub enum Invocation {
     Print(String),
     /// Run a member.
     Serve {
-        /// Its settings.
+        /// The member's settings.
         flags: Box<Flags>,
         /// A line for each setting that is ignored.
         warnings: Vec<String>,

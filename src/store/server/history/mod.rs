@@ -8,5 +8,5 @@ mod past;
 mod sampler;
 mod writer;
 
-pub use past::Past;
+pub use past::LoadedHistory;
 pub use sampler::{Sources, start};

@@ -1,7 +1,7 @@
 //! Reads the history of a member that starts, and finds how its last process has ended.
 
 use laconic_history::counts::Observation;
-use laconic_history::{Ending, Event, History, NodeReading, file, unix_now};
+use laconic_history::{Event, ExitKind, History, NodeReading, file, unix_now};
 use laconic_mvcc::node::Node;
 use laconic_raft::Micros;
 
@@ -11,7 +11,7 @@ use crate::telemetry::Telemetry;
 use crate::telemetry::sensors::kernel::memory_kills;
 
 /// What a member that starts remembers.
-pub struct Past {
+pub struct LoadedHistory {
     pub(super) history: History,
     /// The size of the file; `None` if the file must be rewritten.
     pub(super) file_bytes: Option<u64>,
@@ -26,9 +26,14 @@ pub(super) struct Start {
     pub state: Observation,
 }
 
-impl Past {
-    /// Reads the file, records this start, and makes that the news for the other members.
-    pub fn load(handle: &Handle, flags: &Flags, telemetry: &Telemetry, node: &Node) -> Past {
+impl LoadedHistory {
+    /// Reads the file, records this start, and makes it the lifecycle notice for the other members.
+    pub fn load(
+        handle: &Handle,
+        flags: &Flags,
+        telemetry: &Telemetry,
+        node: &Node,
+    ) -> LoadedHistory {
         let stored = file::read(&flags.subdirectory()).unwrap_or_default();
         let cluster = format!("{:x}", handle.identity.cluster_id);
         // A directory can be restored into another cluster, whose ranks mean other members.
@@ -45,17 +50,17 @@ impl Past {
         let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);
         let incarnation = node.incarnation();
         let is_new = was_only_restored || incarnation <= handle.identity.since.max(1);
-        let after = if is_new { Ending::Never } else { history.ending() };
-        let is_abrupt = matches!(after, Ending::Crash | Ending::Unknown);
+        let after = if is_new { ExitKind::Never } else { history.ending() };
+        let is_abrupt = matches!(after, ExitKind::Crash | ExitKind::Unknown);
         let memory_kills = memory_kills(earlier_kills).filter(|_| is_abrupt);
         let started = Event::Started { after, number: incarnation, memory_kills };
-        telemetry.meters.set_news(&started);
+        telemetry.meters.set_lifecycle_notice(&started);
         telemetry.profiler.with_usage(|usage| usage.record(Micros(0), started.clone()));
 
         let observation = NodeReading::of(node, Micros(0)).observation.without_counts();
         let start = Start { event: started, state: Observation { cluster, ..observation } };
         let may_append = is_own && !was_ahead;
-        Past { history, file_bytes: stored.intact_bytes.filter(|_| may_append), start }
+        LoadedHistory { history, file_bytes: stored.intact_bytes.filter(|_| may_append), start }
     }
 }
 

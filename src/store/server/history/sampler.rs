@@ -9,16 +9,16 @@ use std::time::Duration;
 use laconic_common::Url;
 use laconic_history::counts::bytes_of;
 use laconic_history::{
-    Disk, Event, History, Level, MemberHistory, NodeReading, Operation, Packed, Period, Processor,
-    Save, SaveSchedule, Slice, StatedBudget, Stock, file, unix_now,
+    CompressedSlice, Disk, Event, History, Level, MemberHistory, NodeReading, Operation, Period,
+    Processor, ResourceKind, Save, SaveSchedule, Slice, StatedBudget, file, unix_now,
 };
 use laconic_mvcc::state::Keys;
 use laconic_raft::Micros;
 use metrics::gauge;
 use rustix::process::{Resource, getrlimit};
 
-use super::past::{Past, Start};
-use super::writer::{Done, HistoryWriter, Job};
+use super::past::{LoadedHistory, Start};
+use super::writer::{FinishedJob, HistoryWriter, Job};
 use crate::connections::listen::take_rejections;
 use crate::flags::Flags;
 use crate::member::handle::Handle;
@@ -56,13 +56,13 @@ pub struct Sources {
     pub max_connections: u64,
     /// Within how long the member compacts by itself, if it does.
     pub compacts_within: Option<Micros>,
-    pub past: Past,
+    pub past: LoadedHistory,
 }
 
 /// A request for the slices that are at most this old.
-struct Reader {
+struct SliceRequest {
     age: Micros,
-    reply: Reply<(MemberHistory, Vec<Packed>)>,
+    reply: Reply<(MemberHistory, Vec<CompressedSlice>)>,
 }
 
 struct Sampler {
@@ -92,7 +92,7 @@ struct Sampler {
     /// How long the thread sleeps.
     tick: Micros,
     /// These wait for the current slice, because it has what happened just before they asked.
-    readers: Vec<Reader>,
+    readers: Vec<SliceRequest>,
 }
 
 /// Starts the threads, and saves this start. They run until the member asks for its last save.
@@ -118,7 +118,7 @@ pub fn start(sources: Sources, requests: Receiver<HistoryRequest>) -> io::Result
 impl Sampler {
     fn new(sources: Sources, writer: HistoryWriter) -> Sampler {
         let started = unix_now().since(sources.telemetry.profiler.clock.now());
-        let Past { history, file_bytes, .. } = sources.past;
+        let LoadedHistory { history, file_bytes, .. } = sources.past;
         Sampler {
             // The time of day can go back, but a history cannot.
             started: started.max(history.end().unwrap_or_default() + Micros(1)),
@@ -171,7 +171,9 @@ impl Sampler {
             }
 
             match request {
-                Ok(HistoryRequest::Read { age, reply }) => self.readers.push(Reader { age, reply }),
+                Ok(HistoryRequest::Read { age, reply }) => {
+                    self.readers.push(SliceRequest { age, reply })
+                }
                 Ok(HistoryRequest::Stop { event, done }) => {
                     self.stop(event);
                     return done.send(Ok(()));
@@ -218,7 +220,7 @@ impl Sampler {
         self.tick = self.tick_after(&slice);
         self.peers.probe_suspicious(&slice, self.flags.latency_goal());
 
-        self.history.push(Packed::of(&slice));
+        self.history.push(CompressedSlice::of(&slice));
         self.schedule.add(slice);
         let backup = self.telemetry.meters.last_backup();
         if self.known_backup != backup {
@@ -233,7 +235,7 @@ impl Sampler {
             self.save(save);
         }
 
-        for Reader { age, reply } in std::mem::take(&mut self.readers) {
+        for SliceRequest { age, reply } in std::mem::take(&mut self.readers) {
             reply.send(Ok(self.excerpt(age)));
         }
     }
@@ -280,7 +282,7 @@ impl Sampler {
         let (processor, memory) = self.kernel.take();
         slice.processor = Processor { longest_turn_us: longest_turn.0, ..processor };
         slice.processor.merge(&std::mem::take(&mut self.pauses));
-        slice.levels.insert(Stock::Memory, memory);
+        slice.levels.insert(ResourceKind::Memory, memory);
         measure_disk(&mut slice);
 
         self.adopt_locks();
@@ -311,11 +313,11 @@ impl Sampler {
         slice.levels.extend(snapshot.levels);
 
         let limits = [
-            (Stock::Watchers, flags.max_watchers.into()),
-            (Stock::Connections, self.max_connections),
+            (ResourceKind::Watchers, flags.max_watchers.into()),
+            (ResourceKind::Connections, self.max_connections),
         ];
-        for (stock, limit) in limits {
-            slice.levels.entry(stock).or_default().limit = limit;
+        for (resource_kind, limit) in limits {
+            slice.levels.entry(resource_kind).or_default().limit = limit;
         }
 
         let streams = snapshot.most_streams.amount;
@@ -323,11 +325,11 @@ impl Sampler {
         if limit > 0 && 2 * streams >= limit {
             let level =
                 Level { holders: vec![snapshot.most_streams], ..Level::new(streams, limit) };
-            slice.levels.insert(Stock::Streams, level);
+            slice.levels.insert(ResourceKind::Streams, level);
         }
 
         if let Some(level) = meters.certificate_level(snapshot.client_certificate) {
-            slice.levels.insert(Stock::Certificate, level);
+            slice.levels.insert(ResourceKind::Certificate, level);
         }
     }
 
@@ -366,7 +368,7 @@ impl Sampler {
     }
 
     /// The member's state, and its slices up to this `age`.
-    fn excerpt(&self, age: Micros) -> (MemberHistory, Vec<Packed>) {
+    fn excerpt(&self, age: Micros) -> (MemberHistory, Vec<CompressedSlice>) {
         let mut state = self.state();
         let from = state.now.since(age);
         state.suffered_before = self.history.last_impact_before(from);
@@ -384,7 +386,7 @@ impl Sampler {
     /// Notes in the file that this process runs. Otherwise the next process could not tell an early
     /// crash from an orderly stop, or from an upgrade of a version that kept no history.
     fn save_start(&mut self, start: Start) {
-        let marker = Packed::of(&Slice::start_marker(self.started, start.event));
+        let marker = CompressedSlice::of(&Slice::start_marker(self.started, start.event));
         let job = match self.schedule.first(marker.clone()) {
             // The log is not applied yet, so the state in the file is the newer one.
             Save::Append(slices) => Job::Append(file::encode_slices(&slices)),
@@ -400,7 +402,7 @@ impl Sampler {
     }
 
     fn collect_save(&mut self, timeout: Duration) {
-        if let Some(Done { bytes, file_bytes }) = self.writer.result(timeout) {
+        if let Some(FinishedJob { bytes, file_bytes }) = self.writer.result(timeout) {
             self.schedule.on_saved(bytes, file_bytes);
         }
     }
@@ -468,9 +470,9 @@ fn measure_disk(slice: &mut Slice) {
 
     if let Some(room) = figures.room {
         let used = room.size.saturating_sub(room.free);
-        slice.levels.insert(Stock::Disk, Level::new(used, room.size));
+        slice.levels.insert(ResourceKind::Disk, Level::new(used, room.size));
     }
     if figures.lost_values > 0 {
-        slice.levels.insert(Stock::LostValues, Level::new(figures.lost_values, 0));
+        slice.levels.insert(ResourceKind::LostValues, Level::new(figures.lost_values, 0));
     }
 }

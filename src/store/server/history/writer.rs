@@ -24,8 +24,8 @@ pub enum Job {
 }
 
 /// A job that has ended.
-pub struct Done {
-    /// Its size.
+pub struct FinishedJob {
+    /// The size of the job.
     pub bytes: u64,
     /// The size of the file; `None` if the job has failed.
     pub file_bytes: Option<u64>,
@@ -34,7 +34,7 @@ pub struct Done {
 /// Writes the history's file, with at most one job in progress.
 pub struct HistoryWriter {
     jobs: Sender<Job>,
-    results: Receiver<Done>,
+    results: Receiver<FinishedJob>,
     is_busy: bool,
 }
 
@@ -51,11 +51,12 @@ fn keep(
     meters: &Meters,
     tls: &[Arc<Tls>],
     jobs: &Receiver<Job>,
-    results: &Sender<Done>,
+    results: &Sender<FinishedJob>,
 ) {
     let mut has_warned = false;
     loop {
-        meters.set_certificates(tls.iter().flat_map(|tls| tls.current().lives).collect());
+        meters
+            .set_certificates(tls.iter().flat_map(|tls| tls.current().validity_periods).collect());
         let (written, records) = match jobs.recv_timeout(CERTIFICATE_PAUSE) {
             Ok(Job::Append(records)) => (file::append(directory, &records), records),
             Ok(Job::Replace(records)) => {
@@ -71,7 +72,7 @@ fn keep(
             tracing::warn!("cannot save the history, which stays in memory: {error}");
         }
         // This fails if the member is stopping.
-        let _ = results.send(Done { bytes: records.len() as u64, file_bytes: written.ok() });
+        let _ = results.send(FinishedJob { bytes: records.len() as u64, file_bytes: written.ok() });
     }
 }
 
@@ -99,7 +100,7 @@ impl HistoryWriter {
     }
 
     /// The result of the job in progress, if it ends within `timeout`.
-    pub fn result(&mut self, timeout: Duration) -> Option<Done> {
+    pub fn result(&mut self, timeout: Duration) -> Option<FinishedJob> {
         let done = if self.is_busy { self.results.recv_timeout(timeout).ok() } else { None }?;
         self.is_busy = false;
         Some(done)

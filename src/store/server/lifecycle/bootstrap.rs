@@ -27,8 +27,8 @@ const SEGMENT_BYTES: usize = 1 << 20;
 const UNSEEN_TERMS: u64 = 1_000;
 
 /// A member's files, after its start has opened them.
-pub struct Opened {
-    /// It keeps other processes out for as long as it exists.
+pub struct OpenedMember {
+    /// The lock keeps other processes out for as long as it exists.
     pub lock: DataDirectory,
     pub identity: Identity,
     pub disk: Disk<Directory>,
@@ -37,7 +37,7 @@ pub struct Opened {
 
 /// Opens the member's directory, and repairs it if it is damaged. At a first start it finds the
 /// member's identity.
-pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
+pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Failure> {
     let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
     let mut lock = DataDirectory::take(&path)?;
@@ -58,7 +58,7 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
     check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
     keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
-    let rebuild::Opened { mut disk, mut recovered, has_own_term } =
+    let rebuild::ReopenedFiles { mut disk, mut recovered, has_own_term } =
         rebuild::open(flags, tls, &identity, &directory, &values).await?;
     if let Some((file, at)) = &recovered.torn {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
@@ -74,7 +74,7 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<Opened, Failure> {
     if flags.force_new_cluster {
         force_new_cluster(&mut identity, &mut disk, &mut recovered, has_own_term, tls).await?;
     }
-    Ok(Opened { lock, identity, disk, recovered })
+    Ok(OpenedMember { lock, identity, disk, recovered })
 }
 
 /// Refuses a copy of another member's directory. It would run under that member's ID, and make the
@@ -152,7 +152,7 @@ fn store_first(
     values: &Arc<ValueFiles>,
     identity: Identity,
     backup: Option<State>,
-) -> Result<Opened, Failure> {
+) -> Result<OpenedMember, Failure> {
     let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
     let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
@@ -168,7 +168,7 @@ fn store_first(
         return Err(Failure::environment(disk.files().name(), cause));
     }
     identity.write(disk.files()).map_err(failed)?;
-    Ok(Opened { lock, identity, disk, recovered })
+    Ok(OpenedMember { lock, identity, disk, recovered })
 }
 
 /// Whether a directory without an identity can be new. An interrupted first start leaves nothing

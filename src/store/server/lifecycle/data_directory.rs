@@ -123,7 +123,7 @@ impl DataDirectory {
             self.check_subdirectory_is_free()?;
             let frees_reserve = claims.certain.iter().any(|name| name == RESERVE);
             if !frees_reserve {
-                self.check_room().map_err(|error| self.upgrade_failed(&error))?;
+                self.check_free_space().map_err(|error| self.upgrade_failed(&error))?;
             }
         }
 
@@ -139,7 +139,7 @@ impl DataDirectory {
 
     /// No version could start if the disk filled up in the middle of a conversion. This takes the
     /// space on trial, because a quota and the blocks kept for root do not show in the free space.
-    fn check_room(&self) -> io::Result<()> {
+    fn check_free_space(&self) -> io::Result<()> {
         let mut files = self.outer.files()?;
         // That name is usually free. If it were a link, the trial would change another file.
         let _ = files.remove(UNFINISHED_MARKER);
@@ -245,7 +245,7 @@ pub fn warn_if_reserve_is_empty(subdirectory: &Path) {
 /// # Errors
 /// If `from` is missing, if a member runs there, if a file would replace another, or any I/O
 /// error.
-pub fn carry(from: &Path, to: &Path) -> Result<(), Failure> {
+pub fn move_member_files(from: &Path, to: &Path) -> Result<(), Failure> {
     if !from.exists() {
         return Err(Failure::input(from.display(), "does not exist, so nothing was moved"));
     }

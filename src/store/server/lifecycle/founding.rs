@@ -11,7 +11,7 @@ use laconic_mvcc::state::{MAX_MEMBERS, Members};
 
 use crate::flags::{ClusterState, Flags};
 use crate::member::identity::{Identity, Origin, id_of};
-use crate::peers::{Dialled, Hello, Welcome, dial};
+use crate::peers::{Dialled, Hello, HelloResponse, dial};
 use crate::security::tls::Tls;
 
 /// How long a joining member tries to find itself in the cluster.
@@ -108,9 +108,10 @@ impl<'a> NewMember<'a> {
         all.filter(|member| member.peer_urls != self.own_urls)
     }
 
-    async fn ask(&self, other: &MemberInfo) -> std::io::Result<Welcome> {
-        let Dialled { welcome, .. } = dial(&other.peer_urls, self.tls, &Hello::default()).await?;
-        Ok(welcome)
+    async fn ask(&self, other: &MemberInfo) -> std::io::Result<HelloResponse> {
+        let Dialled { hello_response, .. } =
+            dial(&other.peer_urls, self.tls, &Hello::default()).await?;
+        Ok(hello_response)
     }
 
     /// Founds the listed cluster. The other founders are asked first: they may know that this
@@ -135,12 +136,12 @@ impl<'a> NewMember<'a> {
 
     /// This member's identity in the listed cluster, before any member has started.
     fn first_identity(&self) -> Result<Identity, Failure> {
-        let founded = Welcome {
+        let founded = HelloResponse {
             cluster_id: self.cluster_id(),
             initial: self.listed.clone(),
             members: self.listed.clone(),
             origin: self.origin,
-            ..Welcome::default()
+            ..HelloResponse::default()
         };
         self.identity_in(founded).map_err(Failure::Input)
     }
@@ -167,8 +168,8 @@ impl<'a> NewMember<'a> {
     }
 
     /// This member's identity in `cluster`, or the reason why it cannot have one.
-    fn identity_in(&self, cluster: Welcome) -> Result<Identity, String> {
-        let Welcome { cluster_id, initial, members, origin, .. } = cluster;
+    fn identity_in(&self, cluster: HelloResponse) -> Result<Identity, String> {
+        let HelloResponse { cluster_id, initial, members, origin, .. } = cluster;
         let own = members.current().find(|(_, member)| member.peer_urls == self.own_urls);
         let Some((rank, member)) = own else {
             let urls = self.own_urls.join(",");

@@ -30,7 +30,7 @@ fn limit() -> u64 {
 }
 
 /// How many client connections fit into the limit.
-pub fn client_room(flags: &Flags) -> usize {
+pub fn max_client_connections(flags: &Flags) -> usize {
     let unreserved = limit().saturating_sub(RESERVED_FILES + max_open_files());
     unreserved.max(limit() / 4).min(flags.max_connections.into()) as usize
 }

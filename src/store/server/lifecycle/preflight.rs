@@ -100,7 +100,8 @@ fn of_peers(flags: &Flags, tls: Option<Arc<Tls>>) -> Vec<Failure> {
 }
 
 fn expired(tls: &Tls) -> Vec<Failure> {
-    let ends = tls.current().lives.into_iter().map(|(file, life)| (file, life.until));
+    let ends =
+        tls.current().validity_periods.into_iter().map(|(file, validity)| (file, validity.until));
     let ends = ends.map(|(file, until)| (file, Micros::from_seconds(until)));
     let past = ends.filter(|(_, end)| *end < unix_now());
     past.map(|(file, end)| Failure::input(file, format!("expired at {}", time_of_day(end))))

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use laconic_common::Failure;
 use laconic_common::failure::{FORKED, REPLACE};
 use laconic_mvcc::disk::{
-    Disk, IntactPrefix, Recovered, Repair, Restart, Step, TermBound, Unusable, readable_end,
+    Disk, IntactPrefix, Recovered, RecoveryStep, Repair, Restart, StartupFailure, TermBound,
+    readable_end,
 };
 use laconic_mvcc::state::Slot;
 use laconic_mvcc::values::ValueFiles;
@@ -34,7 +35,7 @@ pub const NOTHING_LEFT: &str = "Without the lost part, this store would be empty
 pub const RESTORE: &str = "keep this directory and --restore a backup into an empty one";
 
 /// The files of a member that has run before.
-pub struct Opened {
+pub struct ReopenedFiles {
     pub disk: Disk<Directory>,
     pub recovered: Recovered,
     /// False if it has lost its term, and has not asked the others. It cannot rejoin them then.
@@ -48,7 +49,7 @@ pub async fn open(
     identity: &Identity,
     directory: &Directory,
     values: &Arc<ValueFiles>,
-) -> Result<Opened, Failure> {
+) -> Result<ReopenedFiles, Failure> {
     let restart = Restart {
         me: identity.me(),
         since: identity.since,
@@ -58,13 +59,13 @@ pub async fn open(
     };
     let handle = || directory.beside();
     let cause = match Disk::open_repairing(handle, values, restart) {
-        Ok((disk, recovered)) => return Ok(Opened { disk, recovered, has_own_term: true }),
+        Ok((disk, recovered)) => return Ok(ReopenedFiles { disk, recovered, has_own_term: true }),
         Err(cause) => cause,
     };
     let step = cause.next_step(restart);
     let all = match step {
-        Step::Exit => None,
-        Step::GoOnAlone => {
+        RecoveryStep::Exit => None,
+        RecoveryStep::GoOnAlone => {
             // The assumed term must never reach the disk of a member that stays in its cluster.
             let slots = identity.known.slots.iter();
             let is_other =
@@ -73,7 +74,7 @@ pub async fn open(
                 .await?;
             Some(TermBound::ALONE)
         }
-        Step::AskOthers => {
+        RecoveryStep::AskOthers => {
             log_question(&cause, &directory.name());
             terms::ask_all(flags, tls, identity, readable_end(values, restart)?.into()).await
         }
@@ -81,12 +82,12 @@ pub async fn open(
     let Some(all) = all else { return Err(explain(cause, &directory.name())) };
     let opened = Disk::open_with_term(handle, values, restart, &cause, all, random());
     let (disk, recovered) = opened.map_err(|cause| explain(cause, &directory.name()))?;
-    Ok(Opened { disk, recovered, has_own_term: step == Step::AskOthers })
+    Ok(ReopenedFiles { disk, recovered, has_own_term: step == RecoveryStep::AskOthers })
 }
 
 /// Says why the member with this `directory` asks the others for their terms.
-fn log_question(cause: &Unusable, directory: &str) {
-    if let Unusable::TermLost(cause) = cause {
+fn log_question(cause: &StartupFailure, directory: &str) {
+    if let StartupFailure::TermLost(cause) = cause {
         tracing::warn!(
             "{cause}, and so is this member's term: asking all other members for theirs"
         );
@@ -112,8 +113,10 @@ pub async fn check_majority_is_down(
     for other in others.iter().filter(|slot| !slot.member.is_learner) {
         voters += 1;
         let answer = dial(&other.member.peer_urls, tls, &Hello::default()).await;
-        let Ok(Dialled { welcome, .. }) = answer else { continue };
-        if welcome.cluster_id == identity.cluster_id && welcome.origin == identity.origin {
+        let Ok(Dialled { hello_response, .. }) = answer else { continue };
+        if hello_response.cluster_id == identity.cluster_id
+            && hello_response.origin == identity.origin
+        {
             answering += 1;
         }
     }
@@ -127,23 +130,23 @@ pub async fn check_majority_is_down(
 }
 
 /// Why the member with this `directory` does not start, and what would start it.
-fn explain(unusable: Unusable, directory: &str) -> Failure {
+fn explain(unusable: StartupFailure, directory: &str) -> Failure {
     let alone = "there is no other member with a copy";
     Failure::Environment(match unusable {
-        Unusable::Failed(error) => return error.into(),
-        Unusable::NoCopy { cause, intact } if intact.index == 0 => {
+        StartupFailure::Failed(error) => return error.into(),
+        StartupFailure::NoCopy { cause, intact } if intact.index == 0 => {
             format!("{cause}, and {alone}. {NOTHING_LEFT}: {RESTORE}")
         }
-        Unusable::NoCopy { cause, intact } => format!(
+        StartupFailure::NoCopy { cause, intact } => format!(
             "{cause}, and {alone}: {RESTORE}, or start once with --force-new-cluster, which {}",
             describe(intact)
         ),
-        Unusable::TermLost(cause) => format!(
+        StartupFailure::TermLost(cause) => format!(
             "{cause}, and so is this member's term, and {alone}: {RESTORE}, or start once with \
              --force-new-cluster, which gives up the end of the log and keeps the old files"
         ),
-        Unusable::Outdated => format!("{directory}: {OUTDATED}: {REPLACE}"),
-        Unusable::Forked => format!("{directory}: {FORKED}: {REPLACE}"),
+        StartupFailure::Outdated => format!("{directory}: {OUTDATED}: {REPLACE}"),
+        StartupFailure::Forked => format!("{directory}: {FORKED}: {REPLACE}"),
     })
 }
 

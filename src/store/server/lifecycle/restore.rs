@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use laconic_common::{Failure, unpacking};
 use laconic_mvcc::api::KeyValue;
-use laconic_mvcc::etcd_file::{Database, Head, MAX_REVISION, is_database};
+use laconic_mvcc::etcd_file::{Database, DatabaseMetadata, MAX_REVISION, is_database};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Alarms, Keys, Limits, Members, Restorer, Revision, State};
@@ -128,7 +128,8 @@ impl Reader<'_> {
             check_hash(&mut file)?;
         }
         let mut database = Database::open(file)?;
-        let Head { mut compacted, leases, auth, limits, is_closed } = database.head()?;
+        let DatabaseMetadata { mut compacted, leases, auth, limits, is_closed } =
+            database.head()?;
         if self.bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
             compacted = self.bumped(compacted.max(last))?;

@@ -22,7 +22,7 @@ use rustix::process::umask;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-use super::bootstrap::{self, Opened};
+use super::bootstrap::{self, OpenedMember};
 use super::open_files::{self, OTHER_CONNECTIONS};
 use super::{data_directory, marker, preflight, rebuild, stop, token_file};
 use crate::api::context::Api;
@@ -31,15 +31,15 @@ use crate::api::evidence;
 use crate::connections::limit::ConnectionLimit;
 use crate::connections::listen::{self, Port};
 use crate::driver::compactor::Retention;
-use crate::driver::waiting::Waiting;
+use crate::driver::waiting::WaitingClients;
 use crate::driver::{Dependencies, Driver, Exit};
 use crate::flags::{self, Flags, Invocation};
-use crate::history::{self, Past, Sources};
+use crate::history::{self, LoadedHistory, Sources};
 use crate::member::events::DriverEvent;
 use crate::member::handle::Handle;
 use crate::member::identity::{Identity, random};
 use crate::member::view::View;
-use crate::peers::{Peers, Unapplied, report_failed_start};
+use crate::peers::{Peers, UnappliedLog, report_failed_start};
 use crate::security::auth::Tokens;
 use crate::security::tls::Tls;
 use crate::telemetry::{Telemetry, logging, metrics};
@@ -138,7 +138,7 @@ fn cannot_start_threads(error: io::Error) -> Failure {
 }
 
 /// All that a member needs from its flags, its ports and its directory.
-struct Prepared {
+struct StartupResources {
     settings: Settings,
     retention: Option<Retention>,
     /// For clients, and for peers.
@@ -146,10 +146,10 @@ struct Prepared {
     tokens: Tokens,
     client_ports: ClientPorts,
     peer_ports: Vec<Port>,
-    stored: Opened,
+    stored: OpenedMember,
 }
 
-async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<Prepared, Failure> {
+async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<StartupResources, Failure> {
     // Everything that can be wrong with the flags is found before anything is stored.
     let settings = flags.settings()?;
     let retention = Retention::of(flags)?;
@@ -166,7 +166,7 @@ async fn prepare(flags: &Flags, client_threads: &Runtime) -> Result<Prepared, Fa
     marker::set(flags);
     let peer_ports = open_peer_ports()?;
     let tls = [client_tls, peer_tls];
-    Ok(Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored })
+    Ok(StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored })
 }
 
 /// Starts the parts of a member, and runs it until it stops.
@@ -175,8 +175,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     if let Err(failure) = &prepared {
         report_failed_start(&flags, failure).await;
     }
-    let Prepared { settings, retention, tls, tokens, client_ports, peer_ports, stored } = prepared?;
-    let Opened { lock: _lock, identity, disk, recovered } = stored;
+    let StartupResources { settings, retention, tls, tokens, client_ports, peer_ports, stored } =
+        prepared?;
+    let OpenedMember { lock: _lock, identity, disk, recovered } = stored;
     let [client_tls, peer_tls] = tls;
 
     let me = identity.me();
@@ -194,9 +195,9 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
     let (handle, channels) = Handle::new(identity, &node, request_timeout);
     let (telemetry, history_requests) = Telemetry::new(&flags, &node, clock);
     let api = Api::new(handle.clone(), flags.clone(), &telemetry, tokens);
-    let logged = Unapplied::of(&node).members();
+    let logged = UnappliedLog::of(&node).members();
     check_peer_urls(&handle.identity, &flags, &logged);
-    let past = Past::load(&handle, &flags, &telemetry, &node);
+    let past = LoadedHistory::load(&handle, &flags, &telemetry, &node);
     let peers =
         Peers::start(handle.clone(), flags.clone(), telemetry.clone(), peer_tls.clone(), &logged);
     let dependencies = Dependencies {
@@ -205,14 +206,14 @@ async fn run(flags: Arc<Flags>, client_threads: &Runtime) -> Result<Exit, Failur
         telemetry: telemetry.clone(),
         subscribers: api.subscribers.clone(),
         peers: peers.clone(),
-        waiting: Waiting::new(client_threads),
+        waiting: WaitingClients::new(client_threads),
     };
     let driver = Driver::new(node, disk, channels, dependencies)?;
     for path in flags.out.iter().chain(&flags.black_box) {
         directory::restrict(path);
     }
 
-    let max_connections = open_files::client_room(&flags);
+    let max_connections = open_files::max_client_connections(&flags);
     let tls = client_tls.into_iter().chain(peer_tls).collect();
     let sources = Sources {
         handle: handle.clone(),
@@ -357,7 +358,7 @@ async fn announce(handle: Arc<Handle>, flags: Arc<Flags>) {
     };
     while let Err(error) = handle.write(Write::UpdateMember(member.clone())).await {
         if matches!(error, Error::MemberNotFound | Error::Stopped) {
-            // It is being removed, or is about to exit.
+            // The member is being removed, or is about to exit.
             return;
         }
         // The member has said why it takes no entries (rule R81).

@@ -45,7 +45,7 @@ pub async fn on_signal(api: Arc<Api>, drained: impl Future) {
         // The operator does not want to wait.
         _ = interrupt.recv() => {}
     }
-    // It may have been elected meanwhile.
+    // The member may have been elected meanwhile.
     transfer_leadership(&api).await;
     // Neither the budget nor the tokens are worth delaying the exit for.
     let saved =

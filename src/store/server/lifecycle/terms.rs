@@ -9,8 +9,8 @@ use laconic_mvcc::state::{Members, Slot};
 
 use crate::flags::Flags;
 use crate::member::identity::Identity;
-use crate::peers::stalemate::{self, LogEnd, Party, PeerStatus};
-use crate::peers::{Dialled, Hello, dial, failed_start_news};
+use crate::peers::stalemate::{self, LogEnd, MemberLog, PeerStatus};
+use crate::peers::{Dialled, Hello, dial, failed_start_notice};
 use crate::security::tls::Tls;
 
 const POLL: Duration = Duration::from_millis(200);
@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(200);
 const WARN_AFTER: Duration = Duration::from_secs(15);
 
 /// What the answers so far have shown.
-struct Answers<'a> {
+struct TermReplies<'a> {
     identity: &'a Identity,
     /// The members that have ever run, by rank.
     slots: BTreeMap<u32, Slot>,
@@ -27,7 +27,7 @@ struct Answers<'a> {
     all: Option<TermBound>,
 }
 
-impl Answers<'_> {
+impl TermReplies<'_> {
     /// Takes what is new in `members`. They may be older or newer than those before.
     fn learn(&mut self, members: &Members) {
         for (rank, slot) in members.ranked() {
@@ -57,16 +57,17 @@ impl Answers<'_> {
     /// member that is missing.
     async fn ask(&mut self, hello: &Hello, tls: Option<&Tls>) {
         for (_, Slot { member, .. }) in self.others() {
-            let Ok(Dialled { welcome, .. }) = dial(&member.peer_urls, tls, hello).await else {
+            let Ok(Dialled { hello_response, .. }) = dial(&member.peer_urls, tls, hello).await
+            else {
                 continue;
             };
-            let is_expected = welcome.cluster_id == self.identity.cluster_id
-                && welcome.member_id == member.id
-                && self.identity.origin.conflict(welcome.origin).is_none();
-            if let Some(term_bound) = welcome.term_bound.filter(|_| is_expected) {
+            let is_expected = hello_response.cluster_id == self.identity.cluster_id
+                && hello_response.member_id == member.id
+                && self.identity.origin.conflict(hello_response.origin).is_none();
+            if let Some(term_bound) = hello_response.term_bound.filter(|_| is_expected) {
                 self.all = Some(term_bound.joined_with(self.all.unwrap_or_default()));
-                self.peer_statuses.insert(member.id, welcome.peer_status);
-                self.learn(&welcome.members);
+                self.peer_statuses.insert(member.id, hello_response.peer_status);
+                self.learn(&hello_response.members);
             }
         }
     }
@@ -76,7 +77,8 @@ impl Answers<'_> {
     fn advice(&self, own_name: &str, own_end: LogEnd) -> Option<String> {
         let peer_statuses = || self.peer_statuses.values().flatten();
         let id = self.identity.member_id;
-        let mut parties = vec![Party { name: own_name.into(), id, end: own_end, is_waiting: true }];
+        let mut parties =
+            vec![MemberLog { name: own_name.into(), id, end: own_end, is_waiting: true }];
         for (rank, Slot { member, .. }) in self.others() {
             let (end, is_waiting) = match self.peer_statuses.get(&member.id) {
                 Some(peer_status) => (peer_status.as_ref()?.end, false),
@@ -84,7 +86,7 @@ impl Answers<'_> {
                     (*peer_statuses().find_map(|peer_status| peer_status.waiting.get(&rank))?, true)
                 }
             };
-            parties.push(Party { name: member.name, id: member.id, end, is_waiting });
+            parties.push(MemberLog { name: member.name, id: member.id, end, is_waiting });
         }
         // All members must arrive at the same words.
         parties.sort_by(|one, other| one.name.cmp(&other.name));
@@ -102,7 +104,7 @@ pub async fn ask_all(
     end: LogEnd,
 ) -> Option<TermBound> {
     let mut answers =
-        Answers { identity, slots: BTreeMap::new(), peer_statuses: BTreeMap::new(), all: None };
+        TermReplies { identity, slots: BTreeMap::new(), peer_statuses: BTreeMap::new(), all: None };
     answers.learn(&identity.known);
     let name = flags.name.clone();
     let mut hello = Hello { rank: identity.rank, name, waits_at: Some(end), ..Hello::default() };
@@ -110,7 +112,7 @@ pub async fn ask_all(
     let mut remind_at = Instant::now() + WARN_AFTER;
     loop {
         answers.ask(&hello, tls).await;
-        hello.news.clear();
+        hello.lifecycle_notice.clear();
         let missing = answers.missing();
         if missing.is_empty() {
             return answers.all;
@@ -122,7 +124,7 @@ pub async fn ask_all(
             if logged.as_ref() != Some(&line) {
                 tracing::error!("{line}");
             }
-            hello.news = failed_start_news(&line);
+            hello.lifecycle_notice = failed_start_notice(&line);
             logged = Some(line);
             remind_at = Instant::now() + WARN_AFTER;
         }

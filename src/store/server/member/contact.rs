@@ -7,8 +7,8 @@ use laconic_raft::{Member, MemberSet, Micros, Term};
 
 /// A request that has waited this long makes its member ask the leader's connection for a receipt.
 const MIN_WAIT_BEFORE_CHECK: Micros = Micros::from_millis(250);
-/// It asks at most this long before it gives up. A missing receipt closes a connection after 3 s,
-/// and that must not come first.
+/// A member asks at most this long before it gives up. A missing receipt closes a connection after
+/// 3 s, and that must not come first.
 const RECEIPT_WAIT: Micros = Micros::from_millis(2_750);
 /// The receipts of a working connection are at most this far apart while they are asked for.
 const RECEIPT_GAP: Micros = Micros::from_seconds(1);
@@ -18,13 +18,13 @@ const PAUSE: Micros = Micros::from_millis(450);
 
 /// Whether a member can serve, judged by its contact with the rest of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// It has a leader, or may get one within the failover goal.
-    InContact,
-    /// It cannot serve, and sends its clients away. Either it has had no leader that answers for
-    /// longer than that, or its disk has failed and the others commit without it.
+pub enum Availability {
+    /// The member has a leader, or may get one within the failover goal.
+    Available,
+    /// The member cannot serve, and sends its clients away. Either it has had no leader that
+    /// answers for longer than that, or its disk has failed and the others commit without it.
     CannotServe,
-    /// It has no leader, and knows that the other members have none either.
+    /// The member has no leader, and knows that the other members have none either.
     LastSurvivor,
 }
 
@@ -33,7 +33,7 @@ pub enum Standing {
 pub struct PeerLiveness {
     /// When bytes last arrived from it.
     heard_at: AtomicU64,
-    /// When it last confirmed that it gets this member's bytes.
+    /// When the peer last confirmed that it gets this member's bytes.
     receipt_at: AtomicU64,
 }
 
@@ -67,7 +67,7 @@ pub struct Contact {
     led_in: Term,
     /// Whether the operator has said that the others are lost. A leader disproves that.
     is_declared_survivor: bool,
-    /// Whether it has had no leader that answers for too long.
+    /// Whether the member has had no leader that answers for too long.
     is_overdue: bool,
 }
 
@@ -96,8 +96,8 @@ impl Contact {
         self.good_at = self.checked_at;
     }
 
-    /// The member's standing now. It has open connections to the members in `connected`, and those
-    /// in `without_receipts` speak version 1 of the peer protocol.
+    /// The member's availability now. It has open connections to the members in `connected`, and
+    /// those in `without_receipts` speak version 1 of the peer protocol.
     pub fn update(
         &mut self,
         now: Micros,
@@ -105,7 +105,7 @@ impl Contact {
         links: &impl Links,
         connected: MemberSet,
         without_receipts: MemberSet,
-    ) -> Standing {
+    ) -> Availability {
         // A process that did not run could hear nothing.
         let gap = now.since(self.checked_at);
         if gap > PAUSE {
@@ -138,15 +138,15 @@ impl Contact {
             // When the others return, they get the full time for an election.
             self.good_at = now;
             self.is_overdue = false;
-            return Standing::LastSurvivor;
+            return Availability::LastSurvivor;
         }
 
         let is_late = !leads && now.since(self.good_at) >= limit(node);
         self.is_overdue = !self.awaits_restart(now, node) && is_late;
         if self.is_overdue || node.is_left_behind() {
-            Standing::CannotServe
+            Availability::CannotServe
         } else {
-            Standing::InContact
+            Availability::Available
         }
     }
 

@@ -29,10 +29,10 @@ const IDENTITY_ROOM_BYTES: u64 = 64 << 10;
 
 /// How a directory was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Loss {
-    /// Its path leads to another directory, or to none.
+enum DirectoryLoss {
+    /// The directory's path leads to another directory, or to none.
     Elsewhere,
-    /// It is in its place, but has neither its identity nor its recent files.
+    /// The directory is in its place, but has neither its identity nor its recent files.
     Emptied,
 }
 
@@ -40,7 +40,7 @@ enum Loss {
 /// inode.
 pub struct OwnDirectory {
     path: PathBuf,
-    /// Its device and its inode.
+    /// The directory's device and its inode.
     inode: (u64, u64),
     values: Arc<ValueFiles>,
     /// The identity that was stored last. A thread holds this lock until its change is synced.
@@ -49,7 +49,7 @@ pub struct OwnDirectory {
     /// empty.
     recent_files: Mutex<[RecentFile; 2]>,
     /// The first loss. The log may have missed a write since, so a loss lasts until the next start.
-    loss: OnceLock<Loss>,
+    loss: OnceLock<DirectoryLoss>,
     pub needed_files: NeededFiles,
 }
 
@@ -96,14 +96,18 @@ impl OwnDirectory {
     }
 
     /// What is wrong with the directory now. A disk that fails to answer does not count.
-    fn current_loss(&self) -> Option<Loss> {
+    fn current_loss(&self) -> Option<DirectoryLoss> {
         // A directory that disappears between the two checks must fail the second check.
         let is_emptied = self.is_emptied();
         let is_elsewhere = match inode_at(&self.path) {
             Ok(inode) => inode != self.inode,
             Err(error) => matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory),
         };
-        if is_elsewhere { Some(Loss::Elsewhere) } else { is_emptied.then_some(Loss::Emptied) }
+        if is_elsewhere {
+            Some(DirectoryLoss::Elsewhere)
+        } else {
+            is_emptied.then_some(DirectoryLoss::Emptied)
+        }
     }
 
     /// Whether the directory is lost, or has been since the start. If this call is the first to see
@@ -119,7 +123,7 @@ impl OwnDirectory {
 
     /// Whether the directory was only moved, and is back in its place.
     pub fn has_returned(&self) -> bool {
-        self.loss.get() == Some(&Loss::Elsewhere) && self.current_loss().is_none()
+        self.loss.get() == Some(&DirectoryLoss::Elsewhere) && self.current_loss().is_none()
     }
 
     /// Whether the next start would find the identity.

@@ -30,22 +30,23 @@ pub enum LinkState {
     Unreachable,
 }
 
-/// Who pays for a request to the driver.
-pub(super) enum Payer {
+/// Whose account a request to the driver is counted in.
+pub(super) enum BilledTo {
     /// The member itself.
     Member,
     /// A call whose account stays open until the answer, also if its client leaves.
     Call(Arc<Account>),
-    /// A call that may go on without the answer. It pays only if it has not ended by then.
-    ImpatientCall(Weak<Account>),
+    /// A call that may go on without the answer. Its account is charged only if the call has not
+    /// ended by then.
+    DetachedCall(Weak<Account>),
 }
 
-impl Payer {
+impl BilledTo {
     fn into_account(self) -> Option<Arc<Account>> {
         match self {
-            Payer::Member => None,
-            Payer::Call(account) => Some(account),
-            Payer::ImpatientCall(account) => account.upgrade(),
+            BilledTo::Member => None,
+            BilledTo::Call(account) => Some(account),
+            BilledTo::DetachedCall(account) => account.upgrade(),
         }
     }
 }
@@ -53,20 +54,21 @@ impl Payer {
 /// A client that waits for a write or a read.
 pub struct Waiter<T> {
     pub(super) reply: Reply<T>,
-    pub(super) payer: Payer,
-    /// It counts at its gate until the node answers, also if the client leaves (rule R87).
+    pub(super) billed_to: BilledTo,
+    /// The request counts at its gate until the node answers, also if the client leaves (rule R87).
     pub(super) ticket: Option<Ticket>,
 }
 
 impl<T> Waiter<T> {
-    /// Whether it waits on the clients' threads. The member's own requests must not depend on them.
+    /// Whether the client waits on the clients' threads. The member's own requests must not depend
+    /// on them.
     pub const fn is_client(&self) -> bool {
-        !matches!(self.payer, Payer::Member)
+        !matches!(self.billed_to, BilledTo::Member)
     }
 
     /// The span of its call, if that is sampled.
     pub fn span(&self) -> Option<&tracing::Span> {
-        let Payer::Call(account) = &self.payer else { return None };
+        let BilledTo::Call(account) = &self.billed_to else { return None };
         Some(account.span()).filter(|span| !span.is_disabled())
     }
 
@@ -76,7 +78,7 @@ impl<T> Waiter<T> {
 
     /// The gate needs the node's `batch_time`.
     pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline, batch_time: Micros) {
-        if let Some(account) = self.payer.into_account() {
+        if let Some(account) = self.billed_to.into_account() {
             account.served().add_write(timeline);
         }
         if let Some(ticket) = self.ticket.filter(|_| result.is_ok()) {
@@ -86,7 +88,7 @@ impl<T> Waiter<T> {
     }
 
     pub fn answer_read(self, result: Result<T, Error>, timeline: Timeline) {
-        if let Some(account) = self.payer.into_account() {
+        if let Some(account) = self.billed_to.into_account() {
             account.served().add_read(timeline);
         }
         self.reply.send(result);

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{self, Ended, Flow, QueuePosition, Window};
+use laconic_mvcc::admission::{self, CompletedWrite, Flow, QueuePosition, Window};
 use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
@@ -90,7 +90,7 @@ impl Ticket {
         poll_fn(|context| self.poll_turn(context)).await
     }
 
-    /// Whether its turn has come, or a full queue has refused it.
+    /// Whether the request's turn has come, or a full queue has refused it.
     pub fn poll_turn(&mut self, context: &mut Context) -> Poll<Result<(), Error>> {
         if let TicketState::Waiting(_, receiver) = &mut self.stage {
             self.stage = match ready!(Pin::new(receiver).poll(context)) {
@@ -113,7 +113,7 @@ impl Ticket {
         state.release(std::mem::replace(&mut self.cost, cost), wake);
     }
 
-    /// Its write has succeeded, so the window learns how long that took, and the node's
+    /// The request's write has succeeded, so the window learns how long that took, and the node's
     /// `batch_time`.
     pub fn finish(mut self, batch_time: Micros) {
         let TicketState::Admitted { at } = std::mem::replace(&mut self.stage, TicketState::Ended)
@@ -124,7 +124,7 @@ impl Ticket {
         let now = Instant::now();
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
-        state.on_ended(micros(now - *ORIGIN), Ended { cost: self.cost, took, batch_time });
+        state.on_ended(micros(now - *ORIGIN), CompletedWrite { cost: self.cost, took, batch_time });
         state.release(self.cost, wake);
     }
 }
@@ -137,7 +137,7 @@ impl Drop for Ticket {
             TicketState::Waiting(place, receiver) => {
                 let mut state = locked(&self.gate.0);
                 state.withdraw(*place);
-                // Its turn may just have come.
+                // The request may just have been admitted.
                 if receiver.try_recv().is_ok() {
                     state.release(self.cost, wake);
                 }

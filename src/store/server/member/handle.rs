@@ -13,8 +13,8 @@ use laconic_mvcc::values::ValueFiles;
 use laconic_raft::{Micros, Term};
 use tokio::sync::{mpsc, watch};
 
-use super::contact::Standing;
-use super::events::{DriverEvent, Payer, Waiter};
+use super::contact::Availability;
+use super::events::{BilledTo, DriverEvent, Waiter};
 use super::gate::Ticket;
 use super::identity::Identity;
 use super::inbox::Inbox;
@@ -81,7 +81,7 @@ impl Handle {
 
     /// Whether this member cannot serve, and sends its clients away (rule R72).
     pub fn cannot_serve(&self) -> bool {
-        self.views.borrow().standing == Standing::CannotServe
+        self.views.borrow().availability == Availability::CannotServe
     }
 
     pub fn is_auth_enabled(&self) -> bool {
@@ -116,8 +116,8 @@ impl Handle {
         event: impl FnOnce(Waiter<T>) -> DriverEvent,
     ) -> Result<T, Error> {
         let (reply, answer) = reply::channel();
-        let payer = account::current().map_or(Payer::Member, Payer::Call);
-        let waiter = Waiter { reply, payer, ticket };
+        let billed_to = account::current().map_or(BilledTo::Member, BilledTo::Call);
+        let waiter = Waiter { reply, billed_to, ticket };
 
         if waiter.is_client() {
             self.inbox.send_in_batch(event(waiter)).await;
@@ -206,7 +206,7 @@ impl Handle {
     /// because a watch must work without a leader too.
     async fn catch_up(&self) {
         // A stream's account is counted only at its end, which may be in another report.
-        self.catch_up_for(Payer::Member).await;
+        self.catch_up_for(BilledTo::Member).await;
     }
 
     /// Catches up before a decision that an outdated state would get wrong (rule R83).
@@ -225,8 +225,9 @@ impl Handle {
         self.until(|view| view.state.index >= newest).await
     }
 
-    async fn catch_up_for(&self, payer: Payer) {
-        let read = self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, payer, ticket: None }));
+    async fn catch_up_for(&self, billed_to: BilledTo) {
+        let read =
+            self.ask(|reply| DriverEvent::CatchUp(Waiter { reply, billed_to, ticket: None }));
         let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, read).await;
     }
 
@@ -235,8 +236,8 @@ impl Handle {
     pub async fn catch_up_with(&self, revision: i64) {
         if revision > self.view().state.keys.revision() {
             let account = account::current().as_ref().map(Arc::downgrade);
-            let payer = account.map_or(Payer::Member, Payer::ImpatientCall);
-            Box::pin(self.catch_up_for(payer)).await;
+            let billed_to = account.map_or(BilledTo::Member, BilledTo::DetachedCall);
+            Box::pin(self.catch_up_for(billed_to)).await;
         }
     }
 

@@ -61,7 +61,7 @@ pub struct Identity {
     pub member_id: u64,
     #[prost(uint32, tag = "3")]
     pub rank: u32,
-    /// Its first incarnation.
+    /// The member's first incarnation.
     #[prost(uint32, tag = "4")]
     pub since: u32,
     /// The members that founded the cluster.
@@ -105,9 +105,9 @@ impl Identity {
         let has_had_copy = directory.names().map_err(failed)?.iter().any(|name| name == TERM);
         for (name, found) in [IDENTITY, IDENTITY_COPY].into_iter().zip(found) {
             let problem = match found {
-                IdentityFile::Whole(stored) if stored == identity => continue,
+                IdentityFile::Intact(stored) if stored == identity => continue,
                 // A crash came between the two writes of a change.
-                IdentityFile::Whole(_) => None,
+                IdentityFile::Intact(_) => None,
                 IdentityFile::Missing => (name == IDENTITY || has_had_copy).then_some("missing"),
                 IdentityFile::Damaged(content) => {
                     // A readable file may be the only source, so it stays until it is replaced.
@@ -163,9 +163,9 @@ impl Identity {
 
 /// What one of the two files has.
 enum IdentityFile {
-    Whole(Identity),
+    Intact(Identity),
     Missing,
-    /// Its content, which is empty if it cannot be read.
+    /// The file's content, which is empty if it cannot be read.
     Damaged(Vec<u8>),
 }
 
@@ -176,17 +176,17 @@ impl IdentityFile {
     fn in_file(directory: &mut Directory, name: &str) -> Result<IdentityFile, Failure> {
         match directory.read(name) {
             Ok(content) => Ok(Identity::from_file(&content)
-                .map_or(IdentityFile::Damaged(content), IdentityFile::Whole)),
+                .map_or(IdentityFile::Damaged(content), IdentityFile::Intact)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(IdentityFile::Missing),
             Err(error) if is_damage(&error) => Ok(IdentityFile::Damaged(Vec::new())),
             Err(error) => Err(Failure::environment(directory.path(name), error)),
         }
     }
 
-    /// Its identity, if at most one bit is flipped (rule R68).
+    /// The file's identity, if at most one bit is flipped (rule R68).
     fn identity(&self) -> Option<Identity> {
         match self {
-            IdentityFile::Whole(identity) => Some(identity.clone()),
+            IdentityFile::Intact(identity) => Some(identity.clone()),
             IdentityFile::Damaged(content) if content.len() <= IdentityFile::MAX_TRIED_BYTES => {
                 let mut content = content.clone();
                 let flips = bit_flips(0..content.len());

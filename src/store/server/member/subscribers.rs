@@ -16,8 +16,8 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// A receiver that is woken when the leader, the standing or the users change. Streams wait for
-    /// this, so that they do not all wake at every commit.
+    /// A receiver that is woken when the leader, the availability or the users change. Streams wait
+    /// for this, so that they do not all wake at every commit.
     pub fn subscribe_to_rare_changes(&self) -> watch::Receiver<()> {
         self.rare_changes.subscribe()
     }

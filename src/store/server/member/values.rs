@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{KeyValue, Request, Response};
-use laconic_mvcc::state::{Draft, Keys, Version};
+use laconic_mvcc::state::{DraftResponse, Keys, Version};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::events::DriverEvent;
@@ -93,10 +93,10 @@ async fn with_retries<T: Send + 'static>(
 }
 
 /// The response with all its values.
-pub async fn complete(handle: &Handle, mut draft: Draft) -> Result<Response, Error> {
+pub async fn complete(handle: &Handle, mut draft: DraftResponse) -> Result<Response, Error> {
     draft.read_cached();
     if !draft.is_complete() {
-        draft = Box::pin(with_retries(handle, draft, Draft::read)).await?;
+        draft = Box::pin(with_retries(handle, draft, DraftResponse::read)).await?;
     }
     Ok(draft.into_response())
 }

@@ -5,7 +5,7 @@ use laconic_mvcc::node::Node;
 use laconic_mvcc::state::{RANKS, State};
 use laconic_raft::{Configuration, Index, Member, MemberSet, Term};
 
-use super::contact::Standing;
+use super::contact::Availability;
 
 /// An immutable view of a member.
 #[derive(Clone)]
@@ -18,7 +18,7 @@ pub struct View {
     /// `None` also while its leader does not answer this member. A member that sends its clients
     /// away because of its disk still names its leader.
     pub leader: Option<Member>,
-    pub standing: Standing,
+    pub availability: Availability,
     /// The core's committed configuration.
     pub configured: Configuration,
     /// This member, and those that it has a connection to.
@@ -41,7 +41,7 @@ impl View {
             commit: raft.commit(),
             announced: node.announced(),
             leader: raft.trusted_leader(),
-            standing: Standing::InContact,
+            availability: Availability::Available,
             configured: raft.configuration(),
             connected: MemberSet::only(me),
             unreachable: MemberSet::EMPTY,

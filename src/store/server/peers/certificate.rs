@@ -14,7 +14,7 @@ use laconic_raft::Member;
 use tokio::task::JoinSet;
 
 use super::handshake::{Dialled, Hello, dial};
-use super::logged::Unapplied;
+use super::logged::UnappliedLog;
 use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
 use crate::member::handle::Handle;
@@ -86,9 +86,9 @@ async fn is_listed_elsewhere(
     }
     let confirmed = async {
         while let Some(answer) = answers.join_next().await {
-            if let Ok(Ok(Dialled { welcome, .. })) = answer
-                && welcome.cluster_id == handle.identity.cluster_id
-                && is_listed(&welcome.members)
+            if let Ok(Ok(Dialled { hello_response, .. })) = answer
+                && hello_response.cluster_id == handle.identity.cluster_id
+                && is_listed(&hello_response.members)
             {
                 return true;
             }
@@ -99,6 +99,6 @@ async fn is_listed_elsewhere(
 }
 
 async fn logged_members(handle: &Handle) -> Option<Arc<Members>> {
-    let unapplied = handle.with_node(|node, _| Unapplied::of(node)).await.ok()?;
+    let unapplied = handle.with_node(|node, _| UnappliedLog::of(node)).await.ok()?;
     tasks::blocking(move || unapplied.members()).await
 }

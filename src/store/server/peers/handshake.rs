@@ -1,8 +1,8 @@
 //! The start of a connection between members, and its framing.
 //!
-//! The caller sends a magic line and a `Hello`, and gets a `Welcome`. After that only the caller
-//! sends frames, unless both have agreed that the call is a callback. Then only the other member
-//! does. Each message has its length before it, in 4 bytes, big-endian.
+//! The caller sends a magic line and a `Hello`, and gets a `HelloResponse`. After that only the
+//! caller sends frames, unless both have agreed that the call is a callback. Then only the other
+//! member does. Each message has its length before it, in 4 bytes, big-endian.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -35,8 +35,8 @@ pub const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Traffic {
     Frames,
-    /// Only news, or a snapshot, which heartbeats must not wait behind.
-    Beside,
+    /// Only a lifecycle notice, or a snapshot, which heartbeats must not wait behind.
+    SideChannel,
 }
 
 /// The caller's first message.
@@ -49,7 +49,7 @@ pub struct Hello {
     pub to: u64,
     #[prost(uint32, tag = "3")]
     pub rank: u32,
-    /// The caller. `None`: it is not a member yet, and only wants the `Welcome`.
+    /// The caller. `None`: it is not a member yet, and only wants the `HelloResponse`.
     #[prost(message, optional, tag = "4")]
     pub slot: Option<Slot>,
     /// The caller's version of the protocol; 0 means 1.
@@ -57,14 +57,14 @@ pub struct Hello {
     pub version: u32,
     #[prost(message, required, tag = "6")]
     pub origin: Origin,
-    /// Whether this connection is only for a snapshot or news. Any other replaces the caller's last
-    /// one.
+    /// Whether this connection is only for a snapshot or a lifecycle notice. Any other replaces the
+    /// caller's last one.
     #[prost(bool, tag = "7")]
     pub is_for_snapshot: bool,
-    /// The caller's start, if that was a moment ago, or its end: see `news`.
+    /// The caller's start, if that was a moment ago, or its end: see `lifecycle_notice`.
     #[prost(string, tag = "8")]
-    pub news: String,
-    /// The name of a caller that has news, and no slot.
+    pub lifecycle_notice: String,
+    /// The name of a caller that has a lifecycle notice, and no slot.
     #[prost(string, tag = "9")]
     pub name: String,
     /// Where the log of a caller ends that waits for the terms of the others.
@@ -81,13 +81,13 @@ pub struct Hello {
 
 impl Hello {
     pub const fn traffic(&self) -> Traffic {
-        if self.is_for_snapshot { Traffic::Beside } else { Traffic::Frames }
+        if self.is_for_snapshot { Traffic::SideChannel } else { Traffic::Frames }
     }
 }
 
 /// The answer to a [`Hello`].
 #[derive(Clone, Message)]
-pub struct Welcome {
+pub struct HelloResponse {
     /// Why the caller is rejected; empty if it is not.
     #[prost(string, tag = "1")]
     pub refusal: String,
@@ -108,7 +108,8 @@ pub struct Welcome {
     /// The ID of the member that answers.
     #[prost(fixed64, tag = "20")]
     pub member_id: u64,
-    /// What it knows about the caller's rank, for a caller that only wants the `Welcome`.
+    /// What the answering member knows about the caller's rank, for a caller that only wants the
+    /// `HelloResponse`.
     #[prost(message, optional, tag = "21")]
     pub term_bound: Option<TermBound>,
     /// For a caller that waits for the terms of the others.
@@ -137,7 +138,7 @@ pub async fn read_message(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Ve
 /// A connection that another member has accepted.
 pub struct Dialled {
     pub stream: BufStream<Connection>,
-    pub welcome: Welcome,
+    pub hello_response: HelloResponse,
     /// The stream's socket, to ask the kernel about it. It stays open until this is dropped too.
     pub socket: OwnedFd,
     pub address: SocketAddr,
@@ -148,7 +149,7 @@ pub struct Outgoing {
     pub to: Slot,
     pub stream: BufStream<Connection>,
     pub version: u32,
-    pub way: DialKind,
+    pub dial_kind: DialKind,
 }
 
 /// How an [`Outgoing`] connection was opened.
@@ -159,12 +160,12 @@ pub enum DialKind {
 }
 
 impl Outgoing {
-    pub fn dialled(to: &Slot, Dialled { stream, welcome, socket, .. }: Dialled) -> Outgoing {
+    pub fn dialled(to: &Slot, Dialled { stream, hello_response, socket, .. }: Dialled) -> Outgoing {
         Outgoing {
             to: to.clone(),
             stream,
-            version: welcome.version,
-            way: DialKind::Dialled(socket),
+            version: hello_response.version,
+            dial_kind: DialKind::Dialled(socket),
         }
     }
 }
@@ -232,14 +233,14 @@ async fn greet(
     write_message(&mut stream, &hello.encode_to_vec()).await?;
     let sent_at = Instant::now();
     stream.flush().await?;
-    let welcome = Welcome::decode(&*read_message(&mut stream).await?)?;
-    if !welcome.refusal.is_empty() {
-        return Err(io::Error::other(welcome.refusal));
+    let hello_response = HelloResponse::decode(&*read_message(&mut stream).await?)?;
+    if !hello_response.refusal.is_empty() {
+        return Err(io::Error::other(hello_response.refusal));
     }
     if hello.slot.is_some() {
         // A follower has no other exchange that times the link alone.
         let id = format!("{:x}", hello.to);
         metrics::histogram(&families::ROUND_TRIP_SECONDS, &[&id]).observe(sent_at.elapsed());
     }
-    Ok(Dialled { stream, welcome, socket, address })
+    Ok(Dialled { stream, hello_response, socket, address })
 }

@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 use super::blocking::Blocking;
 use super::certificate::may_act_as;
 use super::handshake::{
-    DialKind, Dialled, Hello, MAGIC, Outgoing, Traffic, Welcome, read_message, write_message,
+    DialKind, Dialled, Hello, HelloResponse, MAGIC, Outgoing, Traffic, read_message, write_message,
 };
-use super::incoming::{Opener, Succession};
+use super::incoming::{Opener, ReplacementTokens};
 use super::outbound::Peers;
 use super::snapshot_input::{Activity, SnapshotInput, report_stalls};
 use super::stalemate::PeerStatus;
@@ -47,7 +47,7 @@ enum Admission {
 }
 
 /// What becomes of a connection after its handshake.
-enum Greeted {
+enum HandshakeOutcome {
     /// The caller has all that it wanted, or is not wanted.
     Done,
     /// The caller will send.
@@ -65,28 +65,30 @@ impl Peers {
 
     async fn serve(self: Arc<Peers>, connection: Connection, caller: ConnectionInfo) {
         // Other errors only mean that the connection has closed, and the caller reports those.
-        if let Err(error) = self.greet_and_receive(connection, &caller).await
+        if let Err(error) = self.handshake_and_receive(connection, &caller).await
             && error.kind() == ErrorKind::InvalidData
         {
             reject(Rejection::Cluster, caller.address, error);
         }
     }
 
-    async fn greet_and_receive(
+    async fn handshake_and_receive(
         &self,
         connection: Connection,
         caller: &ConnectionInfo,
     ) -> io::Result<()> {
         let mut stream = BufStream::new(connection);
-        let greeted = tokio::time::timeout(HANDSHAKE_TIMEOUT, self.greet(&mut stream, caller));
+        let greeted =
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, self.answer_hello(&mut stream, caller));
         match greeted.await?? {
-            Greeted::Done => Ok(()),
-            Greeted::Send { waiter, to, version } => {
+            HandshakeOutcome::Done => Ok(()),
+            HandshakeOutcome::Send { waiter, to, version } => {
                 // If that task has just got a connection of its own, this one closes.
-                let _ = waiter.send(Outgoing { to, stream, version, way: DialKind::Callback });
+                let _ =
+                    waiter.send(Outgoing { to, stream, version, dial_kind: DialKind::Callback });
                 Ok(())
             }
-            Greeted::Receive(hello, slot) => {
+            HandshakeOutcome::Receive(hello, slot) => {
                 let rank = Member(hello.rank as u8);
                 self.on_hello(rank, &slot);
                 let requests = hello.offers_callbacks.then(|| self.link(rank).callbacks.on_offer());
@@ -119,8 +121,9 @@ impl Peers {
         }
 
         let hello = Hello { is_callback: true, ..self.hello(&slot, traffic) };
-        let Dialled { stream, welcome, .. } = self.connect(&slot, &hello, None).await.ok()?;
-        welcome.takes_callback.then(|| Receiver::new(stream, welcome.version, None))
+        let Dialled { stream, hello_response, .. } =
+            self.connect(&slot, &hello, None).await.ok()?;
+        hello_response.takes_callback.then(|| Receiver::new(stream, hello_response.version, None))
     }
 
     /// Passes what the member in `slot` sends to the node, until the connection is closed.
@@ -141,10 +144,10 @@ impl Peers {
         }
 
         // Version 1 does not say which connections carry a snapshot, so none replaces another.
-        let Succession { replaced, predecessor } = if has_frames && version > 1 {
+        let ReplacementTokens { replaced, predecessor } = if has_frames && version > 1 {
             incoming.replace(opener)
         } else {
-            Succession::default()
+            ReplacementTokens::default()
         };
         let ended = tokio::select! {
             ended = self.receive_frames(input, from, slot, predecessor) => ended,
@@ -167,11 +170,11 @@ impl Peers {
     }
 
     /// Answers the `Hello`.
-    async fn greet(
+    async fn answer_hello(
         &self,
         stream: &mut BufStream<Connection>,
         caller: &ConnectionInfo,
-    ) -> io::Result<Greeted> {
+    ) -> io::Result<HandshakeOutcome> {
         let mut magic = [0; MAGIC.len()];
         stream.read_exact(&mut magic).await?;
         if magic != *MAGIC {
@@ -179,55 +182,57 @@ impl Peers {
         }
         let hello = Hello::decode(&*read_message(stream).await?)?;
         let identity = &self.handle.identity;
-        let mut welcome = Welcome {
+        let mut hello_response = HelloResponse {
             cluster_id: identity.cluster_id,
             member_id: identity.member_id,
             origin: identity.origin,
             version: hello.version.min(VERSION),
-            ..Welcome::default()
+            ..HelloResponse::default()
         };
-        let mut greeted = Greeted::Done;
+        let mut greeted = HandshakeOutcome::Done;
         if let Some(slot) = hello.slot.clone() {
             match self.admit(&hello, &slot, caller).await {
                 Admission::Accepted => greeted = self.on_admitted(hello, slot),
-                Admission::Removed => welcome.is_removed = true,
-                Admission::Refused(reason) => welcome.refusal = reason,
+                Admission::Removed => hello_response.is_removed = true,
+                Admission::Refused(reason) => hello_response.refusal = reason,
             }
         } else {
-            self.on_news_without_slot(&hello, caller).await;
-            welcome.initial = identity.initial.clone();
-            welcome.members = Members::clone(&self.handle.view().state.members);
+            self.on_notice_without_slot(&hello, caller).await;
+            hello_response.initial = identity.initial.clone();
+            hello_response.members = Members::clone(&self.handle.view().state.members);
             let rank = Member(hello.rank as u8);
             let known = self.handle.with_node(move |node, _| TermBound::of(node.raft(), rank));
-            welcome.term_bound = known.await.ok();
+            hello_response.term_bound = known.await.ok();
             if hello.waits_at.is_some() {
-                welcome.peer_status = self.peer_status().await;
+                hello_response.peer_status = self.peer_status().await;
             }
         }
 
-        welcome.takes_callback = matches!(greeted, Greeted::Send { .. });
-        write_message(stream, &welcome.encode_to_vec()).await?;
+        hello_response.takes_callback = matches!(greeted, HandshakeOutcome::Send { .. });
+        write_message(stream, &hello_response.encode_to_vec()).await?;
         stream.flush().await?;
-        if !welcome.refusal.is_empty() {
-            return Err(invalid(welcome.refusal));
+        if !hello_response.refusal.is_empty() {
+            return Err(invalid(hello_response.refusal));
         }
         Ok(greeted)
     }
 
-    fn on_admitted(&self, hello: Hello, slot: Slot) -> Greeted {
+    fn on_admitted(&self, hello: Hello, slot: Slot) -> HandshakeOutcome {
         let rank = Member(hello.rank as u8);
-        self.on_news(rank, &hello.news);
+        self.on_lifecycle_notice(rank, &hello.lifecycle_notice);
         if !hello.is_callback {
-            return Greeted::Receive(Box::new(hello), slot);
+            return HandshakeOutcome::Receive(Box::new(hello), slot);
         }
 
         // What waits for this rank is not meant for an earlier member that had it.
         let Some(to) = self.slot(rank).filter(|known| known.since == slot.since) else {
-            return Greeted::Done;
+            return HandshakeOutcome::Done;
         };
         match self.link(rank).callbacks.take_waiter(hello.traffic()) {
-            Some(waiter) => Greeted::Send { waiter, to, version: hello.version.min(VERSION) },
-            None => Greeted::Done,
+            Some(waiter) => {
+                HandshakeOutcome::Send { waiter, to, version: hello.version.min(VERSION) }
+            }
+            None => HandshakeOutcome::Done,
         }
     }
 

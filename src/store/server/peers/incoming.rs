@@ -20,7 +20,7 @@ pub enum Opener {
 
 /// The tokens that close a new connection, and the one whose frames come before its own.
 #[derive(Default)]
-pub struct Succession {
+pub struct ReplacementTokens {
     pub replaced: CancellationToken,
     /// The last connection of the other opener. The sender may still be finishing it, so it stays
     /// until the first frame of the new one.
@@ -37,14 +37,14 @@ pub struct Incoming {
 
 impl Incoming {
     /// Closes the last connection of `opener`, because that has opened a new one.
-    pub fn replace(&self, opener: Opener) -> Succession {
+    pub fn replace(&self, opener: Opener) -> ReplacementTokens {
         let [accepted, callback] = &mut *locked(&self.latest);
         let (own, other) = match opener {
             Opener::Sender => (accepted, callback),
             Opener::ThisMember => (callback, accepted),
         };
         std::mem::take(own).cancel();
-        Succession { replaced: own.clone(), predecessor: other.clone() }
+        ReplacementTokens { replaced: own.clone(), predecessor: other.clone() }
     }
 
     /// Counts a connection from `member`. The node learns of the first one (rule R91).

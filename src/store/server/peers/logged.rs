@@ -10,22 +10,22 @@ use laconic_raft::Entry;
 use prost::Message;
 
 /// A member's state, and the entries of its log that follow it.
-pub struct Unapplied {
+pub struct UnappliedLog {
     state: State,
     entries: Arc<[Entry]>,
 }
 
-impl Unapplied {
-    pub fn of(node: &Node) -> Unapplied {
+impl UnappliedLog {
+    pub fn of(node: &Node) -> UnappliedLog {
         let state = node.state().clone();
         let log = node.raft().log();
         let entries = log.range(state.index + 1, log.last_index());
-        Unapplied { state, entries }
+        UnappliedLog { state, entries }
     }
 
     /// The members if all entries commit. This decodes each of them.
     pub fn members(self) -> Arc<Members> {
-        let Unapplied { mut state, entries } = self;
+        let UnappliedLog { mut state, entries } = self;
         for entry in entries.iter() {
             state.index += 1;
             let Ok(Command { write: Some(write), caller, .. }) = Command::decode(&*entry.command)

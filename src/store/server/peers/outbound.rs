@@ -45,7 +45,7 @@ const QUEUE_BYTES: u32 = MAX_FRAME_BYTES;
 /// How many other URLs of a member are tried after those that it has named last.
 const MAX_EARLIER_URLS: usize = 8;
 
-pub(super) struct Queued {
+pub(super) struct QueuedFrame {
     pub bytes: Vec<u8>,
     pub at: Instant,
     pub span: Span,
@@ -56,12 +56,12 @@ pub(super) struct Queued {
 pub(super) struct PeerLink {
     /// The latest known member with this rank.
     pub slot: watch::Sender<Option<Slot>>,
-    queue: mpsc::Sender<Queued>,
-    room: Arc<Semaphore>,
+    queue: mpsc::Sender<QueuedFrame>,
+    queue_permits: Arc<Semaphore>,
     /// Signalled when that member has connected to this one, so it is up.
     pub is_up: Notify,
     /// Signalled when an answer is missing, so the connection may be dead.
-    pub doubt: Notify,
+    pub check_requested: Notify,
     pub incoming: Incoming,
     pub callbacks: Callbacks,
     pub liveness: PeerLiveness,
@@ -70,14 +70,14 @@ pub(super) struct PeerLink {
 
 impl PeerLink {
     /// A link without a member, and the other end of its queue.
-    fn new() -> (PeerLink, mpsc::Receiver<Queued>) {
+    fn new() -> (PeerLink, mpsc::Receiver<QueuedFrame>) {
         let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
         let link = PeerLink {
             slot: watch::Sender::new(None),
             queue,
-            room: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
+            queue_permits: Arc::new(Semaphore::new(QUEUE_BYTES as usize)),
             is_up: Notify::new(),
-            doubt: Notify::new(),
+            check_requested: Notify::new(),
             incoming: Incoming::default(),
             callbacks: Callbacks::default(),
             liveness: PeerLiveness::default(),
@@ -128,7 +128,7 @@ impl Peers {
             if rank != peers.handle.identity.me() {
                 tasks::spawn(peers.clone().keep_connected(rank, queued));
                 tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::Frames));
-                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::Beside));
+                tasks::spawn(peers.clone().keep_calling_back(rank, Traffic::SideChannel));
             }
         }
         peers
@@ -163,7 +163,7 @@ impl Peers {
 
     /// Makes sure that the connection to `member` still delivers.
     pub fn check(&self, member: Member) {
-        self.links[member.rank()].doubt.notify_one();
+        self.links[member.rank()].check_requested.notify_one();
     }
 
     pub(super) fn meter(&self, member: Member) -> &LinkMeter {
@@ -190,7 +190,7 @@ impl Peers {
     /// The figures of the links to the other current members, since the last call.
     pub fn take_links(&self, now: Micros) -> BTreeMap<u8, Link> {
         let all = (0..).zip(&self.links).map(|(rank, link)| {
-            let queue = u64::from(QUEUE_BYTES) - link.room.available_permits() as u64;
+            let queue = u64::from(QUEUE_BYTES) - link.queue_permits.available_permits() as u64;
             (rank, link.meter.take(now, queue))
         });
         let members = self.handle.view().state.members.clone();
@@ -236,8 +236,8 @@ impl Peers {
     /// Queues a frame. If the queue is full, the frame is lost, as on any network.
     pub fn send(&self, to: Member, bytes: Vec<u8>, span: Span) {
         let link = &self.links[to.rank()];
-        if let Ok(_room) = link.room.clone().try_acquire_many_owned(bytes.len() as u32) {
-            let _ = link.queue.try_send(Queued { bytes, at: Instant::now(), span, _room });
+        if let Ok(_room) = link.queue_permits.clone().try_acquire_many_owned(bytes.len() as u32) {
+            let _ = link.queue.try_send(QueuedFrame { bytes, at: Instant::now(), span, _room });
         }
     }
 
@@ -254,13 +254,13 @@ impl Peers {
             slot,
             version: VERSION,
             origin: identity.origin,
-            is_for_snapshot: traffic == Traffic::Beside,
-            news: self.telemetry.meters.news(),
+            is_for_snapshot: traffic == Traffic::SideChannel,
+            lifecycle_notice: self.telemetry.meters.lifecycle_notice(),
             ..Hello::default()
         }
     }
 
-    /// Opens a connection, with the address `last_used` first. The version in its welcome is at
+    /// Opens a connection, with the address `last_used` first. The version in its response is at
     /// least 1.
     pub(super) async fn connect(
         &self,
@@ -271,19 +271,19 @@ impl Peers {
         let identity = &self.handle.identity;
         let tls = self.tls.as_deref();
         let mut dialled = dial_again(&to.member.peer_urls, tls, hello, last_used).await?;
-        let welcome = &mut dialled.welcome;
-        if welcome.is_removed {
+        let hello_response = &mut dialled.hello_response;
+        if hello_response.is_removed {
             self.handle.inbox.send(DriverEvent::Removed).await;
             return Err(io::Error::other("it no longer accepts this member"));
         }
         // A member of version 1 does not check this.
-        if let Some(conflict) = identity.origin.conflict(welcome.origin) {
+        if let Some(conflict) = identity.origin.conflict(hello_response.origin) {
             return Err(io::Error::other(conflict));
         }
-        if let Some(reason) = self.handle.view().refusal_of(welcome.version) {
+        if let Some(reason) = self.handle.view().refusal_of(hello_response.version) {
             return Err(io::Error::other(reason));
         }
-        welcome.version = welcome.version.max(1);
+        hello_response.version = hello_response.version.max(1);
         Ok(dialled)
     }
 
@@ -312,10 +312,10 @@ impl Peers {
             if !callbacks.are_offered() {
                 return None;
             }
-            timeout(2 * DIAL_TIMEOUT, callbacks.ask(Traffic::Beside)).await.ok()
+            timeout(2 * DIAL_TIMEOUT, callbacks.ask(Traffic::SideChannel)).await.ok()
         };
 
-        let hello = self.hello(slot, Traffic::Beside);
+        let hello = self.hello(slot, Traffic::SideChannel);
         let mut failure = None;
         let dialled = async {
             let dialled = self.connect(slot, &hello, None).await;

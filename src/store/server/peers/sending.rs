@@ -18,7 +18,7 @@ use tracing::{Instrument, Span};
 
 use super::handshake::{DialKind, Hello, Outgoing, Traffic, write_message};
 use super::meter::LinkMeter;
-use super::outbound::{PeerLink, Peers, Queued};
+use super::outbound::{PeerLink, Peers, QueuedFrame};
 use super::wire::{RECEIPT_TIMEOUT, translate, watch_receipts};
 use crate::member::events::{DriverEvent, LinkState};
 use crate::telemetry::metrics::families;
@@ -32,10 +32,10 @@ const REDIAL_BESIDE_CALLBACK_AFTER: Duration = Duration::from_secs(2);
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);
 
 /// Why a connection no longer carries the frames.
-enum Ended {
+enum CloseReason {
     Closed,
     Silent,
-    /// It was a callback, and this member has reached the other one itself.
+    /// The connection was a callback, and this member has reached the other one itself.
     Succeeded(Box<Outgoing>),
 }
 
@@ -148,7 +148,7 @@ impl Peers {
     pub(super) async fn keep_connected(
         self: Arc<Peers>,
         rank: Member,
-        mut queued: mpsc::Receiver<Queued>,
+        mut queued: mpsc::Receiver<QueuedFrame>,
     ) {
         let link = self.link(rank);
         let mut slots = link.slot.subscribe();
@@ -170,17 +170,17 @@ impl Peers {
             let ended = tokio::select! {
                 biased;
                 ended = self.use_connection(outgoing, &mut dialler, &mut queued) => ended,
-                _ = slots.wait_for(is_replaced) => Ended::Closed,
+                _ = slots.wait_for(is_replaced) => CloseReason::Closed,
             };
             match ended {
-                Ended::Succeeded(outgoing) => {
+                CloseReason::Succeeded(outgoing) => {
                     successor = Some(*outgoing);
                     continue;
                 }
-                Ended::Silent => {
+                CloseReason::Silent => {
                     tracing::warn!(peer = name, "the connection to member {name} has gone silent");
                 }
-                Ended::Closed => {}
+                CloseReason::Closed => {}
             }
 
             link.meter.on_closed(self.telemetry.profiler.clock.now());
@@ -194,10 +194,10 @@ impl Peers {
         &self,
         outgoing: Outgoing,
         dialler: &mut Dialler<'_>,
-        queued: &mut mpsc::Receiver<Queued>,
-    ) -> Ended {
+        queued: &mut mpsc::Receiver<QueuedFrame>,
+    ) -> CloseReason {
         let name = name_of(&outgoing.to);
-        let is_callback = matches!(outgoing.way, DialKind::Callback);
+        let is_callback = matches!(outgoing.dial_kind, DialKind::Callback);
         let finish = CancellationToken::new();
         let mut sending = pin!(self.send_on(outgoing, dialler.rank, queued, &finish));
         if !is_callback {
@@ -215,18 +215,18 @@ impl Peers {
         // write, which would never be sent again (rule R49).
         finish.cancel();
         let _ = timeout(RECEIPT_TIMEOUT, sending).await;
-        Ended::Succeeded(Box::new(dialled))
+        CloseReason::Succeeded(Box::new(dialled))
     }
 
     /// Sends the `queued` frames until `finish` is cancelled, and returns when the connection ends.
     async fn send_on(
         &self,
-        Outgoing { to, stream, version, way }: Outgoing,
+        Outgoing { to, stream, version, dial_kind: way }: Outgoing,
         rank: Member,
-        queued: &mut mpsc::Receiver<Queued>,
+        queued: &mut mpsc::Receiver<QueuedFrame>,
         finish: &CancellationToken,
-    ) -> Ended {
-        let PeerLink { liveness, meter, doubt, callbacks, .. } = self.link(rank);
+    ) -> CloseReason {
+        let PeerLink { liveness, meter, check_requested: doubt, callbacks, .. } = self.link(rank);
         let clock = self.telemetry.profiler.clock;
         let on_receipt = || {
             liveness.on_receipt(clock.now());
@@ -249,10 +249,11 @@ impl Peers {
         tokio::select! {
             biased;
             Err(error) = watch_receipts(input, version, doubt, ask, on_receipt, on_request) => {
-                if error.kind() == ErrorKind::TimedOut { Ended::Silent } else { Ended::Closed }
+                let is_silent = error.kind() == ErrorKind::TimedOut;
+                if is_silent { CloseReason::Silent } else { CloseReason::Closed }
             }
-            Err(_) = pump(output, version, queued, finish, &id, meter) => Ended::Closed,
-            () = self.until_too_old(version) => Ended::Closed,
+            Err(_) = pump(output, version, queued, finish, &id, meter) => CloseReason::Closed,
+            () = self.until_too_old(version) => CloseReason::Closed,
         }
     }
 
@@ -266,7 +267,7 @@ impl Peers {
 async fn pump(
     mut stream: impl AsyncWrite + Unpin,
     version: u32,
-    queued: &mut mpsc::Receiver<Queued>,
+    queued: &mut mpsc::Receiver<QueuedFrame>,
     finish: &CancellationToken,
     id: &str,
     meter: &LinkMeter,
@@ -274,7 +275,7 @@ async fn pump(
     let sent = counter!(families::PEER_BYTES_SENT.name, "To" => id.to_owned());
     let opened = Instant::now();
     while let Some(Some(frame)) = finish.run_until_cancelled(queued.recv()).await {
-        let Queued { bytes, at, span, _room } = frame;
+        let QueuedFrame { bytes, at, span, _room } = frame;
         let is_stale = at + STALE_AFTER <= opened;
         let write = async {
             if !is_stale && let Some(bytes) = translate(bytes, version) {

@@ -53,16 +53,16 @@ pub struct PeerStatus {
 }
 
 /// The last call of a member that waits.
-struct Call {
+struct LastCall {
     at: Instant,
     end: LogEnd,
-    /// What it has last asked the operator to do.
+    /// What the member has last asked the operator to do.
     advice: String,
 }
 
 /// The members that wait for their terms, as a running member knows them.
 #[derive(Default)]
-pub struct WaitingMembers(Mutex<BTreeMap<u32, Call>>);
+pub struct WaitingMembers(Mutex<BTreeMap<u32, LastCall>>);
 
 impl WaitingMembers {
     /// The member with this `rank` has called. Its `advice` is logged if that is new.
@@ -73,7 +73,7 @@ impl WaitingMembers {
         if advice != earlier {
             tracing::error!("{advice}");
         }
-        calls.insert(rank, Call { at: Instant::now(), end, advice });
+        calls.insert(rank, LastCall { at: Instant::now(), end, advice });
     }
 
     /// Where the logs of those end that still call.
@@ -85,30 +85,30 @@ impl WaitingMembers {
 }
 
 /// A member of a cluster in which several wait.
-pub struct Party {
+pub struct MemberLog {
     pub name: String,
     pub id: u64,
     pub end: LogEnd,
     pub is_waiting: bool,
 }
 
-/// What ends the wait of these `parties`, which are all members. `has_leader` says whether those
+/// What ends the wait of these `members`, which are all members. `has_leader` says whether those
 /// that run have a leader.
-pub fn advice(parties: &[Party], has_leader: bool) -> String {
-    let waiting = Vec::from_iter(parties.iter().filter(|party| party.is_waiting));
+pub fn advice(members: &[MemberLog], has_leader: bool) -> String {
+    let waiting = Vec::from_iter(members.iter().filter(|party| party.is_waiting));
     let names = Vec::from_iter(waiting.iter().map(|party| &*party.name)).join(" and ");
     let cause = format!("{names} have lost their terms, and wait for each other");
     if has_leader {
         // The last of them no longer waits for a member that was removed.
-        let Party { name, id, .. } = waiting.last().expect("several members wait");
+        let MemberLog { name, id, .. } = waiting.last().expect("several members wait");
         return format!(
             "{cause}. Run `etcdctl member remove {id:x}`, and add {name} again with an empty \
              directory. The leader has all writes"
         );
     }
     // Among equal logs, an intact directory is the better one.
-    let best = parties.iter().max_by_key(|party| (party.end, !party.is_waiting));
-    let Party { name, end, .. } = best.expect("several members wait");
+    let best = members.iter().max_by_key(|party| (party.end, !party.is_waiting));
+    let MemberLog { name, end, .. } = best.expect("several members wait");
     format!(
         "{cause}. Start {name} once with --force-new-cluster, because its log is the most \
          complete, up to {end}. Then add the other members again, as \
@@ -121,8 +121,8 @@ mod tests {
     use super::*;
 
     /// m1 and m2 wait, and m3 runs.
-    fn parties(ends: [(u64, u64); 3]) -> Vec<Party> {
-        let party = |(id, (term, index))| Party {
+    fn members(ends: [(u64, u64); 3]) -> Vec<MemberLog> {
+        let party = |(id, (term, index))| MemberLog {
             name: format!("m{id}"),
             id,
             end: LogEnd { term, index },
@@ -138,9 +138,9 @@ mod tests {
             ([(2, 9), (3, 7), (2, 8)], "Start m2 once"),
             ([(2, 9), (0, 0), (2, 9)], "Start m3 once"),
         ] {
-            assert!(advice(&parties(ends), false).contains(best), "{ends:?}");
+            assert!(advice(&members(ends), false).contains(best), "{ends:?}");
         }
-        let with_leader = advice(&parties([(2, 9); 3]), true);
+        let with_leader = advice(&members([(2, 9); 3]), true);
         assert!(with_leader.contains("member remove 2`") && !with_leader.contains("force"));
     }
 }

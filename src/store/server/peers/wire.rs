@@ -83,7 +83,7 @@ async fn read_receipt(
     loop {
         match input.read_u8().await? {
             CALL_BACK_FOR_FRAMES => on_request(Traffic::Frames),
-            CALL_BACK_FOR_SNAPSHOT => on_request(Traffic::Beside),
+            CALL_BACK_FOR_SNAPSHOT => on_request(Traffic::SideChannel),
             _ => return Ok(()),
         }
     }
@@ -164,7 +164,7 @@ impl Receiver {
                 biased;
                 Some(traffic) = requests.recv() => match traffic {
                     Traffic::Frames => CALL_BACK_FOR_FRAMES,
-                    Traffic::Beside => CALL_BACK_FOR_SNAPSHOT,
+                    Traffic::SideChannel => CALL_BACK_FOR_SNAPSHOT,
                 },
                 filled = self.stream.fill_buf() => return filled.map(drop),
             };
@@ -198,7 +198,7 @@ mod tests {
         runtime.block_on(async {
             let (near, mut far) = duplex(100);
             let (requests, to_write) = mpsc::channel(2);
-            requests.try_send(Traffic::Beside).unwrap();
+            requests.try_send(Traffic::SideChannel).unwrap();
             requests.try_send(Traffic::Frames).unwrap();
             let mut receiver =
                 Receiver::new(BufStream::new(Box::new(near)), VERSION, Some(to_write));
@@ -214,7 +214,7 @@ mod tests {
             let on_request = |traffic| seen.borrow_mut().push(Some(traffic));
             let doubt = Notify::new();
             watch_receipts(far, VERSION, &doubt, || {}, on_receipt, on_request).await.unwrap_err();
-            assert_eq!(seen.take(), [Some(Traffic::Beside), Some(Traffic::Frames), None]);
+            assert_eq!(seen.take(), [Some(Traffic::SideChannel), Some(Traffic::Frames), None]);
         });
     }
 }

@@ -42,12 +42,12 @@ const MAX_BUFFER_BYTES: usize = 1 << 20;
 struct MemoryUse {
     /// Tells it from an earlier holding of its connection.
     serial: u64,
-    /// Since when it has held its bytes and calls.
+    /// Since when the connection has held its bytes and calls.
     since: Instant,
-    /// What its requests may take, since all of them were last answered.
+    /// What the connection's requests may take, since all of them were last answered.
     bytes: usize,
     unsent_bytes: usize,
-    /// What its buffer may have kept from earlier requests.
+    /// What the connection's buffer may have kept from earlier requests.
     buffer_bytes: usize,
     calls: usize,
     has_answered: bool,
@@ -283,9 +283,9 @@ impl UnauthenticatedCall {
     }
 
     /// Counts this many `bytes` of the response, until the result is dropped.
-    pub fn count_unsent(self: &Arc<UnauthenticatedCall>, bytes: usize) -> Unsent {
+    pub fn count_unsent(self: &Arc<UnauthenticatedCall>, bytes: usize) -> UnsentBytes {
         self.change(|usage| usage.unsent_bytes += bytes);
-        Unsent { bytes, call: self.clone() }
+        UnsentBytes { bytes, call: self.clone() }
     }
 }
 
@@ -299,12 +299,12 @@ impl Drop for UnauthenticatedCall {
 }
 
 /// A part of a response. The connection drops it when it has sent its last byte.
-pub struct Unsent {
+pub struct UnsentBytes {
     bytes: usize,
     call: Arc<UnauthenticatedCall>,
 }
 
-impl Drop for Unsent {
+impl Drop for UnsentBytes {
     fn drop(&mut self) {
         self.call.change(|usage| usage.unsent_bytes -= self.bytes);
     }
@@ -320,33 +320,33 @@ pub enum Protocol {
 }
 
 /// A connection that counts what an unauthenticated client sends.
-pub struct Counted<S> {
+pub struct CountedStream<S> {
     stream: S,
     protocol: Protocol,
     memory_account: Arc<ConnectionAccount>,
 }
 
-impl<S> Counted<S> {
+impl<S> CountedStream<S> {
     /// The caller must drop the result as soon as [`ConnectionAccount::closed`] is cancelled.
     pub fn new(
         stream: S,
         protocol: Protocol,
         memory_account: Arc<ConnectionAccount>,
-    ) -> Counted<S> {
+    ) -> CountedStream<S> {
         locked(&memory_account.unauthenticated.usages)
             .open
             .insert(memory_account.id, memory_account.closed.clone());
-        Counted { stream, protocol, memory_account }
+        CountedStream { stream, protocol, memory_account }
     }
 }
 
-impl<S> Drop for Counted<S> {
+impl<S> Drop for CountedStream<S> {
     fn drop(&mut self) {
         locked(&self.memory_account.unauthenticated.usages).on_closed(self.memory_account.id);
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CountedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -360,7 +360,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CountedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -465,7 +465,7 @@ mod tests {
     async fn r70_no_unauthenticated_connection_is_read_until_the_evicted_connections_are_gone() {
         let unauthenticated = unauthenticated();
         let connect =
-            || Counted::new(tokio::io::repeat(7), Protocol::Http2, unauthenticated.admit());
+            || CountedStream::new(tokio::io::repeat(7), Protocol::Http2, unauthenticated.admit());
         let (heavy, mut connection, mut user) = (connect(), connect(), connect());
         user.memory_account.on_authenticated();
         heavy.memory_account.on_read(MAX_BYTES, Protocol::Http2);
@@ -482,10 +482,10 @@ mod tests {
     #[test]
     fn no_unauthenticated_connection_waits_for_a_users_connection_or_for_one_that_has_gone() {
         let unauthenticated = unauthenticated();
-        let user = Counted::new((), Protocol::Http2, unauthenticated.admit());
+        let user = CountedStream::new((), Protocol::Http2, unauthenticated.admit());
         user.memory_account.on_authenticated();
         let gone =
-            Counted::new((), Protocol::Http2, unauthenticated.admit()).memory_account.clone();
+            CountedStream::new((), Protocol::Http2, unauthenticated.admit()).memory_account.clone();
         for memory_account in [&user.memory_account, &gone] {
             let calls =
                 Vec::from_iter((0..=MAX_BYTES / CALL_BYTES).map(|_| memory_account.open_call()));

@@ -474,7 +474,7 @@ fn scramble(count: u64) -> u64 {
     hasher.finish()
 }
 
-/// Notes the size of a response to the read `request`, and the habits that it shows.
+/// Notes the size of a response to the read `request`, and the wasteful patterns that it shows.
 pub fn note_read(served: &mut ServedRequest, request: &Request, response: &Response) {
     let (Request::Range(asked), Response::Range(answer)) = (request, response) else { return };
     served.keys = answer.kvs.len() as u64;

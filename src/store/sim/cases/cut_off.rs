@@ -53,7 +53,7 @@ fn r72_only_requests_that_no_leader_can_have_are_sent_away() {
     cluster.input(cut, |node, now| {
         node.write(now, write);
         node.read(now);
-        node.send_clients_away();
+        node.fail_retryable_requests();
     });
     assert_eq!(cluster.node(cut).oldest_request_at(), Some(sent_at));
     cluster.run_for(seconds(10));

@@ -1,6 +1,6 @@
 //! The minimum, the timelines of requests, and the evidence about changes of leader.
 
-use laconic_mvcc::measure::{Awaited, Minimum, OwnCause};
+use laconic_mvcc::measure::{Bottleneck, Minimum, StepDownCause};
 use laconic_raft::{MemberSet, Micros};
 
 use super::script::{seconds, started};
@@ -42,12 +42,12 @@ fn a_timeline_names_the_stage_that_took_the_time() {
     };
     cluster.hosts[leader].stalled_until = cluster.now + slow;
     let last = timeline(&mut cluster, leader);
-    assert!(last.awaited == Awaited::Disk && last.agreement >= slow, "{last:?}");
+    assert!(last.awaited == Bottleneck::Disk && last.agreement >= slow, "{last:?}");
     cluster.hosts[leader].stalled_until = cluster.now + slow;
-    assert_eq!(timeline(&mut cluster, one).awaited, Awaited::Leader);
+    assert_eq!(timeline(&mut cluster, one).awaited, Bottleneck::Leader);
     [one, other].iter().for_each(|host| cluster.hosts[*host].stalled_until = cluster.now + slow);
     let last = timeline(&mut cluster, leader);
-    assert!(matches!(last.awaited, Awaited::Follower(_)) && last.agreement >= slow, "{last:?}");
+    assert!(matches!(last.awaited, Bottleneck::Follower(_)) && last.agreement >= slow, "{last:?}");
 
     cluster.hosts[leader].applies_from = cluster.now + seconds(1);
     cluster.ask(one, put_of(300_000));
@@ -71,21 +71,24 @@ fn each_end_of_a_leader_leaves_its_own_evidence() {
     };
     assert_eq!(evidence(|it, host| it.crash(host, false, seconds(4))), (None, true, false));
     assert_eq!(evidence(|it, host| it.crash(host, true, seconds(8))), (None, false, false));
-    assert_eq!(evidence(|it, host| it.partition(&[host], seconds(4))).0, Some(OwnCause::CutOff));
+    assert_eq!(
+        evidence(|it, host| it.partition(&[host], seconds(4))).0,
+        Some(StepDownCause::CutOff)
+    );
     let paused = evidence(|cluster, host| {
         cluster.hosts[host].paused_until = cluster.now + seconds(4);
         cluster.run_for(seconds(4));
         cluster.input(host, |node, now| node.on_pause(now, seconds(4)));
     });
-    assert_eq!(paused, (Some(OwnCause::Paused(seconds(4))), false, false));
+    assert_eq!(paused, (Some(StepDownCause::Paused(seconds(4))), false, false));
     let stalled = evidence(|cluster, host| {
         cluster.hosts[host].stalled_until = cluster.now + seconds(5);
         cluster.ask(host, put());
     });
-    assert_eq!(stalled, (Some(OwnCause::StalledDisk), false, true));
+    assert_eq!(stalled, (Some(StepDownCause::StalledDisk), false, true));
     let moved =
         evidence(|it, host| it.input(host, |node, now| node.hand_over(now, MemberSet::all(3))));
-    assert_eq!(moved, (Some(OwnCause::Transfer), false, true));
+    assert_eq!(moved, (Some(StepDownCause::Transfer), false, true));
 }
 
 #[test]
@@ -145,7 +148,7 @@ fn a_transfer_keeps_its_cause_if_the_disk_recovers_meanwhile() {
         cluster.ask(leader, put());
         cluster.run_for(seconds(5));
         for cause in cluster.changes.iter().filter_map(|change| change.own_cause) {
-            assert_eq!(cause, OwnCause::StalledDisk, "after {stall_ms} ms");
+            assert_eq!(cause, StepDownCause::StalledDisk, "after {stall_ms} ms");
             transfers += 1;
         }
     }

@@ -7,7 +7,7 @@ use laconic_raft::{Entry, Micros};
 use laconic_wal::{Files, Flag, PAGE_BYTES};
 
 use super::script::{MOMENT, seconds};
-use crate::accidents::Cast;
+use crate::accidents::Roles;
 use crate::case::Case;
 use crate::cluster::Cluster;
 use crate::damage::used_bytes;
@@ -17,7 +17,7 @@ use crate::workload::put_of;
 /// Three stopped members. The third lacks the last puts, which had these `sizes`.
 fn after_puts(sizes: &[u64]) -> (Cluster, [usize; 3]) {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let Cast { victim, keepers, behind } = cluster.cast();
+    let Roles { victim, keepers, behind } = cluster.roles();
     cluster.switch_off(&behind);
     for size in sizes {
         cluster.call(victim, put_of(*size)).unwrap();
@@ -176,7 +176,7 @@ fn r79_a_member_in_doubt_goes_on_without_one_that_is_gone() {
 #[test]
 fn r80_no_number_of_restarts_makes_an_old_directory_new() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let Cast { victim, keepers, behind } = cluster.cast();
+    let Roles { victim, keepers, behind } = cluster.roles();
     let copy = cluster.copy_of_disk(victim);
     cluster.crash(victim, false, MOMENT);
     cluster.run_for(seconds(5));
@@ -200,7 +200,7 @@ fn r80_no_number_of_restarts_makes_an_old_directory_new() {
 #[test]
 fn r81_a_snapshot_of_another_history_replaces_no_committed_entry() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let follower = cluster.cast().behind[0];
+    let follower = cluster.roles().behind[0];
     cluster.puts(follower, 3);
     let mut raft = cluster.node(follower).raft().clone();
     let own = raft.log().clone();
@@ -248,7 +248,7 @@ fn r83_a_store_that_was_just_freed_is_full_at_no_member() {
 #[test]
 fn r81_a_clean_stop_stores_what_is_committed() {
     let mut cluster = Cluster::on_real_pages(0, 3, 1_000);
-    let host = cluster.cast().victim;
+    let host = cluster.roles().victim;
     cluster.puts(host, 1);
     cluster.terminate(host, seconds(9), Micros::NEVER);
     cluster.run_for(MOMENT);

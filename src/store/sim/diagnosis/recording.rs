@@ -2,8 +2,8 @@
 //! here than on a real machine.
 
 use laconic_history::{
-    Absent, Ending, Event, Evidence, History, Link, MemberHistory, NodeReading, Packed, Period,
-    Processor, Save, SaveSchedule, Slice, Usage, file,
+    AbsentMember, CompressedSlice, Event, Evidence, ExitKind, History, Link, MemberHistory,
+    NodeReading, Period, Processor, Save, SaveSchedule, Slice, Usage, file,
 };
 use laconic_raft::Micros;
 
@@ -37,7 +37,7 @@ impl Cluster {
         let mut usage = Usage::new(GOAL);
         let number = self.process(host).incarnation;
         let history = History::new(stored.slices);
-        let after = if number == 1 { Ending::Never } else { history.ending() };
+        let after = if number == 1 { ExitKind::Never } else { history.ending() };
         usage.record(self.now, Event::Started { after, number, memory_kills: None });
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let meters = Meters {
@@ -160,7 +160,7 @@ impl Cluster {
         slice.links_to_probe(GOAL).for_each(|to| self.probe(host, to.into()));
         let state = self.state_of(host);
         let meters = self.meters(host);
-        meters.history.push(Packed::of(&slice));
+        meters.history.push(CompressedSlice::of(&slice));
         meters.schedule.add(slice);
         let (records, is_rewrite) = match meters.schedule.due() {
             None => return,
@@ -197,7 +197,7 @@ impl Cluster {
             if self.incarnation(host).is_none() || self.hosts[host].paused_until > self.now {
                 evidence
                     .absent
-                    .push(Absent { rank: host as u8, reason: "it does not answer".into() });
+                    .push(AbsentMember { rank: host as u8, reason: "it does not answer".into() });
                 continue;
             }
             // A request that has just ended counts nowhere until the turn that answers it.
@@ -206,7 +206,8 @@ impl Cluster {
             if now > self.meters(host).sampled_at {
                 self.sample(host);
             }
-            let slices = self.meters(host).history.since(Micros(0)).iter().map(Packed::unpack);
+            let slices =
+                self.meters(host).history.since(Micros(0)).iter().map(CompressedSlice::unpack);
             let slices = slices.collect();
             evidence.members.push(MemberHistory { slices, ..self.state_of(host) });
         }

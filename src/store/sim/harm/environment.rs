@@ -58,9 +58,9 @@ pub struct Environment {
 }
 
 /// The choices of one seed.
-struct Dice(RandomStream);
+struct SeededChoices(RandomStream);
 
-impl Dice {
+impl SeededChoices {
     fn pick<T: Copy>(&mut self, values: &[T]) -> T {
         *self.0.pick(values).expect("there is a choice")
     }
@@ -153,29 +153,29 @@ fn traffic<'a>(clients: impl Iterator<Item = &'a Client>) -> u64 {
 
 impl Environment {
     pub fn draw(seed: u64) -> Environment {
-        let mut dice = Dice(RandomStream::new(seed, "environment", 0));
-        let members = dice.pick(&[3, 3, 3, 5]);
-        let clients = dice.clients(members);
+        let mut choices = SeededChoices(RandomStream::new(seed, "environment", 0));
+        let members = choices.pick(&[3, 3, 3, 5]);
+        let clients = choices.clients(members);
         let mut environment = Environment {
             seed,
             syncs: (0..members)
-                .map(|_| Micros(dice.pick(&[300, 300, 2_000, 8_000, 25_000])))
+                .map(|_| Micros(choices.pick(&[300, 300, 2_000, 8_000, 25_000])))
                 .collect(),
-            paths: dice.paths(members),
-            lease_holder: dice.host(members),
-            has_hiccups: Some(dice.host(members)).filter(|_| dice.one_in(5)),
-            incident: dice.incident(members),
-            has_lease_reads: dice.one_in(4),
-            has_users: dice.one_in(2),
-            batch_wait: Micros::from_millis(dice.pick(&[0, 0, 0, 0, 10])),
-            budget: dice.budget(members, &clients),
+            paths: choices.paths(members),
+            lease_holder: choices.host(members),
+            has_hiccups: Some(choices.host(members)).filter(|_| choices.one_in(5)),
+            incident: choices.incident(members),
+            has_lease_reads: choices.one_in(4),
+            has_users: choices.one_in(2),
+            batch_wait: Micros::from_millis(choices.pick(&[0, 0, 0, 0, 10])),
+            budget: choices.budget(members, &clients),
             clients,
         };
 
-        if dice.one_in(4) {
+        if choices.one_in(4) {
             environment.narrow_uplinks();
             // No follower could replace this leader, with or without any optimisation.
-            environment.incident = dice.mild_incident(members);
+            environment.incident = choices.mild_incident(members);
         }
         environment
     }

@@ -13,8 +13,8 @@ const PROMPT_SLACK: Micros = Micros::from_millis(3);
 const BUDGET_WAIT: Micros = Micros::from_millis(50);
 /// A move of leadership stands if clients wait at most a quarter longer, and this much more.
 const TRIAL_SLACK: Micros = Micros::from_millis(5);
-/// A rehearsal has the writes of this time, and of four round trips.
-const REHEARSED_TIME: Micros = Micros::from_millis(100);
+/// A bandwidth test has the writes of this time, and of four round trips.
+const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
 
 /// Something that Laconic does, and plain Raft does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,8 +119,8 @@ impl Optimisation {
 
             (Optimisation::Placement, Median(..)) => value / 4 + TRIAL_SLACK.0,
             (Optimisation::Placement, P99(_)) => {
-                let rehearsed = Micros(REHEARSED_TIME.0 + 4 * slowest_answer);
-                4 * slowest_answer + environment.time_on_narrowest_link(rehearsed).0
+                let tested = Micros(BANDWIDTH_TEST_TIME.0 + 4 * slowest_answer);
+                4 * slowest_answer + environment.time_on_narrowest_link(tested).0
             }
 
             (Optimisation::EarlyAnswer, Outage(Read) | FailedInIncident(Read))

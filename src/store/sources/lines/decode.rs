@@ -29,7 +29,7 @@ const PACKAGES: [&str; 17] = [
     "fileutil",
     "netutil",
 ];
-/// Its files in the packages whose names are common.
+/// The server's files in the packages whose names are common.
 const FILES: [&str; 7] = [
     "/raft.go",
     "/backend.go",
@@ -43,14 +43,14 @@ const FILES: [&str; 7] = [
 const CLIENT_FILES: [&str; 5] =
     ["retry_interceptor.go", "v3_snapshot.go", "clientv3/", "client.go", "etcdutl/"];
 /// etcd logs these as warnings or errors, and then ends.
-const LAST_WORDS: [&str; 3] =
+const FATAL_MESSAGES: [&str; 3] =
     ["failed to start etcd", "bootstrap failed", "creating peer listener failed"];
 
 /// A line, and what stood before it.
-pub struct Decoded<'a> {
+pub struct DecodedLine<'a> {
     pub prefix: Prefix<'a>,
     pub line: Line<'a>,
-    /// Whether its form shows that etcd's server has written it.
+    /// Whether the line's form shows that etcd's server has written it.
     pub is_of_etcd: bool,
 }
 
@@ -72,8 +72,8 @@ fn is_of_server(caller: &str) -> bool {
     PACKAGES.iter().any(is_in) || FILES.iter().any(|file| caller.contains(file))
 }
 
-fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> Decoded<'a> {
-    if LAST_WORDS.contains(&&*line.message) {
+fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> DecodedLine<'a> {
+    if FATAL_MESSAGES.contains(&&*line.message) {
         line.level = LogLevel::Fatal;
     }
 
@@ -83,10 +83,10 @@ fn structured<'a>(prefix: &'a str, mut line: Line<'a>, caller: &str) -> Decoded<
     if is_of_client && !line.fields.text("error").contains("space exceeded") {
         line = Line::plain(None, LogLevel::Unstated, "");
     }
-    Decoded { prefix: Prefix(prefix), line, is_of_etcd }
+    DecodedLine { prefix: Prefix(prefix), line, is_of_etcd }
 }
 
-fn json(text: &str) -> Option<Decoded<'_>> {
+fn json(text: &str) -> Option<DecodedLine<'_>> {
     let (prefix, object) = text.split_at(text.find("{\"")?);
     let fields = Fields::parse(object);
     let level = level_of(&fields.text("level"))?;
@@ -104,7 +104,7 @@ fn json(text: &str) -> Option<Decoded<'_>> {
 }
 
 /// A line of `--log-format=console`. A paste may have spaces in place of its tabs.
-fn console(text: &str) -> Option<Decoded<'_>> {
+fn console(text: &str) -> Option<DecodedLine<'_>> {
     let (head, rest) = text.split_once(".go:")?;
     let mut words = head.split_whitespace().rev();
     let caller = format!("{}.go", words.next()?);
@@ -132,7 +132,7 @@ fn sentence(at: Option<Micros>, level: LogLevel, text: &str) -> Option<Line<'_>>
 }
 
 /// A line such as `2026-01-31 09:41:07.123456 W | wal: ...`.
-fn text_of_server(text: &str) -> Option<Decoded<'_>> {
+fn text_of_server(text: &str) -> Option<DecodedLine<'_>> {
     const TIME_BYTES: usize = 26;
     let (head, level, rest) = text.match_indices(" | ").find_map(|(place, bar)| {
         let (head, level) = text[..place].rsplit_once(' ').unwrap_or(("", &text[..place]));
@@ -145,11 +145,11 @@ fn text_of_server(text: &str) -> Option<Decoded<'_>> {
         rest.split_once(": ").filter(|(it, _)| !it.contains(' ')).unwrap_or(("", rest));
     let line = sentence(at, level, message).unwrap_or_else(|| Line::plain(at, level, message));
     let prefix = Prefix(if at.is_some() { prefix } else { head });
-    Some(Decoded { prefix, line, is_of_etcd: is_of_server(package.trim_start_matches("pkg/")) })
+    Some(DecodedLine { prefix, line, is_of_etcd: is_of_server(package.trim_start_matches("pkg/")) })
 }
 
 /// A line such as `raft2026/01/31 09:41:07 INFO: ...`. Only a panic has no level.
-fn text_of_raft(text: &str) -> Option<Decoded<'_>> {
+fn text_of_raft(text: &str) -> Option<DecodedLine<'_>> {
     let (prefix, rest) = text.split_at(text.find("raft2")?);
     let (time, rest) = rest["raft".len()..].split_at_checked("2026/01/31 09:41:07".len())?;
     let at = parse_time(&time.replace('/', "-"))?;
@@ -157,7 +157,7 @@ fn text_of_raft(text: &str) -> Option<Decoded<'_>> {
     let stated =
         rest.split_once(": ").and_then(|(word, rest)| Some((level_of(word.trim())?, rest)));
     let (level, message) = stated.unwrap_or((LogLevel::Unstated, rest.trim()));
-    Some(Decoded {
+    Some(DecodedLine {
         prefix: Prefix(prefix),
         line: Line::plain(Some(at), level, message),
         is_of_etcd: true,
@@ -165,7 +165,7 @@ fn text_of_raft(text: &str) -> Option<Decoded<'_>> {
 }
 
 /// A line without a time or a level: from Go's runtime, from etcd 3.4 under systemd, or not etcd's.
-fn bare(text: &str) -> Decoded<'_> {
+fn bare(text: &str) -> DecodedLine<'_> {
     let (prefix, message) = Prefix::split(text);
     let is_of_etcd = prefix.program().is_some_and(|it| it.contains("etcd") && !it.contains("ctl"));
 
@@ -186,14 +186,14 @@ fn bare(text: &str) -> Decoded<'_> {
         Some(line)
             if is_of_etcd || !["starting an etcd server", "setting"].contains(&&*line.message) =>
         {
-            Decoded { prefix, line, is_of_etcd: true }
+            DecodedLine { prefix, line, is_of_etcd: true }
         }
-        _ => Decoded { prefix, line: Line::plain(None, level, message), is_of_etcd },
+        _ => DecodedLine { prefix, line: Line::plain(None, level, message), is_of_etcd },
     }
 }
 
 /// The line in `text`, whichever format it has.
-pub fn decode(text: &str) -> Decoded<'_> {
+pub fn decode(text: &str) -> DecodedLine<'_> {
     let formats = [json, text_of_server, text_of_raft, console];
     formats.iter().find_map(|format| format(text)).unwrap_or_else(|| bare(text))
 }

@@ -8,9 +8,9 @@ const MAX_BYTES: usize = 16 << 10;
 
 /// The pieces of an unfinished line, each with a line break after it.
 #[derive(Default)]
-pub struct Pieces(String);
+pub struct LineFragments(String);
 
-impl Pieces {
+impl LineFragments {
     /// Takes the next `line` of a text, and calls `visit` for each line that is finished.
     pub fn add(&mut self, line: &str, visit: &mut impl FnMut(&str)) {
         if !self.0.is_empty() && (line.contains(START) || self.0.len() > MAX_BYTES) {

@@ -24,19 +24,21 @@ impl Line<'_> {
         Line { at, level, message: message.into(), fields: Fields::default(), sentence: None }
     }
 
-    /// Whether it is cut off before the end of its error, which decides what many messages mean.
+    /// Whether the line is cut off before the end of its error, which decides what many messages
+    /// mean.
     pub fn may_lack_error(&self) -> bool {
         let text = self.sentence.unwrap_or(&self.message);
         (self.fields.is_cut && self.fields.whole("error").is_none()) || text.ends_with(['>', '…'])
     }
 
-    /// Its message up to a cut. systemctl can also leave out the middle of a line.
+    /// The line's message up to a cut. systemctl can also leave out the middle of a line.
     pub fn start_of_message(&self) -> &str {
         let gap = self.message.find("...").or_else(|| self.message.find('…'));
         without_cut_mark(&self.message[..gap.unwrap_or(self.message.len())])
     }
 
-    /// Whether it is a function, a file or a heading in the stack that Go prints after a panic.
+    /// Whether the line is a function, a file or a heading in the stack that Go prints after a
+    /// panic.
     pub fn is_part_of_stack(&self) -> bool {
         let is_frame = |word: &str| {
             let is_call = word.contains('(') && (word.contains('.') || word.starts_with("panic("));

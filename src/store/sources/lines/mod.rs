@@ -15,7 +15,7 @@ mod text;
 mod times;
 mod wrapping;
 
-pub use decode::{Decoded, decode};
+pub use decode::{DecodedLine, decode};
 pub use line::Line;
 pub use prefix::Prefix;
 pub use split::each_line;

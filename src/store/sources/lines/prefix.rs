@@ -93,7 +93,7 @@ impl<'a> Prefix<'a> {
         self.words().skip(has_month.into()).filter_map(name).collect()
     }
 
-    /// Its time, if that has a year.
+    /// The prefix's time, if that has a year.
     pub fn time(self) -> Option<Micros> {
         let words = Vec::from_iter(self.words());
         let of_journal = |word: &str| word.parse().ok().filter(|_| word.len() == 16).map(Micros);
@@ -102,7 +102,7 @@ impl<'a> Prefix<'a> {
         in_one_word.or_else(|| pairs.find_map(|pair| parse_time(&pair.join("T"))))
     }
 
-    /// Its time in the journal's usual form, such as `Jan 31 09:41:07`.
+    /// The prefix's time in the journal's usual form, such as `Jan 31 09:41:07`.
     pub fn time_without_year(self) -> Option<Micros> {
         let mut words = self.words().skip_while(|word| month(word).is_none());
         time_without_year(month(words.next()?)?, words.next()?.parse().ok()?, words.next()?)

@@ -8,7 +8,7 @@ use serde::Deserializer;
 use serde::de::{SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::folding::Pieces;
+use super::folding::LineFragments;
 
 const MAX_LINE_BYTES: usize = 1 << 20;
 
@@ -32,7 +32,7 @@ impl<'de> Visitor<'de> for Elements<'_> {
 }
 
 fn each_unfolded(mut text: &mut dyn BufRead, visit: &mut impl FnMut(&str)) -> io::Result<()> {
-    let (mut bytes, mut pieces) = (Vec::new(), Pieces::default());
+    let (mut bytes, mut pieces) = (Vec::new(), LineFragments::default());
     loop {
         let has_line = read_line(&mut text, &mut bytes, MAX_LINE_BYTES);
         if !matches!(has_line, Ok(true)) {

@@ -10,7 +10,7 @@ use laconic_common::client::connection::{
 use laconic_common::client::{Client, Credentials, connection, status};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::member_name;
-use laconic_history::{Side, TimerFlags};
+use laconic_history::{SplitSide, TimerFlags};
 use laconic_mvcc::api::{
     MemberInfo, MemberListRequest, MembersResponse, SnapshotResponse, StatusResponse,
 };
@@ -38,7 +38,7 @@ pub struct Cluster {
     /// The given endpoints of other clusters.
     pub(super) foreign: Vec<String>,
     /// The members at those endpoints.
-    pub(super) foreign_sides: Vec<Side>,
+    pub(super) foreign_sides: Vec<SplitSide>,
     /// Further URLs that may serve the metrics of some member.
     pub(super) metrics_urls: Vec<Url>,
 }
@@ -78,14 +78,14 @@ async fn ask(access: Access, url: Url) -> Result<(MembersResponse, Option<String
 }
 
 /// The side of the member at `url`, which has listed these `members`.
-async fn side_at(access: &Access, url: &Url, members: &[MemberInfo]) -> Result<Side, Error> {
+async fn side_at(access: &Access, url: &Url, members: &[MemberInfo]) -> Result<SplitSide, Error> {
     let connection = access.connect(url, None).await?;
     let status: StatusResponse = connection.call("Maintenance/Status", &()).await?;
 
     let header = status.header.unwrap_or_default();
     let own = members.iter().find(|member| member.id == header.member_id);
     let name = member_name(own.map_or("", |own| &own.name), header.member_id);
-    Ok(Side { cluster: header.cluster_id, name, revision: header.revision })
+    Ok(SplitSide { cluster: header.cluster_id, name, revision: header.revision })
 }
 
 impl Cluster {

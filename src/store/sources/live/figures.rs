@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::Tally;
-use laconic_history::{Act, ErrorKind, Event, Failures, Link, Operation, Slice, Use};
+use laconic_history::{AdminAction, ErrorKind, Event, Failures, Link, Operation, Slice, UsageRow};
 
 use crate::metrics::{Metrics, label};
 use crate::registry::{Registry, parse_id};
@@ -63,7 +63,7 @@ fn error_kind(code: &str, operation: Operation, has_no_space: bool) -> Option<Er
 }
 
 impl Pages<'_> {
-    fn risen(&self, name: &str) -> u64 {
+    fn increase_of(&self, name: &str) -> u64 {
         self.rise.count(name).unwrap_or(0)
     }
 
@@ -73,12 +73,13 @@ impl Pages<'_> {
         slice.applying = self.rise.work("etcd_disk_backend_commit_duration_seconds");
         let micros = |name| (self.rise.get(name).unwrap_or(0.0) * 1e6) as u64;
         slice.processor.used_us = micros("process_cpu_seconds_total");
-        slice.spent.commits = self.risen("etcd_server_proposals_committed_total");
+        slice.spent.commits = self.increase_of("etcd_server_proposals_committed_total");
         slice.spent.log_syncs = slice.syncs.count;
         slice.spent.log_sync_us = slice.syncs.time_us;
         slice.spent.syncs = slice.syncs.count;
-        slice.spent.bytes_written = self.risen("etcd_disk_wal_write_bytes_total");
-        slice.standing.expired_leases = self.risen("etcd_debugging_server_lease_expired_total");
+        slice.spent.bytes_written = self.increase_of("etcd_disk_wal_write_bytes_total");
+        slice.standing.expired_leases =
+            self.increase_of("etcd_debugging_server_lease_expired_total");
         // The histogram has no exact median.
         slice.standing.lease_ttl_us = self.now.work("etcd_debugging_lease_ttl_total").mean_us();
 
@@ -88,7 +89,7 @@ impl Pages<'_> {
         self.add_bytes(&mut operations, read_us);
         for (operation, tally) in operations.into_iter().filter(|(_, it)| *it != Tally::default()) {
             slice.total.add(&tally);
-            let row = Use { operation, tally, ..Use::default() };
+            let row = UsageRow { operation, tally, ..UsageRow::default() };
             slice.operations.push(row.clone());
             slice.sources.push(row);
         }
@@ -105,7 +106,7 @@ impl Pages<'_> {
             let tally = operations.entry(operation).or_default();
             tally.requests += count as u64;
             if (method, code) == ("MoveLeader", "OK") {
-                let act = Event::Acted { who: String::new(), act: Act::LeaderMove };
+                let act = Event::Acted { who: String::new(), act: AdminAction::LeaderMove };
                 slice.events.push((slice.period.from, act));
             }
             // A stream ends with an error whenever its client closes it.
@@ -147,15 +148,15 @@ impl Pages<'_> {
         let has_ranges = requests(Operation::Range) > 0;
         if writes > 0 {
             let tally = operations.entry(writer).or_default();
-            tally.commits = writes.min(self.risen("etcd_mvcc_put_total"));
-            tally.bytes_written = self.risen("etcd_network_client_grpc_received_bytes_total");
+            tally.commits = writes.min(self.increase_of("etcd_mvcc_put_total"));
+            tally.bytes_written = self.increase_of("etcd_network_client_grpc_received_bytes_total");
         }
-        let mut sent = self.risen("etcd_network_client_grpc_sent_bytes_total");
-        let events = self.risen("etcd_debugging_mvcc_events_total");
+        let mut sent = self.increase_of("etcd_network_client_grpc_sent_bytes_total");
+        let events = self.increase_of("etcd_debugging_mvcc_events_total");
         if events > 0 {
-            let put_bytes = self.risen("etcd_debugging_mvcc_total_put_size_in_bytes");
+            let put_bytes = self.increase_of("etcd_debugging_mvcc_total_put_size_in_bytes");
             // An event of Kubernetes has the old value too.
-            let most = 2 * events * put_bytes / self.risen("etcd_mvcc_put_total").max(1);
+            let most = 2 * events * put_bytes / self.increase_of("etcd_mvcc_put_total").max(1);
             let tally = operations.entry(Operation::Watch).or_default();
             tally.events = events;
             tally.bytes_returned = if has_ranges { sent.min(most) } else { sent };

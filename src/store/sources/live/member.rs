@@ -3,8 +3,8 @@
 use laconic_common::Url;
 use laconic_history::counts::Peer;
 use laconic_history::{
-    Ending, Event, History, LateStream, Level, MemberHistory, Packed, Period, Slice, SlowRequests,
-    Stock, Wait,
+    CompressedSlice, Event, ExitKind, History, LateStream, Level, MemberHistory, Period,
+    ResourceKind, Slice, SlowRequests, Wait,
 };
 use laconic_mvcc::api::StatusResponse;
 use laconic_mvcc::measure::LeaderChange;
@@ -12,7 +12,7 @@ use laconic_raft::Micros;
 
 use super::figures::Pages;
 use super::links::IDLE_BYTES;
-use super::probes::{Probes, Recent};
+use super::probes::{Probes, RecentResults};
 use crate::metrics::Metrics;
 use crate::pages::add_levels;
 use crate::registry::Registry;
@@ -33,18 +33,18 @@ pub struct Round {
 }
 
 /// A member that is being sampled.
-pub struct Sampled {
+pub struct SampledMember {
     pub rank: u8,
     pub peer: Peer,
     /// `None`: it has no URL that can be called.
     pub probes: Option<Probes>,
     /// The URLs that may serve its metrics. Only the right one stays.
     pub metrics_urls: Vec<Url>,
-    /// Why its last page could not be read.
+    /// Why the member's last page could not be read.
     pub metrics_failure: Option<String>,
     pub page: Option<Metrics>,
     pub history: History,
-    /// Whether its connection has failed since its last slice.
+    /// Whether the member's connection has failed since its last slice.
     has_failed: bool,
     /// The last leader that it knew, with the term.
     leader: Option<(u8, u64)>,
@@ -65,9 +65,14 @@ fn has_alarm(status: &StatusResponse, name: &str) -> bool {
     status.errors.iter().any(|error| error.contains(name))
 }
 
-impl Sampled {
-    pub fn new(rank: u8, peer: Peer, probes: Option<Probes>, metrics_urls: Vec<Url>) -> Sampled {
-        Sampled {
+impl SampledMember {
+    pub fn new(
+        rank: u8,
+        peer: Peer,
+        probes: Option<Probes>,
+        metrics_urls: Vec<Url>,
+    ) -> SampledMember {
+        SampledMember {
             rank,
             peer,
             probes,
@@ -88,7 +93,7 @@ impl Sampled {
         self.probes.as_ref()?.findings().status.clone()
     }
 
-    /// Why it counts as missing now, if it does.
+    /// Why the member counts as missing now, if it does.
     pub fn absence(&self) -> Option<String> {
         match &self.probes {
             Some(probes) => probes.findings().absence(),
@@ -97,7 +102,7 @@ impl Sampled {
         }
     }
 
-    /// Its committed index, as far as it has told.
+    /// The member's committed index, as far as it has told.
     pub fn committed(&self) -> u64 {
         self.status().map_or(0, |status| status.raft_index)
     }
@@ -107,7 +112,7 @@ impl Sampled {
     pub fn end_slice(
         &mut self,
         round: &Round,
-        mut recent: Recent,
+        mut recent: RecentResults,
         page: Option<Metrics>,
         registry: &mut Registry,
     ) -> Option<Slice> {
@@ -125,7 +130,7 @@ impl Sampled {
         self.add_statuses(&mut slice, &recent, round, registry);
         if has_restarted {
             let number = page.as_ref().and_then(|it| it.count(START_TIME)).unwrap_or(0) as u32;
-            let started = Event::Started { after: Ending::Unknown, number, memory_kills: None };
+            let started = Event::Started { after: ExitKind::Unknown, number, memory_kills: None };
             slice.events.splice(..0, [(from, started), (from + Micros(1), Event::Ready)]);
             self.page = None;
         }
@@ -147,7 +152,7 @@ impl Sampled {
     fn add_statuses(
         &mut self,
         slice: &mut Slice,
-        recent: &Recent,
+        recent: &RecentResults,
         round: &Round,
         registry: &mut Registry,
     ) {
@@ -184,11 +189,13 @@ impl Sampled {
         slice.standing.corrupt_us = if has_alarm(&status, "CORRUPT") { length } else { 0 };
         let size = status.db_size.unsigned_abs();
         let free = size.saturating_sub(status.db_size_in_use.unsigned_abs());
-        slice.levels.insert(Stock::Quota, Level::new(size, status.db_size_quota.max(0) as u64));
-        slice.levels.insert(Stock::FreePages, Level::new(free, 0));
+        slice
+            .levels
+            .insert(ResourceKind::Quota, Level::new(size, status.db_size_quota.max(0) as u64));
+        slice.levels.insert(ResourceKind::FreePages, Level::new(free, 0));
         if !recent.statuses.is_empty() {
             let behind = round.committed.saturating_sub(status.raft_applied_index);
-            slice.levels.insert(Stock::Backlog, Level::new(behind, 0));
+            slice.levels.insert(ResourceKind::Backlog, Level::new(behind, 0));
         }
     }
 
@@ -220,9 +227,9 @@ impl Sampled {
         }
     }
 
-    /// Its slices from the time `since` on.
+    /// The member's slices from the time `since` on.
     pub fn slices(&self, since: Micros) -> Vec<Slice> {
-        self.history.since(since).iter().map(Packed::unpack).collect()
+        self.history.since(since).iter().map(CompressedSlice::unpack).collect()
     }
 }
 

@@ -35,7 +35,7 @@ const CALLER: &str = "the doctor";
 
 /// What the calls have shown.
 #[derive(Default)]
-pub struct Findings {
+pub struct ProbeResults {
     connection: Option<Connection>,
     token: Option<String>,
     /// Why the last health check or connection failed, if it did.
@@ -49,15 +49,15 @@ pub struct Findings {
     pub refuses_reads: bool,
     /// The last Status.
     pub status: Option<StatusResponse>,
-    recent: Recent,
+    recent: RecentResults,
 }
 
 /// The part of the findings since the last slice.
 #[derive(Default)]
-pub struct Recent {
+pub struct RecentResults {
     /// Whether the member has answered at all.
     pub has_answered: bool,
-    /// Whether its connection has failed.
+    /// Whether the member's connection has failed.
     pub has_failed: bool,
     /// The reads that have ended.
     pub reads: u64,
@@ -67,7 +67,7 @@ pub struct Recent {
     pub slice: Slice,
 }
 
-impl Findings {
+impl ProbeResults {
     /// Why the member counts as missing now, if it does.
     pub fn absence(&self) -> Option<String> {
         let is_silent = self.check_age_us >= LONGEST_SILENCE_US || self.fastest_us.is_none();
@@ -80,7 +80,7 @@ impl Findings {
     }
 
     /// What is new since the last call. A call that has not ended counts with its age.
-    pub fn take(&mut self) -> Recent {
+    pub fn take(&mut self) -> RecentResults {
         let mut recent = std::mem::take(&mut self.recent);
         let network_us = self.fastest_us.unwrap_or(0);
         let longest = &mut recent.slice.processor.longest_pause_us;
@@ -145,10 +145,10 @@ pub struct Probes {
 }
 
 #[derive(Clone, Default)]
-struct Shared(Arc<Mutex<Findings>>);
+struct Shared(Arc<Mutex<ProbeResults>>);
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Findings> {
+    fn lock(&self) -> MutexGuard<'_, ProbeResults> {
         self.0.lock().expect("no holder of the lock panics")
     }
 
@@ -156,7 +156,7 @@ impl Shared {
     /// is left out, so that a busy machine here does not look like a slow member.
     async fn time<T>(
         &self,
-        age: fn(&mut Findings) -> &mut u64,
+        age: fn(&mut ProbeResults) -> &mut u64,
         call: impl Future<Output = T>,
     ) -> (u64, T) {
         let mut call = std::pin::pin!(call);
@@ -279,7 +279,7 @@ impl Probes {
         Probes { findings, _tasks: tasks }
     }
 
-    pub fn findings(&self) -> MutexGuard<'_, Findings> {
+    pub fn findings(&self) -> MutexGuard<'_, ProbeResults> {
         self.findings.lock()
     }
 }

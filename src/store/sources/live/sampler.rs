@@ -8,7 +8,8 @@ use laconic_common::client::connection::{self, Origin};
 use laconic_common::{Failure, Url};
 use laconic_history::counts::{Observation, Peer, member_name};
 use laconic_history::{
-    Absent, Etcd, Evidence, MemberHistory, Packed, Period, Side, TimerFlags, Totals, unix_now,
+    AbsentMember, CompressedSlice, Etcd, Evidence, MemberHistory, MetricTotals, Period, SplitSide,
+    TimerFlags, unix_now,
 };
 use laconic_raft::Micros;
 use tokio::task::JoinSet;
@@ -17,8 +18,8 @@ use tokio::time::{sleep, sleep_until, timeout};
 use super::cluster::{Cluster, FailedEndpoint, list_members, within};
 use super::divergence::{Comparison, Position};
 use super::links;
-use super::member::{Round, Sampled};
-use super::probes::{Probes, Recent, Target};
+use super::member::{Round, SampledMember};
+use super::probes::{Probes, RecentResults, Target};
 use crate::lifetime::lifetime;
 use crate::metrics::Metrics;
 use crate::pages::totals;
@@ -27,7 +28,7 @@ use crate::registry::{Registry, member_of_alarm};
 /// The length of a slice.
 const ROUND: Duration = Duration::from_secs(2);
 /// A page that takes longer would delay the next round.
-const PAGE_PATIENCE: Duration = Duration::from_millis(1_800);
+const PAGE_TIMEOUT: Duration = Duration::from_millis(1_800);
 /// The first calls may be refused, and must not count as the errors of clients.
 const WARM_UP: Duration = Duration::from_millis(300);
 const ROUNDS_PER_LIST: u32 = 15;
@@ -38,10 +39,10 @@ pub struct Sampler(Arc<Mutex<State>>);
 struct State {
     cluster: Cluster,
     registry: Registry,
-    members: Vec<Sampled>,
+    members: Vec<SampledMember>,
     comparison: Comparison,
     /// What each rank had counted before the first slice.
-    totals: BTreeMap<u8, Totals>,
+    totals: BTreeMap<u8, MetricTotals>,
     /// The timers on the members' command lines, by their IDs.
     timer_flags: BTreeMap<u64, TimerFlags>,
     /// The time that the slices cover.
@@ -67,7 +68,7 @@ async fn fetch_pages(state: &Mutex<State>) -> Vec<Page> {
             let (cluster, id, urls) =
                 (state.cluster.clone(), member.peer.id, member.metrics_urls.clone());
             tasks.spawn(async move {
-                let page = timeout(PAGE_PATIENCE, cluster.metrics(id, urls)).await;
+                let page = timeout(PAGE_TIMEOUT, cluster.metrics(id, urls)).await;
                 (place, page.unwrap_or_else(|_| Err("its page does not come in time".to_owned())))
             });
         }
@@ -78,12 +79,13 @@ async fn fetch_pages(state: &Mutex<State>) -> Vec<Page> {
 }
 
 async fn refresh_members(state: &Mutex<State>, start: Instant) {
-    let open =
-        |it: &Sampled| it.probes.as_ref()?.findings().connection().filter(|_| !it.peer.is_learner);
+    let open = |it: &SampledMember| {
+        it.probes.as_ref()?.findings().connection().filter(|_| !it.peer.is_learner)
+    };
     let connection =
         locked(state).members.iter().filter(|it| it.absence().is_none()).find_map(open);
     if let Some(connection) = connection
-        && let Ok(listed) = within(PAGE_PATIENCE, list_members(&connection)).await
+        && let Ok(listed) = within(PAGE_TIMEOUT, list_members(&connection)).await
     {
         let mut state = locked(state);
         state.cluster.members = listed.members;
@@ -131,7 +133,7 @@ impl State {
         for member in listed {
             let old =
                 earlier.iter().position(|it| it.peer.id == member.id).map(|it| earlier.remove(it));
-            let is_same = |old: &Sampled| {
+            let is_same = |old: &SampledMember| {
                 old.peer.client_urls == member.client_urls
                     && old.peer.is_learner == member.is_learner
             };
@@ -147,20 +149,20 @@ impl State {
             let urls = self.cluster.metrics_urls.iter().cloned().chain(url).collect();
             let (name, client_urls) = (member.name, member.client_urls);
             let peer = Peer { id, is_learner, name, client_urls, round_trip: None };
-            let mut new = Sampled::new(self.registry.rank_of(id), peer, probes, urls);
+            let mut new = SampledMember::new(self.registry.rank_of(id), peer, probes, urls);
             new.history = old.map(|old| old.history).unwrap_or_default();
             self.members.push(new);
         }
     }
 
-    fn take_findings(&self) -> Vec<Recent> {
-        let take = |member: &Sampled| Some(member.probes.as_ref()?.findings().take());
+    fn take_findings(&self) -> Vec<RecentResults> {
+        let take = |member: &SampledMember| Some(member.probes.as_ref()?.findings().take());
         self.members.iter().map(|member| take(member).unwrap_or_default()).collect()
     }
 
     /// The metrics on these `pages`. Each member keeps the URL that has served its page.
     fn take_pages(&mut self, pages: Vec<Page>) -> Vec<Option<Metrics>> {
-        let take = |(member, page): (&mut Sampled, Page)| {
+        let take = |(member, page): (&mut SampledMember, Page)| {
             member.metrics_failure = page.as_ref().err().cloned();
             let (url, metrics) = page.ok()?;
             member.metrics_urls = vec![url];
@@ -176,10 +178,10 @@ impl State {
             self.totals.extend(page.as_ref().map(|page| (member.rank, totals(page, now))));
             member.page = page;
         }
-        self.committed = self.members.iter().map(Sampled::committed).max().unwrap_or(0);
+        self.committed = self.members.iter().map(SampledMember::committed).max().unwrap_or(0);
     }
 
-    fn end_round(&mut self, until: Micros, recent: Vec<Recent>, pages: Vec<Page>) {
+    fn end_round(&mut self, until: Micros, recent: Vec<RecentResults>, pages: Vec<Page>) {
         let pages = self.take_pages(pages);
         let mut moments = BTreeMap::<u64, Vec<Position>>::new();
         for (member, recent) in self.members.iter().zip(&recent) {
@@ -201,7 +203,7 @@ impl State {
         };
         let has_moved =
             self.members.iter().zip(&pages).any(|(it, new)| moves(new) > moves(&it.page));
-        let committed = self.members.iter().map(Sampled::committed).max().unwrap_or(0);
+        let committed = self.members.iter().map(SampledMember::committed).max().unwrap_or(0);
         let round = Round {
             period: Period::new(self.sampled.until, until),
             ranks: self.members.iter().map(|member| member.rank).collect(),
@@ -216,13 +218,13 @@ impl State {
         links::compare(&mut slices);
         for member in &mut self.members {
             if let Some(slice) = slices.get(&member.rank) {
-                member.history.push(Packed::of(slice));
+                member.history.push(CompressedSlice::of(slice));
             }
         }
         self.sampled.until = until;
     }
 
-    fn history_of(&self, member: &Sampled, since: Micros) -> MemberHistory {
+    fn history_of(&self, member: &SampledMember, since: Micros) -> MemberHistory {
         let status = member.status().unwrap_or_default();
         let has_leader = match member.status() {
             Some(status) => status.leader != 0,
@@ -249,18 +251,18 @@ impl State {
     }
 
     fn corrupt_member(&self) -> Option<u8> {
-        let alarms = self.members.iter().filter_map(Sampled::status).flat_map(|it| it.errors);
+        let alarms = self.members.iter().filter_map(SampledMember::status).flat_map(|it| it.errors);
         let id = alarms.filter(|it| it.contains("CORRUPT")).find_map(|it| member_of_alarm(&it))?;
         self.members.iter().find(|member| member.peer.id == id).map(|member| member.rank)
     }
 
     /// The side of each member, if the cluster is split.
-    fn sides(&self) -> Vec<Side> {
+    fn sides(&self) -> Vec<SplitSide> {
         let mut sides = self.cluster.foreign_sides.clone();
         sides.extend(self.members.iter().filter_map(|member| {
             let header = member.status()?.header?;
             let name = member_name(&member.peer.name, member.peer.id);
-            Some(Side { cluster: header.cluster_id, name, revision: header.revision })
+            Some(SplitSide { cluster: header.cluster_id, name, revision: header.revision })
         }));
         if sides.iter().all(|side| side.cluster == self.cluster.id) {
             return Vec::new();
@@ -310,7 +312,7 @@ impl State {
 
     /// Whether only this machine cannot reach `member`: its URL was not given, and it is connected
     /// to the others. A tunnel or a firewall often leads to just one member.
-    fn is_out_of_reach(&self, member: &Sampled, evidence: &Evidence) -> bool {
+    fn is_out_of_reach(&self, member: &SampledMember, evidence: &Evidence) -> bool {
         let is_given =
             |failed: &FailedEndpoint| member.peer.client_urls.contains(&failed.url.to_string());
         let last = evidence.members.iter().filter_map(|other| other.slices.last());
@@ -324,7 +326,7 @@ impl State {
     /// The given or advertised URLs at which another cluster answers. A member that was started
     /// alone on an empty directory keeps its own ID, and changes only that of its cluster.
     fn foreign_urls(&self) -> Vec<String> {
-        let is_foreign = |member: &&Sampled| {
+        let is_foreign = |member: &&SampledMember| {
             member
                 .status()
                 .and_then(|it| it.header)
@@ -352,7 +354,7 @@ impl State {
             if let Some(reason) = member.absence() {
                 evidence.problems.push(format!("{name} cannot be asked: {reason}"));
                 if !self.is_out_of_reach(member, &evidence) {
-                    evidence.absent.push(Absent { rank: member.rank, reason });
+                    evidence.absent.push(AbsentMember { rank: member.rank, reason });
                 }
             } else if let (Some(failure), None) = (&member.metrics_failure, &member.page) {
                 evidence.problems.push(format!("The metrics of {name} cannot be read: {failure}"));
@@ -397,12 +399,12 @@ impl Sampler {
         Ok(Sampler(state))
     }
 
-    /// For how long it has sampled. That grows in steps of two seconds.
+    /// For how long the sampler has sampled. That grows in steps of two seconds.
     pub fn length(&self) -> Duration {
         Duration::from_micros(locked(&self.0).sampled.length().0)
     }
 
-    /// What it has sampled from the time `since` on.
+    /// What the sampler has sampled from the time `since` on.
     ///
     /// # Errors
     /// If no member has answered.

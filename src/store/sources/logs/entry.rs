@@ -1,7 +1,9 @@
 //! What a line of etcd's log says about its member's state and figures.
 
 use laconic_history::counts::{printable, printable_in_full};
-use laconic_history::{Act, ErrorKind, Failures, LogLevel, Operation, Setup, Sign, Step, Work};
+use laconic_history::{
+    AdminAction, ErrorCause, ErrorKind, Failures, LogLevel, MemberSetup, Operation, Step, Work,
+};
 
 use super::message::{Message, host, quote};
 use super::request::{Request, main_step, operation_of};
@@ -24,9 +26,9 @@ const MILESTONES: [(&str, &str); 6] = [
 pub enum Entry {
     Start {
         quota: Option<u64>,
-        setup: Box<Setup>,
+        setup: Box<MemberSetup>,
     },
-    Setting(Box<Setup>),
+    Setting(Box<MemberSetup>),
     /// The last start was the first with this data directory.
     Founded,
     Ready,
@@ -58,7 +60,7 @@ pub enum Entry {
     Promoted,
     Removed(u64),
     SnapshotSent(u64),
-    Acted(Act),
+    Acted(AdminAction),
     Defragmented {
         took_us: u64,
         size: Option<(u64, u64)>,
@@ -137,7 +139,8 @@ fn failure(line: &Line) -> Option<Entry> {
 /// A client's connection that has failed in its handshake. One that just closes is a probe.
 fn rejection(line: &Line) -> Option<Entry> {
     let text = error_text(&line.fields.text("error"));
-    Sign::of(&text).filter(|it| it.is_about_certificates() || *it == Sign::WrongScheme)?;
+    ErrorCause::of(&text)
+        .filter(|it| it.is_about_certificates() || *it == ErrorCause::WrongScheme)?;
     let who = printable(host(&line.fields.text("remote-addr")).as_bytes());
     let (kind, operation) = (ErrorKind::Tls, Operation::Connect);
     Some(Entry::Failed(Failures { kind, text, who, operation, ..Failures::default() }.into(), 0))
@@ -166,9 +169,9 @@ fn of_raft(message: &str) -> Option<Entry> {
     })
 }
 
-fn setup(Line { fields, .. }: &Line) -> Box<Setup> {
+fn setup(Line { fields, .. }: &Line) -> Box<MemberSetup> {
     let shown = |text: &str| (!text.is_empty()).then(|| printable_in_full(text.as_bytes()));
-    Box::new(Setup {
+    Box::new(MemberSetup {
         id: None,
         name: shown(&fields.whole("name").unwrap_or_default()),
         directory: shown(fields.whole("data-dir").unwrap_or_default().trim_end_matches('/')),
@@ -209,7 +212,7 @@ fn of_work(line: &Line) -> Option<Entry> {
             Entry::SlowSyncs(Work { count: 1, time_us, longest_us: time_us })
         }
         "rejected connection" | "rejected connection on client endpoint" => rejection(line)?,
-        "sending database snapshot to client" => Entry::Acted(Act::Backup),
+        "sending database snapshot to client" => Entry::Acted(AdminAction::Backup),
         "finished defragmenting directory" | "defragmented" => {
             Entry::Defragmented { took_us: fields.micros("took").unwrap_or(0), size: size() }
         }
@@ -271,7 +274,7 @@ fn of_cluster(line: &Line) -> Option<Entry> {
         "promote member" | "promoted member" => Entry::Promoted,
         "removed member" => Entry::Removed(fields.id("removed-remote-peer-id")?),
         "sending merged snapshot" => Entry::SnapshotSent(fields.id("to")?),
-        "leadership transfer starting" => Entry::Acted(Act::LeaderMove),
+        "leadership transfer starting" => Entry::Acted(AdminAction::LeaderMove),
         message => of_raft(message)?,
     })
 }
@@ -293,7 +296,7 @@ impl Entry {
         }
     }
 
-    /// Whether it only makes sense as a step in the life of one known member.
+    /// Whether the entry only makes sense as a step in the life of one known member.
     pub const fn needs_writer(&self) -> bool {
         matches!(
             self,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::Observation;
-use laconic_history::{Evidence, MemberHistory, Period, Setup};
+use laconic_history::{Evidence, MemberHistory, MemberSetup, Period};
 use laconic_raft::Micros;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -11,7 +11,7 @@ use super::entry::Entry;
 use super::journal::{Journal, Record};
 use super::members::Members;
 use super::naming::names;
-use super::overview::{Proof, undo_clock_step};
+use super::overview::{HealthEvidence, undo_clock_step};
 use super::replay::Replay;
 use super::stream::Stream;
 use crate::registry::parse_id;
@@ -20,13 +20,13 @@ use crate::registry::parse_id;
 struct Log {
     /// The name of its origin.
     label: String,
-    setup: Setup,
+    setup: MemberSetup,
     period: Period,
     records: Vec<Record>,
 }
 
 /// Takes the values that `other` has.
-fn update(setup: &mut Setup, other: &Setup) {
+fn update(setup: &mut MemberSetup, other: &MemberSetup) {
     setup.name = other.name.clone().or(setup.name.take());
     setup.directory = other.directory.clone().or(setup.directory.take());
     setup.peer_url = other.peer_url.clone().or(setup.peer_url.take());
@@ -36,7 +36,7 @@ impl Log {
     fn new(label: String, Journal { id, mut records }: Journal, members: &Members) -> Log {
         undo_clock_step(&mut records);
 
-        let mut setup = Setup::default();
+        let mut setup = MemberSetup::default();
         for record in &records {
             if let Entry::Start { setup: stated, .. } | Entry::Setting(stated) = &record.entry {
                 update(&mut setup, stated);
@@ -122,7 +122,7 @@ pub fn add_histories(
     streams: Vec<Stream>,
     mut members: Members,
 ) -> Result<(), String> {
-    let sampled = evidence.authority().map(|member| member.state.clone());
+    let sampled = evidence.authoritative_member().map(|member| member.state.clone());
     let id = sampled.as_ref().and_then(|state| parse_id(&state.cluster));
     if id.is_some_and(|id| !members.clusters.is_empty() && !members.clusters.contains(&id)) {
         return Err("--endpoints: the logs are of another cluster".to_owned());
@@ -170,7 +170,8 @@ pub fn add_histories(
     for remark in etcd.remarks.iter_mut().filter(|remark| replaced.contains(&remark.rank)) {
         remark.is_open = false;
     }
-    etcd.is_inconclusive = proofs.contains(&Proof::Waiting) || !proofs.contains(&Proof::Serving);
+    etcd.is_inconclusive =
+        proofs.contains(&HealthEvidence::Waiting) || !proofs.contains(&HealthEvidence::Serving);
     evidence.etcd = Some(etcd);
     Ok(())
 }

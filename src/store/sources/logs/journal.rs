@@ -132,7 +132,7 @@ impl Journal {
     }
 
     /// Makes the times of all but the newest records coarser, until about a quarter is left.
-    pub fn thin(&mut self) {
+    pub fn downsample(&mut self) {
         self.records.sort_by_key(|record| record.at.0);
         let eighth = self.records.len() / 8;
         let newest = self.records.split_off(self.records.len() - eighth);

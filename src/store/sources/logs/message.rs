@@ -84,7 +84,9 @@ impl Message {
         let level = match row {
             Some(row) if row.effect == Effect::Harmless => return None,
             Some(row) if row.ends_process() => LogLevel::Fatal,
-            None if line.level == LogLevel::Unstated && sounds_bad(&text) => LogLevel::Warning,
+            None if line.level == LogLevel::Unstated && looks_like_error(&text) => {
+                LogLevel::Warning
+            }
             None if line.level <= LogLevel::Unstated => return None,
             None if is_vague && line.level == LogLevel::Error => LogLevel::Warning,
             _ => line.level,
@@ -98,12 +100,12 @@ impl Message {
         })
     }
 
-    /// Whether its row has this `kind` of trouble.
+    /// Whether the message's row has this `kind` of trouble.
     pub fn is_about(&self, kind: Kind) -> bool {
         self.row.is_some_and(|row| row.trouble == Some(kind))
     }
 
-    /// What its repetitions have in common. Their IDs, times and addresses differ.
+    /// What the message's repetitions have in common. Their IDs, times and addresses differ.
     pub fn shape(&self) -> String {
         let words =
             self.quote.split(' ').filter(|word| !word.contains(|it: char| it.is_ascii_digit()));
@@ -112,7 +114,7 @@ impl Message {
 }
 
 /// Whether a line without a level is worded like etcd's errors.
-fn sounds_bad(text: &str) -> bool {
+fn looks_like_error(text: &str) -> bool {
     ["failed ", "cannot ", "could not ", "error ", "unexpected "]
         .iter()
         .any(|it| text.starts_with(it))

@@ -25,14 +25,15 @@ fn stem(path: &Path) -> Option<&str> {
 }
 
 impl Origin {
-    /// Its parts, the most telling first. The rotated files of one member have the same parts.
+    /// The origin's parts, the most telling first. The rotated files of one member have the same
+    /// parts.
     fn parts(&self) -> Vec<&str> {
         let labels = self.labels.iter().flat_map(|label| label.split('/'));
         let directories = self.path.iter().rev().skip(1).filter_map(|directory| directory.to_str());
         labels.chain(stem(&self.path)).chain(directories).collect()
     }
 
-    /// Whether it is a container, a unit or a log with etcd's name.
+    /// Whether the origin is a container, a unit or a log with etcd's name.
     pub fn names_etcd(&self) -> bool {
         let is_log = self.path.to_string_lossy().contains("log") || !self.labels.is_empty();
         let is_etcd = |part: &&str| part.starts_with("etcd") && !part.contains("operator");

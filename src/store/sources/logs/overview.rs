@@ -11,29 +11,30 @@ const PREAMBLE: Micros = Micros::from_seconds(2);
 /// A clock that is merely corrected goes back by less than this.
 const MIN_CLOCK_STEP: Micros = Micros::from_seconds(10);
 /// A member without a leader or a peer complains within this time.
-const MIN_CALM: Micros = Micros::from_seconds(10);
+const MIN_QUIET_TIME: Micros = Micros::from_seconds(10);
 /// Fewer lines may have been picked out of a log.
 const MIN_LINES: u64 = 10;
 
 /// What a log shows of its member's health, if it shows no fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Proof {
+pub enum HealthEvidence {
     TooShort,
-    /// It ends during a start or an election.
+    /// The log ends during a start or an election.
     Waiting,
     Serving,
 }
 
-impl Proof {
-    pub fn of(records: &[Record]) -> Proof {
+impl HealthEvidence {
+    pub fn of(records: &[Record]) -> HealthEvidence {
         let has = |fits: fn(&Entry) -> bool| records.iter().any(|record| fits(&record.entry));
-        let is_long = matches!(records, [first, .., last] if first.first + MIN_CALM <= last.at);
+        let is_long =
+            matches!(records, [first, .., last] if first.first + MIN_QUIET_TIME <= last.at);
         let is_whole = records.iter().map(|record| record.count).sum::<u64>() >= MIN_LINES;
         let has_worked = has(|entry| matches!(entry, Entry::Compacted(_) | Entry::Healthy));
 
         let is_proven =
             has(|it| matches!(it, Entry::Ready)) || (is_long && (is_whole || has_worked));
-        if is_proven { Proof::Serving } else { Proof::TooShort }
+        if is_proven { HealthEvidence::Serving } else { HealthEvidence::TooShort }
     }
 }
 

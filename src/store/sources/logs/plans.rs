@@ -26,7 +26,7 @@ const SHORTEST_TIMEOUT: Micros = Micros::from_millis(300);
 
 /// The planned steps in one member's log.
 #[derive(Default)]
-pub struct Plans {
+pub struct PlannedOperations {
     /// When the member waited for the first answer of each peer.
     awaited: Vec<(u64, Period)>,
     /// When the member had no leader for one of these reasons.
@@ -85,9 +85,9 @@ impl Process {
     }
 }
 
-impl Plans {
-    pub fn of(records: &[Record]) -> Plans {
-        let mut plans = Plans::default();
+impl PlannedOperations {
+    pub fn of(records: &[Record]) -> PlannedOperations {
+        let mut plans = PlannedOperations::default();
         let mut process = Process::first_of(records);
         let (mut added, mut removed) = (BTreeMap::new(), BTreeSet::new());
         for &Record { at, ref entry, .. } in records {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use laconic_doctor::Kind;
 use laconic_doctor::messages::{Effect, Row};
-use laconic_history::{LogLevel, Period, Remark};
+use laconic_history::{LogLevel, LoggedMessage, Period};
 use laconic_raft::Micros;
 
 use super::journal::Record;
@@ -14,7 +14,7 @@ use super::plans::TIME_TO_STOP;
 /// While a fault lasts, etcd repeats its message within this time.
 const REPETITION: Micros = Micros::from_seconds(35);
 /// Names and peers may take this long to appear when members start.
-const SETTLING: Micros = Micros::from_seconds(60);
+const STARTUP_TIME: Micros = Micros::from_seconds(60);
 /// A member without a leader asks for votes again within this time.
 const LONGEST_ELECTION: Micros = Micros::from_seconds(10);
 /// Beyond this many runs of one message, its shortest run is added to the count of the first.
@@ -25,12 +25,12 @@ const MAX_MESSAGES: usize = 200;
 /// The runs of one message, in order. Only the last can be open.
 struct Runs {
     row: Option<&'static Row>,
-    all: Vec<Remark>,
+    all: Vec<LoggedMessage>,
 }
 
 /// The runs of each message, by its shape, its peer, and whether it is fatal.
 #[derive(Default)]
-pub struct Remarks(BTreeMap<(String, Option<u8>, bool), Runs>);
+pub struct MessageRuns(BTreeMap<(String, Option<u8>, bool), Runs>);
 
 fn is_leaderless(row: Option<&Row>) -> bool {
     row.is_some_and(|row| row.effect == Effect::Leaderless)
@@ -41,11 +41,11 @@ fn is_about(row: Option<&Row>, kind: Kind) -> bool {
 }
 
 /// Whether the member serves nothing after `remark`, until a line shows the opposite.
-fn is_downtime(row: Option<&Row>, remark: &Remark) -> bool {
+fn is_downtime(row: Option<&Row>, remark: &LoggedMessage) -> bool {
     remark.level == LogLevel::Fatal || is_about(row, Kind::FailedStart)
 }
 
-impl Remarks {
+impl MessageRuns {
     /// Adds the `message` in `record`, which the member `rank` has written about a `peer`.
     pub fn add(&mut self, rank: u8, peer: Option<u8>, record: &Record, message: &Message) {
         let Message { row, level, quote, .. } = message.clone();
@@ -66,7 +66,7 @@ impl Remarks {
             last.is_open = false;
         }
         let row = row.map(|row| row.name.clone());
-        runs.push(Remark {
+        runs.push(LoggedMessage {
             rank,
             row,
             level,
@@ -85,12 +85,12 @@ impl Remarks {
     }
 
     /// Ends each open run that `is_over`. It is forgotten if it was shorter than `normal`.
-    fn close(&mut self, normal: Micros, is_over: impl Fn(Option<&Row>, &Remark) -> bool) {
+    fn close(&mut self, normal: Micros, is_over: impl Fn(Option<&Row>, &LoggedMessage) -> bool) {
         for Runs { row, all } in self.0.values_mut() {
             if let Some(last) = all.pop_if(|last| last.is_open && is_over(*row, last))
                 && (last.level == LogLevel::Fatal || last.period.length() >= normal)
             {
-                all.push(Remark { is_open: false, ..last });
+                all.push(LoggedMessage { is_open: false, ..last });
             }
         }
     }
@@ -113,20 +113,20 @@ impl Remarks {
 
     /// The member serves clients.
     pub fn on_service(&mut self) {
-        self.close(SETTLING, is_downtime);
+        self.close(STARTUP_TIME, is_downtime);
     }
 
     /// The member has finished its start. Until then, health checks and new names may fail.
     pub fn on_ready(&mut self) {
         let kinds = [Kind::PeerUnreachable, Kind::FailingRequests];
-        self.close(SETTLING, |row, it| {
+        self.close(STARTUP_TIME, |row, it| {
             it.peer.is_none() && kinds.iter().any(|it| is_about(row, *it))
         });
     }
 
     /// The member reaches this `peer`.
     pub fn on_reached(&mut self, peer: u8) {
-        self.close(SETTLING, |row, it| {
+        self.close(STARTUP_TIME, |row, it| {
             is_about(row, Kind::PeerUnreachable) && it.peer == Some(peer)
         });
     }
@@ -141,7 +141,7 @@ impl Remarks {
         });
     }
 
-    pub fn into_all(self) -> Vec<Remark> {
+    pub fn into_all(self) -> Vec<LoggedMessage> {
         self.0.into_values().flat_map(|runs| runs.all).collect()
     }
 }

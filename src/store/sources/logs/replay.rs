@@ -6,8 +6,8 @@ use laconic_doctor::Kind;
 use laconic_doctor::messages::{Effect, Row};
 use laconic_history::counts::Tally;
 use laconic_history::{
-    Act, Ending, ErrorKind, Etcd, Event, Failures, Link, LogLevel, Operation, Period, Remark, Sign,
-    Slice, SlowRequests, StepTime, Use, Wait,
+    AdminAction, ErrorCause, ErrorKind, Etcd, Event, ExitKind, Failures, Link, LogLevel,
+    LoggedMessage, Operation, Period, Slice, SlowRequests, StepTime, UsageRow, Wait,
 };
 use laconic_mvcc::measure::LeaderChange;
 use laconic_raft::Micros;
@@ -16,9 +16,9 @@ use super::entry::Entry;
 use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
-use super::overview::{Proof, first_leader, without_noise};
-use super::plans::{Plans, TIME_TO_START};
-use super::remarks::Remarks;
+use super::overview::{HealthEvidence, first_leader, without_noise};
+use super::plans::{PlannedOperations, TIME_TO_START};
+use super::remarks::MessageRuns;
 use super::request::{Request, add_requests};
 use super::store::Store;
 
@@ -26,17 +26,17 @@ use super::store::Store;
 const MAX_SLICES: usize = 2_000;
 const MERGED_SLICES: usize = 12;
 /// A failed probe shows that a peer is away for this long.
-const PROBE_LIFE: Micros = Micros::from_seconds(7);
+const PROBE_VALIDITY: Micros = Micros::from_seconds(7);
 /// etcd warns of a failed probe up to this long after the peer is back.
 const STALE_PROBE: Micros = Micros::from_seconds(10);
 /// A transfer of the leadership ends within this time.
 const TRANSFER_TIME: Micros = Micros::from_seconds(3);
 /// A process that stops writes its last lines within this time.
-const CLOSING: Micros = Micros::from_seconds(30);
+const SHUTDOWN_TIME: Micros = Micros::from_seconds(30);
 /// Most of those lines come within this time.
 const LAST_LINES: Micros = Micros::from_seconds(5);
 /// A member that is removed ends within this time, and one that starts learns of its removal.
-const LEAVING: Micros = Micros::from_seconds(3);
+const REMOVAL_TIME: Micros = Micros::from_seconds(3);
 /// A start needs this long for its first election.
 const FIRST_ELECTION: Micros = Micros::from_seconds(3);
 /// A start that takes longer is a trouble.
@@ -48,8 +48,8 @@ pub struct Replay<'a> {
     rank: u8,
     members: &'a mut Members,
     etcd: &'a mut Etcd,
-    plans: Plans,
-    remarks: Remarks,
+    plans: PlannedOperations,
+    remarks: MessageRuns,
     /// Whether the log would show that a peer is back. One with only warnings does not.
     has_information: bool,
     /// The time of the last line.
@@ -58,16 +58,16 @@ pub struct Replay<'a> {
     /// The slow requests of the last slice.
     requests: Vec<Request>,
     /// How its last process has ended, or would have if the log ended here.
-    ending: Ending,
-    /// Since when it has been starting, perhaps several times, without getting ready.
+    ending: ExitKind,
+    /// Since when the member has been starting, perhaps several times, without getting ready.
     starting_since: Option<Micros>,
-    /// When its last process logged its first line.
+    /// When the member's last process logged its first line.
     running_since: Micros,
     /// Whether that process has started within the log.
     has_started: bool,
     /// Whether that process has ended because the member was removed while it ran.
     has_left: bool,
-    /// Until when it may wait for members that have never started.
+    /// Until when the member may wait for members that have never started.
     forming_until: Micros,
     leader: Option<u8>,
     leaderless_since: Option<Micros>,
@@ -80,8 +80,8 @@ pub struct Replay<'a> {
 
 fn link_with(error: &str) -> Link {
     let mut link = Link { error: error.to_owned(), ..Link::default() };
-    match Sign::of(error) {
-        Some(Sign::Misdirected) => link.refusals = 1,
+    match ErrorCause::of(error) {
+        Some(ErrorCause::Misdirected) => link.refusals = 1,
         Some(_) => link.rejections = 1,
         None if error.contains("timeout") => link.timeouts = 1,
         None => {}
@@ -97,8 +97,8 @@ impl Replay<'_> {
         records: Vec<Record>,
         members: &mut Members,
         etcd: &mut Etcd,
-    ) -> (Vec<Slice>, Proof) {
-        let mut proof = Proof::of(&records);
+    ) -> (Vec<Slice>, HealthEvidence) {
+        let mut proof = HealthEvidence::of(&records);
         let rank = members.rank_of(id);
         let leader = first_leader(&records, id).filter(|id| *id != Journal::UNKNOWN_WRITER);
         let mut replay = Replay {
@@ -107,15 +107,15 @@ impl Replay<'_> {
             leader: leader.map(|id| members.rank_of(id)),
             members,
             etcd,
-            plans: Plans::of(&records),
+            plans: PlannedOperations::of(&records),
             has_information: records.iter().any(|it| {
                 matches!(it.entry, Entry::Start { .. } | Entry::PeerUp(_) | Entry::Leader { .. })
             }),
-            remarks: Remarks::default(),
+            remarks: MessageRuns::default(),
             slices: Vec::new(),
             requests: Vec::new(),
             last: Micros(0),
-            ending: Ending::Unknown,
+            ending: ExitKind::Unknown,
             starting_since: None,
             running_since: records.first().map_or(Micros(0), |record| record.first),
             has_started: false,
@@ -145,18 +145,18 @@ impl Replay<'_> {
         replay.etcd.remarks.extend(replay.remarks.into_all());
 
         if lacks_leader && !has_stopped {
-            proof = Proof::Waiting;
+            proof = HealthEvidence::Waiting;
         }
         if let Some(since) = replay.starting_since {
-            proof = Proof::Waiting;
+            proof = HealthEvidence::Waiting;
             if since + LONG_START <= last {
                 let (row, period) = (Some(Row::NEVER_READY.to_owned()), Period::new(since, last));
-                replay.etcd.remarks.push(Remark {
+                replay.etcd.remarks.push(LoggedMessage {
                     rank,
                     row,
                     period,
                     is_open: true,
-                    ..Remark::default()
+                    ..LoggedMessage::default()
                 });
             }
         }
@@ -172,13 +172,13 @@ impl Replay<'_> {
                 self.advance_to(at, record.width);
                 return true;
             }
-            _ if self.has_left && at <= self.last + LEAVING => false,
+            _ if self.has_left && at <= self.last + REMOVAL_TIME => false,
             // An excerpt, or a start that fails early, lacks the line of the start.
             Entry::Said(message) if message.level == LogLevel::Fatal => {
                 message.row.is_some() || at > self.last + SECOND
             }
             Entry::Ready => at > self.last + SECOND,
-            _ => at > self.last + CLOSING,
+            _ => at > self.last + SHUTDOWN_TIME,
         };
 
         if is_new_process {
@@ -186,20 +186,20 @@ impl Replay<'_> {
             let is_fragment = self.slices.first().is_some_and(|first| {
                 !self.has_started && self.last < first.period.from + LAST_LINES
             });
-            if is_fragment && self.ending == Ending::Crash {
-                self.ending = Ending::Unknown;
+            if is_fragment && self.ending == ExitKind::Crash {
+                self.ending = ExitKind::Unknown;
             }
             self.has_started = true;
             self.end_process(self.last, at);
             if !matches!(record.entry, Entry::Start { .. }) {
-                self.ending = Ending::Crash;
+                self.ending = ExitKind::Crash;
             }
         }
         is_new_process
     }
 
     const fn has_stopped(&self) -> bool {
-        matches!(self.ending, Ending::Stop | Ending::Failure(_))
+        matches!(self.ending, ExitKind::Stop | ExitKind::Failure(_))
     }
 
     fn slice(&mut self) -> &mut Slice {
@@ -233,8 +233,8 @@ impl Replay<'_> {
             self.end_slice();
         }
         self.begin_slice(Period::new(from.max(end.unwrap_or(from)), from + width));
-        if self.ending == Ending::Unknown {
-            self.ending = Ending::Crash;
+        if self.ending == ExitKind::Unknown {
+            self.ending = ExitKind::Crash;
         }
     }
 
@@ -317,8 +317,8 @@ impl Replay<'_> {
         !self.members.removed.contains(&id) && !self.plans.is_awaited(id, self.last)
     }
 
-    /// Whether a line that misses the peer with this `id` is news. A probe's warning can be older
-    /// than the peer's return, and a peer may go first in a shutdown.
+    /// Whether a line that misses the peer with this `id` reports a new absence. A probe's warning
+    /// can be older than the peer's return, and a peer may go first in a shutdown.
     fn is_missed(&self, id: u64) -> bool {
         let is_back = self.up_since.get(&id).is_some_and(|since| self.last < *since + STALE_PROBE);
         self.is_expected(id) && !is_back && !self.plans.is_shutting_down(self.last)
@@ -344,7 +344,8 @@ impl Replay<'_> {
 
     /// Whether the member was removed while it ran, and has not merely started with its old data.
     fn was_removed_while_running(&self, at: Micros) -> bool {
-        let has_run = self.running_since + LEAVING < at || self.members.removed.contains(&self.id);
+        let has_run =
+            self.running_since + REMOVAL_TIME < at || self.members.removed.contains(&self.id);
         has_run && self.starting_since.is_none()
     }
 
@@ -369,7 +370,7 @@ impl Replay<'_> {
 
     fn on_message(&mut self, record: &Record, message: &Message) -> Option<Event> {
         if message.is_about(Kind::MemberRemoved) && self.was_removed_while_running(record.at) {
-            self.ending = Ending::Stop;
+            self.ending = ExitKind::Stop;
             self.has_left = true;
             return Some(Event::Removed { rank: self.rank, name: self.members.name_of(self.id) });
         }
@@ -394,7 +395,7 @@ impl Replay<'_> {
         if message.level < LogLevel::Fatal {
             return None;
         }
-        self.ending = Ending::Failure(message.quote.clone());
+        self.ending = ExitKind::Failure(message.quote.clone());
         Some(Event::Stopped { failure: message.quote.clone() })
     }
 
@@ -406,11 +407,11 @@ impl Replay<'_> {
     }
 
     fn on_start(&mut self, at: Micros) -> Event {
-        let ending = std::mem::replace(&mut self.ending, Ending::Crash);
+        let ending = std::mem::replace(&mut self.ending, ExitKind::Crash);
         self.starting_since.get_or_insert(at);
         let mut after = ending;
         if self.plans.is_first_start(at) {
-            after = Ending::Never;
+            after = ExitKind::Never;
             self.forming_until = Micros::NEVER;
         }
         Event::Started { after, number: (at.0 / 1_000) as u32, memory_kills: None }
@@ -448,7 +449,7 @@ impl Replay<'_> {
             Entry::Healthy => event = self.on_service(),
             Entry::Slow(ref request) if request.is_served_write() => event = self.on_service(),
             Entry::Stop => {
-                self.ending = Ending::Stop;
+                self.ending = ExitKind::Stop;
                 event = Some(Event::Stopped { failure: String::new() });
             }
             Entry::Said(ref message) => event = self.on_message(&record, message),
@@ -471,7 +472,7 @@ impl Replay<'_> {
                 self.on_peer_down(id, error, Micros::NEVER);
             }
             Entry::PeerDown { id, ref error } | Entry::PeerUnhealthy { id, ref error } => {
-                self.on_peer_down(id, error, at + PROBE_LIFE)
+                self.on_peer_down(id, error, at + PROBE_VALIDITY)
             }
             // A member that starts replays old changes.
             Entry::Added(_) | Entry::Promoted | Entry::Removed(_)
@@ -486,7 +487,7 @@ impl Replay<'_> {
                 });
             }
             Entry::Acted(act) => event = Some(acted(act)),
-            Entry::Defragmented { .. } => event = Some(acted(Act::Defragmentation)),
+            Entry::Defragmented { .. } => event = Some(acted(AdminAction::Defragmentation)),
             Entry::Corrupt(Some(id)) => self.etcd.corrupt_member = Some(self.members.rank_of(id)),
             Entry::ClockDrift { id, drift_us } => {
                 event = Some(Event::ClockDrift { other: self.members.rank_of(id), drift_us });
@@ -510,7 +511,7 @@ impl Replay<'_> {
             Entry::Defragmented { took_us, .. } => {
                 self.slice().applying.longest_us = took_us;
                 let tally = Tally { requests: count, ..Tally::default() };
-                Use { operation: Operation::Defragment, tally, ..Use::default() }
+                UsageRow { operation: Operation::Defragment, tally, ..UsageRow::default() }
                     .add_to(&mut self.slice().sources);
             }
             Entry::Slow(request) => self.requests.push(*request),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use laconic_history::counts::{Tally, longest_prefix, printable};
-use laconic_history::{Event, MemberHistory, Operation, Slice, SlowRequests, Step, Use, Wait};
+use laconic_history::{Event, MemberHistory, Operation, Slice, SlowRequests, Step, UsageRow, Wait};
 
 use super::message::host;
 use crate::lines::{Line, parse_duration};
@@ -28,9 +28,9 @@ const STEPS: [(&str, Step); 8] = [
 pub struct Request {
     pub operation: Operation,
     pub prefix: String,
-    /// Their client's address. Only the line `request stats` has it, from 300 ms on.
+    /// The requests' client's address. Only the line `request stats` has it, from 300 ms on.
     pub client: Option<String>,
-    /// Whether they are known to have succeeded.
+    /// Whether the requests are known to have succeeded.
     pub is_served: bool,
     pub longest_us: u64,
     pub tally: Tally,
@@ -129,7 +129,7 @@ impl Request {
         })
     }
 
-    /// Whether they show that the cluster could commit.
+    /// Whether the requests show that the cluster could commit.
     pub fn is_served_write(&self) -> bool {
         self.is_served && self.operation != Operation::Range
     }
@@ -169,9 +169,9 @@ pub fn add_requests(slice: &mut Slice, requests: &[Request], readers: &BTreeMap<
             slice.events.push((slice.period.from, Event::HugeRead { words }));
         }
 
-        let row = Use { operation: *operation, tally: *tally, ..Use::default() };
+        let row = UsageRow { operation: *operation, tally: *tally, ..UsageRow::default() };
         slice.total.add(tally);
         row.add_to(&mut slice.operations);
-        Use { who, what: prefix.clone(), ..row }.add_to(&mut slice.sources);
+        UsageRow { who, what: prefix.clone(), ..row }.add_to(&mut slice.sources);
     }
 }

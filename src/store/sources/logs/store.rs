@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use laconic_history::{ErrorKind, Level, Operation, Slice, Stock};
+use laconic_history::{ErrorKind, Level, Operation, ResourceKind, Slice};
 
 use super::entry::Entry;
 
@@ -23,7 +23,7 @@ enum Space {
 /// What the lines so far say about the database.
 #[derive(Default)]
 pub struct Store {
-    levels: BTreeMap<Stock, Level>,
+    levels: BTreeMap<ResourceKind, Level>,
     quota: Option<u64>,
     space: Space,
     is_corrupt: bool,
@@ -73,7 +73,7 @@ impl Store {
         slice.levels.clone_from(&self.levels);
         if std::mem::take(&mut self.has_refused) || self.space == Space::Full {
             slice.standing.no_space_us = slice.period.length().0;
-            slice.levels.entry(Stock::Quota).or_default();
+            slice.levels.entry(ResourceKind::Quota).or_default();
         }
         if self.is_corrupt {
             slice.standing.corrupt_us = slice.period.length().0;
@@ -88,15 +88,15 @@ impl Store {
 
     fn set_size(&mut self, size: Option<(u64, u64)>) {
         if let Some((all, in_use)) = size {
-            self.levels.insert(Stock::Quota, Level::new(all, self.quota.unwrap_or(0)));
-            self.levels.insert(Stock::FreePages, Level::new(all.saturating_sub(in_use), 0));
+            self.levels.insert(ResourceKind::Quota, Level::new(all, self.quota.unwrap_or(0)));
+            self.levels.insert(ResourceKind::FreePages, Level::new(all.saturating_sub(in_use), 0));
         }
     }
 
     fn set_quota(&mut self, quota: u64) {
         self.free_if(self.quota.is_some_and(|before| quota > before));
         self.quota = Some(quota);
-        self.levels.entry(Stock::Quota).and_modify(|level| level.limit = quota);
+        self.levels.entry(ResourceKind::Quota).and_modify(|level| level.limit = quota);
     }
 
     fn on_no_space(&mut self) {
@@ -105,7 +105,7 @@ impl Store {
             self.space = Space::Full;
             // The last logged size can be minutes old.
             let quota = self.quota.unwrap_or(0);
-            let level = self.levels.entry(Stock::Quota).or_default();
+            let level = self.levels.entry(ResourceKind::Quota).or_default();
             *level = Level::new(level.value.max(quota), quota);
         }
     }

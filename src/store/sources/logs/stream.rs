@@ -9,7 +9,7 @@ use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
 use super::naming::Origin;
-use crate::lines::{Decoded, Line, Prefix};
+use crate::lines::{DecodedLine, Line, Prefix};
 use crate::registry::{Registry, parse_id};
 
 /// So many lines after a panic show where it has happened.
@@ -19,7 +19,7 @@ const ZONE_STEP_US: i64 = 900_000_000;
 
 /// The best that the lines so far have said of their times.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-enum Dating {
+enum TimestampPrecision {
     #[default]
     None,
     WithoutYear,
@@ -56,7 +56,7 @@ pub struct Stream {
     boundary: Boundary,
     /// Whether several members have written at the same time, so that a line's place says nothing.
     is_interleaved: bool,
-    dating: Dating,
+    dating: TimestampPrecision,
     last: Micros,
     /// How far etcd's own times are ahead of the journal's, which have no year and no zone.
     journal_offset_us: Option<i64>,
@@ -83,17 +83,17 @@ impl Stream {
     }
 
     pub fn has_assumed_times(&self) -> bool {
-        self.dating < Dating::Full
+        self.dating < TimestampPrecision::Full
     }
 
     /// The time of its last line, if any line has a time.
     pub fn end(&self) -> Option<Micros> {
-        (self.dating > Dating::None).then_some(self.last)
+        (self.dating > TimestampPrecision::None).then_some(self.last)
     }
 
     /// Moves its lines to the time `at`, if none of them has a time.
     pub fn assume_time(&mut self, at: Micros) {
-        if self.dating == Dating::None {
+        if self.dating == TimestampPrecision::None {
             self.shift(at.0 as i64 - self.last.0 as i64);
         }
     }
@@ -102,8 +102,8 @@ impl Stream {
         self.others.iter().chain([&self.current]).map(|journal| journal.records.len()).sum()
     }
 
-    pub fn thin(&mut self) {
-        self.others.iter_mut().chain([&mut self.current]).for_each(Journal::thin);
+    pub fn downsample(&mut self) {
+        self.others.iter_mut().chain([&mut self.current]).for_each(Journal::downsample);
         self.unclaimed = None;
     }
 
@@ -140,7 +140,7 @@ impl Stream {
             let steps =
                 (full.0 as i64 - short.0 as i64 + ZONE_STEP_US / 2).div_euclid(ZONE_STEP_US);
             self.journal_offset_us = Some(steps * ZONE_STEP_US);
-            if self.dating == Dating::WithoutYear {
+            if self.dating == TimestampPrecision::WithoutYear {
                 self.shift(steps * ZONE_STEP_US);
             }
         }
@@ -149,8 +149,11 @@ impl Stream {
         let Some(at) = full.or_else(short) else { return self.last };
 
         self.assume_time(at);
-        self.dating =
-            self.dating.max(if full.is_some() { Dating::Full } else { Dating::WithoutYear });
+        self.dating = self.dating.max(if full.is_some() {
+            TimestampPrecision::Full
+        } else {
+            TimestampPrecision::WithoutYear
+        });
 
         // A time in whole seconds must not put its line before the previous line.
         let is_rounded = at.0 % SECOND.0 == 0 && at + SECOND >= self.last;
@@ -206,7 +209,7 @@ impl Stream {
     /// Adds a line. The `members` learn what it says about the cluster.
     pub fn add(
         &mut self,
-        Decoded { prefix, mut line, is_of_etcd }: Decoded,
+        DecodedLine { prefix, mut line, is_of_etcd }: DecodedLine,
         members: &mut Members,
     ) {
         if line.is_part_of_stack() {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use laconic_history::counts::{prefixes, printable, printable_in_full};
-use laconic_history::{Contents, Stored};
+use laconic_history::{SnapshotContents, StorageUsage};
 use laconic_raft::Micros;
 use rustc_hash::FxHashMap;
 
@@ -13,7 +13,7 @@ const MAX_KEY_BYTES: usize = 200;
 /// How many rows of each table are kept for their size, and how many for their writes.
 const ROWS: usize = 10;
 /// A prefix gets a row of its own with this part of all bytes.
-const LEAST_SHARE: u64 = 20;
+const MIN_SHARE: u64 = 20;
 
 /// One version, without its value.
 pub struct Version<'a> {
@@ -23,22 +23,22 @@ pub struct Version<'a> {
     pub time: Option<Micros>,
     pub bytes: u64,
     pub is_live: bool,
-    /// Whether it was written after the last compaction.
+    /// Whether the version was written after the last compaction.
     pub is_recent: bool,
 }
 
-type Table = FxHashMap<Vec<u8>, Stored>;
+type Table = FxHashMap<Vec<u8>, StorageUsage>;
 
 #[derive(Default)]
-pub struct Holders {
-    total: Stored,
+pub struct SizeTables {
+    total: StorageUsage,
     /// One table for each depth, so that many long prefixes cannot crowd out a short one.
     prefixes: Vec<Table>,
     keys: Table,
     controllers: Table,
 }
 
-fn count(row: &mut Stored, version: &Version) {
+fn count(row: &mut StorageUsage, version: &Version) {
     if version.is_live {
         row.keys += 1;
         row.live_bytes += version.bytes;
@@ -52,17 +52,17 @@ fn count(row: &mut Stored, version: &Version) {
 }
 
 /// The row of `name`, unless it is new and `table` is full.
-fn row_of<'a>(table: &'a mut Table, name: &[u8]) -> Option<&'a mut Stored> {
+fn row_of<'a>(table: &'a mut Table, name: &[u8]) -> Option<&'a mut StorageUsage> {
     if table.len() < MAX_NAMES && !table.contains_key(name) {
-        table.insert(name.to_vec(), Stored::default());
+        table.insert(name.to_vec(), StorageUsage::default());
     }
     table.get_mut(name)
 }
 
 /// The rows with the most bytes or writes, the largest first.
-fn largest(rows: impl Iterator<Item = Stored>) -> Vec<Stored> {
+fn largest(rows: impl Iterator<Item = StorageUsage>) -> Vec<StorageUsage> {
     let mut rows = Vec::from_iter(rows);
-    let by_size = |row: &Stored| (Reverse(row.bytes()), row.what.clone(), row.who.clone());
+    let by_size = |row: &StorageUsage| (Reverse(row.bytes()), row.what.clone(), row.who.clone());
     rows.sort_by_cached_key(by_size);
     let mut rest = rows.split_off(ROWS.min(rows.len()));
     rest.sort_by_key(|row| Reverse(row.writes));
@@ -71,7 +71,7 @@ fn largest(rows: impl Iterator<Item = Stored>) -> Vec<Stored> {
     rows
 }
 
-fn subtract(row: &mut Stored, inner: &Stored) {
+fn subtract(row: &mut StorageUsage, inner: &StorageUsage) {
     row.keys -= inner.keys;
     row.live_bytes -= inner.live_bytes;
     row.old_bytes -= inner.old_bytes;
@@ -79,7 +79,7 @@ fn subtract(row: &mut Stored, inner: &Stored) {
     row.written_bytes -= inner.written_bytes;
 }
 
-impl Holders {
+impl SizeTables {
     pub fn add(&mut self, version: &Version) {
         count(&mut self.total, version);
         for (depth, prefix) in prefixes(version.key).enumerate() {
@@ -104,15 +104,15 @@ impl Holders {
     }
 
     fn drop_small_keys(&mut self) {
-        let mut sizes = Vec::from_iter(self.keys.values().map(Stored::bytes));
+        let mut sizes = Vec::from_iter(self.keys.values().map(StorageUsage::bytes));
         let (_, median, _) = sizes.select_nth_unstable(MAX_NAMES / 2);
         self.keys.retain(|_, row| row.bytes() > *median);
     }
 
     /// The longest prefixes that hold a large part, and what is left under the shorter ones.
-    fn longest_prefixes(&mut self) -> Vec<Stored> {
-        let least = self.total.bytes() / LEAST_SHARE;
-        let mut found = Vec::<(Vec<u8>, Stored)>::new();
+    fn longest_prefixes(&mut self) -> Vec<StorageUsage> {
+        let least = self.total.bytes() / MIN_SHARE;
+        let mut found = Vec::<(Vec<u8>, StorageUsage)>::new();
         while let Some(table) = self.prefixes.pop() {
             let inner = found.len();
             for (prefix, mut row) in table {
@@ -124,19 +124,24 @@ impl Holders {
                 }
                 // Kubernetes has the kind of an object at the second depth.
                 let is_short = self.prefixes.len() < 2;
-                if row.bytes() > least || (is_short && row.bytes() > least / LEAST_SHARE) {
+                if row.bytes() > least || (is_short && row.bytes() > least / MIN_SHARE) {
                     found.push((prefix, row));
                 }
             }
         }
-        largest(found.into_iter().map(|(prefix, row)| Stored { what: printable(&prefix), ..row }))
+        largest(
+            found.into_iter().map(|(prefix, row)| StorageUsage { what: printable(&prefix), ..row }),
+        )
     }
 
-    pub fn fill(mut self, contents: &mut Contents) {
+    pub fn fill(mut self, contents: &mut SnapshotContents) {
         contents.prefixes = self.longest_prefixes();
-        let key = |(key, row): (Vec<u8>, Stored)| Stored { what: printable_in_full(&key), ..row };
+        let key = |(key, row): (Vec<u8>, StorageUsage)| StorageUsage {
+            what: printable_in_full(&key),
+            ..row
+        };
         contents.keys = largest(self.keys.into_iter().map(key));
-        let controller = |(name, row): (Vec<u8>, Stored)| Stored {
+        let controller = |(name, row): (Vec<u8>, StorageUsage)| StorageUsage {
             who: String::from_utf8_lossy(&name).into(),
             ..row
         };

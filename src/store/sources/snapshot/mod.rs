@@ -17,7 +17,7 @@ use laconic_common::unpacking::unpack_leaving;
 use laconic_history::counts::controller::last_change;
 use laconic_history::counts::{Observation, Peer};
 use laconic_history::{
-    Contents, Etcd, Event, Evidence, Level, MemberHistory, Slice, Stock, unix_now,
+    Etcd, Event, Evidence, Level, MemberHistory, ResourceKind, Slice, SnapshotContents, unix_now,
 };
 use laconic_mvcc::api::alarm;
 use laconic_mvcc::etcd_file::Database;
@@ -25,7 +25,7 @@ use laconic_raft::Micros;
 use laconic_util::words::size;
 use ring::digest::{Context, SHA256};
 
-use holders::{Holders, Version};
+use holders::{SizeTables, Version};
 use successors::Successors;
 use writes::Writes;
 
@@ -37,14 +37,14 @@ const CHECKSUM_BYTES: u64 = 32;
 
 /// What a database holds.
 pub struct Snapshot {
-    contents: Contents,
-    /// Its writes since the last compaction. There is at least one slice.
+    contents: SnapshotContents,
+    /// The snapshot's writes since the last compaction. There is at least one slice.
     slices: Vec<Slice>,
     alarms: Vec<i32>,
     /// What is wrong with the file.
     damage: Option<String>,
     name: String,
-    /// Whether it is in a data directory with a WAL.
+    /// Whether the snapshot is in a data directory with a WAL.
     has_wal: bool,
 }
 
@@ -110,12 +110,12 @@ impl Snapshot {
         };
         let head = database.head().map_err(&mut note).unwrap_or_default();
         let alarms = database.alarms().map_err(&mut note).unwrap_or_default();
-        let mut contents = Contents {
+        let mut contents = SnapshotContents {
             compacted: Some(head.compacted).filter(|revision| *revision > 0),
             file_bytes: database.bytes() + missing,
             free_bytes: database.free_bytes().map_err(&mut note).ok(),
             leases: head.leases.len() as u64,
-            ..Contents::default()
+            ..SnapshotContents::default()
         };
         let mut writes = Writes::new(unix_now());
         count_versions(&mut database, &mut contents, &mut writes).unwrap_or_else(&mut note);
@@ -137,11 +137,11 @@ impl Snapshot {
 /// Counts the versions up to the first damage, which is then the error.
 fn count_versions(
     database: &mut Database<&File>,
-    contents: &mut Contents,
+    contents: &mut SnapshotContents,
     writes: &mut Writes,
 ) -> io::Result<()> {
     let successors = Successors::of(database.versions()?.map_while(Result::ok));
-    let mut holders = Holders::default();
+    let mut holders = SizeTables::default();
     contents.revision = contents.compacted.unwrap_or(1);
     let counted = database.versions()?.try_for_each(|stored| {
         let stored = stored?;
@@ -174,11 +174,11 @@ pub fn add_snapshot(evidence: &mut Evidence, snapshot: Snapshot) {
             (time_if(alarm::NO_SPACE), time_if(alarm::CORRUPT));
         let revisions = contents.revision - contents.compacted.unwrap_or(0);
         let levels = [
-            (Stock::Quota, Some(contents.file_bytes)),
-            (Stock::FreePages, contents.free_bytes),
-            (Stock::History, Some(revisions.unsigned_abs())),
-            (Stock::Keys, Some(contents.total.keys)),
-            (Stock::Leases, Some(contents.leases)),
+            (ResourceKind::Quota, Some(contents.file_bytes)),
+            (ResourceKind::FreePages, contents.free_bytes),
+            (ResourceKind::History, Some(revisions.unsigned_abs())),
+            (ResourceKind::Keys, Some(contents.total.keys)),
+            (ResourceKind::Leases, Some(contents.leases)),
         ];
         let known = levels.into_iter().filter_map(|(it, value)| Some((it, Level::new(value?, 0))));
         last.levels.extend(known);

@@ -22,16 +22,16 @@ pub enum RequestKind {
 
 /// What the requests of one kind show about a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// Their usual time has gone from `before` to `after`.
+pub enum MoveOutcome {
+    /// The requests' usual time has gone from `before` to `after`.
     Measured { before: Micros, after: Micros },
-    /// They are steadily slower.
+    /// The requests are steadily slower.
     WorseOff,
 }
 
 /// The requests of one kind since a move.
 #[derive(Clone, Copy, Debug, Default)]
-struct Trial {
+struct MoveTrial {
     before: Micros,
     requests: u64,
     /// How many of the latest requests were all slow, and when the first of those ended.
@@ -40,22 +40,22 @@ struct Trial {
 }
 
 #[derive(Debug, Default)]
-struct Group {
+struct RequestStats {
     /// The requests since the last report.
     unreported: u64,
     /// A moving average of their times, in which the newest counts for an eighth.
     usual: Option<Micros>,
-    trial: Trial,
+    trial: MoveTrial,
 }
 
 /// The requests of this member's own clients.
 #[derive(Debug, Default)]
-pub struct Clients {
+pub struct ClientLatencies {
     /// By [`RequestKind`].
-    groups: [Group; 2],
+    groups: [RequestStats; 2],
 }
 
-impl Clients {
+impl ClientLatencies {
     /// A request has ended.
     pub fn on_request(&mut self, kind: RequestKind, took: Micros) {
         let group = &mut self.groups[kind as usize];
@@ -71,13 +71,18 @@ impl Clients {
     /// Leadership moves. Clients that appear only later are compared with the cluster's `mean`.
     pub fn begin_trial(&mut self, mean: Micros) {
         for group in &mut self.groups {
-            group.trial = Trial { before: group.usual.unwrap_or(mean), ..Trial::default() };
+            group.trial = MoveTrial { before: group.usual.unwrap_or(mean), ..MoveTrial::default() };
         }
     }
 
     /// Compares a request that has ended `now` with those before the move.
-    pub fn judge(&mut self, now: Micros, kind: RequestKind, took: Micros) -> Option<Verdict> {
-        let Group { usual, trial, .. } = &mut self.groups[kind as usize];
+    pub fn evaluate_move(
+        &mut self,
+        now: Micros,
+        kind: RequestKind,
+        took: Micros,
+    ) -> Option<MoveOutcome> {
+        let RequestStats { usual, trial, .. } = &mut self.groups[kind as usize];
         trial.requests += 1;
 
         let is_slow = took > trial.before + Micros(trial.before.0 / 4) + SLOW_MARGIN;
@@ -87,10 +92,10 @@ impl Clients {
         }
         if trial.slow_requests >= SLOW_REQUESTS && now >= trial.slow_since + SLOW_TIME {
             trial.slow_requests = 0;
-            return Some(Verdict::WorseOff);
+            return Some(MoveOutcome::WorseOff);
         }
 
         let after = usual.filter(|_| trial.requests == MEASURED_AFTER)?;
-        Some(Verdict::Measured { before: trial.before, after })
+        Some(MoveOutcome::Measured { before: trial.before, after })
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use laconic_raft::{Member, Micros};
 
 use super::clients::RequestKind;
-use crate::frame::{Gain, SurveyReport};
+use crate::frame::{LatencyGain, SurveyReport};
 
 /// An announcement can make a follower wait for a sync, so it must save this much beyond that.
 const MIN_SAVING: Micros = Micros::from_millis(5);
@@ -58,15 +58,15 @@ impl SurveyReport {
 
 /// The time of a request of each group under one leader.
 #[derive(Debug)]
-pub struct Latencies(BTreeMap<Group, Micros>);
+pub struct LatencyEstimates(BTreeMap<Group, Micros>);
 
-impl Latencies {
+impl LatencyEstimates {
     /// The times if `leader` leads. `reports` has all voters. `None` if a round trip is missing.
     pub fn under(
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
         protocol: Protocol,
-    ) -> Option<Latencies> {
+    ) -> Option<LatencyEstimates> {
         let own = reports.get(&leader)?;
         let mut followers = Vec::new();
         for (member, report) in reports.iter().filter(|(member, _)| **member != leader) {
@@ -94,11 +94,11 @@ impl Latencies {
             times.insert((member, RequestKind::Read), link + read);
             times.insert((member, RequestKind::Write), link + write);
         }
-        Some(Latencies(times))
+        Some(LatencyEstimates(times))
     }
 
     /// Lowers each time to that in `other`.
-    pub fn keep_best(&mut self, other: &Latencies) {
+    pub fn keep_best(&mut self, other: &LatencyEstimates) {
         for (group, time) in &mut self.0 {
             *time = other.of(*group).min(*time);
         }
@@ -119,7 +119,11 @@ impl Latencies {
 
     /// The gain if these times replace those `before`. `None` unless the `requests` are clearly
     /// faster on average, and no group of them is worse off.
-    pub fn gain_over(&self, before: &Latencies, requests: &BTreeMap<Group, u32>) -> Option<Gain> {
+    pub fn gain_over(
+        &self,
+        before: &LatencyEstimates,
+        requests: &BTreeMap<Group, u32>,
+    ) -> Option<LatencyGain> {
         let is_worse_off = |(group, count): (&Group, &u32)| {
             let time = before.of(*group);
             *count > 0 && self.of(*group) > time + Micros(time.0 / 10) + NEGLIGIBLE_LOSS
@@ -131,6 +135,6 @@ impl Latencies {
         let old = before.mean(requests);
         let new = self.mean(requests);
         let is_clearly_faster = 3 * new.0 <= 2 * old.0 && new + MIN_GAIN <= old;
-        is_clearly_faster.then_some(Gain { before_us: old.0, predicted_us: new.0 })
+        is_clearly_faster.then_some(LatencyGain { before_us: old.0, predicted_us: new.0 })
     }
 }

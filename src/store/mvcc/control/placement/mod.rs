@@ -4,7 +4,7 @@
 //! voter times its links once, and reports them with the requests of its `clients`. From those
 //! reports, `latency` estimates what each client would wait under each leader, and the leader's
 //! `search` compares several surveys. Each member's [`Placement`] remembers what must outlast a
-//! leader. After a move, the `shares` of the load decide whose objection counts.
+//! leader. After a move, the `shares` of the load decide which members can have it undone.
 
 mod clients;
 mod latency;
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Member, MemberSet, Micros, Term};
 
-pub use clients::{Clients, RequestKind, Verdict};
+pub use clients::{ClientLatencies, MoveOutcome, RequestKind};
 pub use latency::{Protocol, commit_time, is_worth_announcing};
-pub use search::{MAX_PADDING, Search, Step};
-pub use shares::Shares;
+pub use search::{LeaderSearch, MAX_PADDING, SearchStep};
+pub use shares::LoadShares;
 
-use crate::frame::Succession;
+use crate::frame::TransferReason;
 
 /// The pause after a move. Each further move doubles it.
 const FIRST_PAUSE: Micros = Micros::from_seconds(300);
@@ -64,7 +64,7 @@ impl Survey {
 
 /// The last move of leadership for a gain.
 #[derive(Clone, Copy, Debug)]
-pub struct Move {
+pub struct LeaderMove {
     pub from: Member,
     pub to: Member,
 }
@@ -75,26 +75,26 @@ pub struct Placement {
     /// The pause after the last move, and its end.
     pause: Micros,
     paused_until: Micros,
-    last_move: Option<Move>,
+    last_move: Option<LeaderMove>,
     /// This member does not offer to lead before then.
-    unfit_until: Micros,
+    ineligible_until: Micros,
     /// What the last leader has said about its successor, until there is a new leader.
-    pub succession: Option<Succession>,
+    pub transfer_reason: Option<TransferReason>,
     pub survey: Survey,
-    pub clients: Clients,
+    pub clients: ClientLatencies,
 }
 
 impl Placement {
     /// This member's process or its disk has stalled for `length`.
     pub fn on_delay(&mut self, now: Micros, length: Micros) {
         if length >= STALL {
-            self.unfit_until = now + AFTER_STALL;
+            self.ineligible_until = now + AFTER_STALL;
         }
     }
 
     /// Whether this member may take leadership for a gain.
-    pub fn is_fit(&self, now: Micros) -> bool {
-        now >= self.unfit_until && !self.is_paused(now)
+    pub fn is_eligible(&self, now: Micros) -> bool {
+        now >= self.ineligible_until && !self.is_paused(now)
     }
 
     pub fn is_paused(&self, now: Micros) -> bool {
@@ -113,26 +113,32 @@ impl Placement {
     }
 
     /// The leader `from`, which may be this member, hands over.
-    pub fn on_succession(&mut self, now: Micros, from: Member, succession: Succession) {
-        self.succession = Some(succession);
+    pub fn on_transfer_reason(
+        &mut self,
+        now: Micros,
+        from: Member,
+        transfer_reason: TransferReason,
+    ) {
+        self.transfer_reason = Some(transfer_reason);
         self.last_move = None;
-        let Some(gain) = succession.gain else { return };
+        let Some(gain) = transfer_reason.gain else { return };
 
-        self.pause(now, Micros(succession.pause_us));
-        self.last_move = u8::try_from(succession.to).ok().map(|to| Move { from, to: Member(to) });
+        self.pause(now, Micros(transfer_reason.pause_us));
+        self.last_move =
+            u8::try_from(transfer_reason.to).ok().map(|to| LeaderMove { from, to: Member(to) });
         self.clients.begin_trial(Micros(gain.before_us));
     }
 
     /// `leader` has won a term. Any leader but the chosen successor ends the trial of a move.
     pub fn on_leader(&mut self, leader: Member) {
-        let is_chosen = self.succession.take().is_some_and(|it| it.to == u32::from(leader.0));
+        let is_chosen = self.transfer_reason.take().is_some_and(|it| it.to == u32::from(leader.0));
         if !is_chosen {
             self.last_move = None;
         }
     }
 
     /// The move that has made `leader` the leader, if any. The clients may have it undone.
-    pub fn move_on_trial(&self, leader: Member) -> Option<Move> {
+    pub fn move_on_trial(&self, leader: Member) -> Option<LeaderMove> {
         self.last_move.filter(|it| it.to == leader)
     }
 

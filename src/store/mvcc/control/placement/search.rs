@@ -1,61 +1,61 @@
-//! A leader's search for a better successor: several surveys, and then a rehearsal.
+//! A leader's search for a better successor: several surveys, and then a bandwidth test.
 //!
-//! Small pings show nothing of a link's bandwidth. So in the *rehearsal*, the chosen member sends
-//! each other voter as many bytes as the clients write in some time, and must need at most half of
-//! that time.
+//! Small pings show nothing of a link's bandwidth. So in the *bandwidth test*, the chosen member
+//! sends each other voter as many bytes as the clients write in some time, and must need at most
+//! half of that time.
 
 use std::collections::BTreeMap;
 
 use laconic_raft::{Member, MemberSet, Micros};
 
 use super::clients::RequestKind;
-use super::latency::{Group, Latencies, MIN_GAIN, Protocol};
-use crate::frame::{Gain, SurveyReport};
+use super::latency::{Group, LatencyEstimates, MIN_GAIN, Protocol};
+use crate::frame::{LatencyGain, SurveyReport};
 
 /// A member must be better in this many consecutive surveys, which are this far apart.
 const SURVEYS: u32 = 5;
 const SURVEY_GAP: Micros = Micros::from_seconds(4);
 /// A new leader needs this long, and this many writes, to know its own speed.
-const SETTLING: Micros = Micros::from_seconds(10);
-const SETTLING_WRITES: u64 = 10;
+const WARM_UP_TIME: Micros = Micros::from_seconds(10);
+const WARM_UP_WRITES: u64 = 10;
 /// After a search in vain, the next waits this long, and for this many writes for each message
 /// that the surveys have cost. So surveys add at most 2.5 % to the messages.
-const REST: Micros = Micros::from_seconds(30);
+const SEARCH_BACKOFF: Micros = Micros::from_seconds(30);
 const WRITES_PER_MESSAGE: u64 = 20;
-/// A rehearsal has the writes of this time and of this many round trips. TCP's slow start may need
-/// two of those round trips, also on a wide link.
-const REHEARSED_TIME: Micros = Micros::from_millis(100);
-const REHEARSED_TRIPS: u64 = 4;
+/// A bandwidth test has the writes of this time and of this many round trips. TCP's slow start may
+/// need two of those round trips, also on a wide link.
+const BANDWIDTH_TEST_TIME: Micros = Micros::from_millis(100);
+const BANDWIDTH_TEST_ROUND_TRIPS: u64 = 4;
 /// The most bytes in the padding of a ping.
 pub const MAX_PADDING: u64 = 1 << 20;
 
 /// What the leader must do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum SearchStep {
     /// Begin another survey.
     Survey,
-    /// Let this member rehearse.
-    Rehearse { member: Member, padding: u64 },
+    /// Let this member run the bandwidth test.
+    TestBandwidth { member: Member, padding: u64 },
     /// Transfer leadership.
-    Move { to: Member, gain: Gain },
+    Move { to: Member, gain: LatencyGain },
     /// Give up, because no member is better.
     Stay,
-    /// Give up, because the links of the best member are too narrow.
-    TooNarrow,
+    /// Give up, because the links of the best member have too little bandwidth.
+    LowBandwidth,
 }
 
-/// The member that has won all surveys.
+/// The bandwidth test of the member that has won all surveys.
 #[derive(Debug)]
-struct Rehearsal {
+struct BandwidthTest {
     member: Member,
-    gain: Gain,
-    /// Its last report without padding.
+    gain: LatencyGain,
+    /// The member's last report without padding.
     unloaded: SurveyReport,
-    /// How much longer its padded pings may take.
+    /// How much longer the member's padded pings may take.
     allowed: Micros,
 }
 
-impl Rehearsal {
+impl BandwidthTest {
     fn is_passed(&self, loaded: &SurveyReport) -> bool {
         let is_in_time = |(rank, unloaded_us): (&u32, &u64)| {
             let limit = unloaded_us.saturating_add(self.allowed.0);
@@ -68,19 +68,19 @@ impl Rehearsal {
 /// Consecutive surveys. Each compares the followers with the leader's best times so far, so noise
 /// speaks for the leader.
 #[derive(Debug)]
-struct Series {
+struct SurveySeries {
     began_at: Micros,
     surveys: u32,
     followers: MemberSet,
     /// The followers that were clearly better in each survey.
     candidates: MemberSet,
-    leaders_best: Option<Latencies>,
+    leaders_best: Option<LatencyEstimates>,
     requests: BTreeMap<Group, u32>,
     written_bytes: u64,
-    rehearsal: Option<Rehearsal>,
+    bandwidth_test: Option<BandwidthTest>,
 }
 
-impl Series {
+impl SurveySeries {
     fn count_requests(&mut self, reports: &BTreeMap<Member, SurveyReport>) {
         for (member, report) in reports {
             let counts = [(RequestKind::Read, report.reads), (RequestKind::Write, report.writes)];
@@ -97,7 +97,7 @@ impl Series {
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
         protocol: Protocol,
-    ) -> Option<(Member, Gain)> {
+    ) -> Option<(Member, LatencyGain)> {
         // A voter without a report may have clients that a move would harm.
         let has_reported =
             |member| reports.get(&member).is_some_and(|it| it.round_trip(leader).is_some());
@@ -106,7 +106,7 @@ impl Series {
         }
         self.count_requests(reports);
 
-        let mut present = Latencies::under(leader, reports, protocol)?;
+        let mut present = LatencyEstimates::under(leader, reports, protocol)?;
         if let Some(earlier) = &self.leaders_best {
             present.keep_best(earlier);
         }
@@ -114,7 +114,7 @@ impl Series {
 
         let mut gains = Vec::new();
         for member in self.candidates.iter().filter(|member| reports[member].offers_to_lead) {
-            let times = Latencies::under(member, reports, protocol);
+            let times = LatencyEstimates::under(member, reports, protocol);
             let gain = times.and_then(|times| times.gain_over(best, &self.requests));
             gains.extend(gain.map(|gain| (member, gain)));
         }
@@ -122,37 +122,48 @@ impl Series {
         gains.into_iter().min_by_key(|(_, gain)| gain.predicted_us)
     }
 
-    fn rehearse(&mut self, now: Micros, member: Member, gain: Gain, report: SurveyReport) -> Step {
+    fn begin_bandwidth_test(
+        &mut self,
+        now: Micros,
+        member: Member,
+        gain: LatencyGain,
+        report: SurveyReport,
+    ) -> SearchStep {
         let longest_trip = report.round_trips_us.values().max().copied().unwrap_or(0);
-        let time = REHEARSED_TIME + Micros(REHEARSED_TRIPS * longest_trip.min(SURVEY_GAP.0));
+        let time = BANDWIDTH_TEST_TIME
+            + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_GAP.0));
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
         let time_us = (time.0 as f64).min(MAX_PADDING as f64 / bytes_per_us);
 
         // Requests queue on a link that the writes fill by more than half.
         let allowed = Micros((time_us / 2.0) as u64);
-        self.rehearsal = Some(Rehearsal { member, gain, unloaded: report, allowed });
-        Step::Rehearse { member, padding: (bytes_per_us * time_us) as u64 }
+        self.bandwidth_test = Some(BandwidthTest { member, gain, unloaded: report, allowed });
+        SearchStep::TestBandwidth { member, padding: (bytes_per_us * time_us) as u64 }
     }
 }
 
 /// A leader's search for a better successor.
 #[derive(Debug, Default)]
-pub struct Search {
+pub struct LeaderSearch {
     /// The next step waits until then, and for this many further writes.
     due_at: Micros,
     writes_left: u64,
     number: u64,
-    /// The reports of the survey or the rehearsal in progress, including the leader's own.
+    /// The reports of the survey or the bandwidth test in progress, including the leader's own.
     reports: Option<BTreeMap<Member, SurveyReport>>,
-    series: Option<Series>,
+    series: Option<SurveySeries>,
     /// Whether an operator has chosen this leader.
     pub is_pinned: bool,
 }
 
-impl Search {
+impl LeaderSearch {
     /// The search of a leader that is elected now.
-    pub fn new(now: Micros) -> Search {
-        Search { due_at: now + SETTLING, writes_left: SETTLING_WRITES, ..Search::default() }
+    pub fn new(now: Micros) -> LeaderSearch {
+        LeaderSearch {
+            due_at: now + WARM_UP_TIME,
+            writes_left: WARM_UP_WRITES,
+            ..LeaderSearch::default()
+        }
     }
 
     /// The leader has appended a write of this size.
@@ -171,7 +182,7 @@ impl Search {
         }
     }
 
-    /// Whether it is time for the [`Search::next_step`].
+    /// Whether it is time for the [`LeaderSearch::next_step`].
     pub fn is_due(&self, now: Micros) -> bool {
         now >= self.due_at && self.writes_left == 0 && !self.is_pinned
     }
@@ -187,12 +198,12 @@ impl Search {
         let messages = u64::from(surveys) * ((2 * voters + 1) * (voters - 1)) as u64;
         self.reports = None;
         self.writes_left = (messages * WRITES_PER_MESSAGE).max(1);
-        self.due_at = now + if surveys == 0 { SURVEY_GAP } else { REST };
+        self.due_at = now + if surveys == 0 { SURVEY_GAP } else { SEARCH_BACKOFF };
     }
 
-    /// Begins a survey among the leader's `followers`, or the rehearsal. Returns its number.
+    /// Begins a survey among the leader's `followers`, or the bandwidth test. Returns its number.
     pub fn begin_survey(&mut self, now: Micros, followers: MemberSet) -> u64 {
-        let series = self.series.get_or_insert_with(|| Series {
+        let series = self.series.get_or_insert_with(|| SurveySeries {
             began_at: now,
             surveys: 0,
             followers,
@@ -200,7 +211,7 @@ impl Search {
             leaders_best: None,
             requests: BTreeMap::new(),
             written_bytes: 0,
-            rehearsal: None,
+            bandwidth_test: None,
         });
         series.surveys += 1;
 
@@ -227,28 +238,28 @@ impl Search {
         leader: Member,
         protocol: Protocol,
         unfit: MemberSet,
-    ) -> Step {
+    ) -> SearchStep {
         let (Some(mut reports), Some(series)) = (self.reports.take(), &mut self.series) else {
-            return Step::Survey;
+            return SearchStep::Survey;
         };
 
-        if let Some(rehearsal) = &series.rehearsal {
-            let Rehearsal { member, gain, .. } = *rehearsal;
-            return match reports.get(&member).filter(|report| rehearsal.is_passed(report)) {
-                Some(report) if report.offers_to_lead => Step::Move { to: member, gain },
-                Some(_) => Step::Stay,
-                None => Step::TooNarrow,
+        if let Some(bandwidth_test) = &series.bandwidth_test {
+            let BandwidthTest { member, gain, .. } = *bandwidth_test;
+            return match reports.get(&member).filter(|report| bandwidth_test.is_passed(report)) {
+                Some(report) if report.offers_to_lead => SearchStep::Move { to: member, gain },
+                Some(_) => SearchStep::Stay,
+                None => SearchStep::LowBandwidth,
             };
         }
 
         series.candidates = series.candidates.without(unfit);
         let Some((member, gain)) = series.compare(leader, &reports, protocol) else {
-            return Step::Stay;
+            return SearchStep::Stay;
         };
         if series.surveys < SURVEYS {
-            return Step::Survey;
+            return SearchStep::Survey;
         }
         let report = reports.remove(&member).expect("a candidate has reported");
-        series.rehearse(now, member, gain, report)
+        series.begin_bandwidth_test(now, member, gain, report)
     }
 }

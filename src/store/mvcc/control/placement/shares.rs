@@ -10,13 +10,13 @@ const REQUEST_BYTES: u64 = 1_000;
 
 /// The weight of each member's requests in the last two windows that had any.
 #[derive(Debug, Default)]
-pub struct Shares {
+pub struct LoadShares {
     present: [u64; RANKS],
     previous: [u64; RANKS],
     window_ends: Micros,
 }
 
-impl Shares {
+impl LoadShares {
     /// A request has arrived from `member`, and writes this many `bytes`.
     pub fn on_request(&mut self, now: Micros, member: Member, bytes: usize) {
         if now >= self.window_ends {

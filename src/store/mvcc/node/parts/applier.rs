@@ -9,28 +9,28 @@ use crate::command::{Origin, RequestId};
 use crate::state::{Keys, Revision, State, Version};
 
 /// How long watchers can still read the history that a compaction has dropped.
-const HISTORY_GRACE: Micros = Micros::from_seconds(1);
+const HISTORY_RELEASE_DELAY: Micros = Micros::from_seconds(1);
 
 /// A job that the caller is running.
 #[derive(Debug)]
-struct Running {
+struct RunningJob {
     /// Whether a leader's snapshot has replaced the state that the job began with.
     is_obsolete: bool,
 }
 
 /// The next entry needs a value that could not be read (rule R61).
 #[derive(Debug)]
-struct Blocked {
+struct BlockedEntry {
     version: Version,
     /// When the entry is tried again.
     until: Micros,
-    /// Whether it then does without the value.
+    /// Whether the entry then does without the value.
     skips_lost_value: bool,
 }
 
 /// A plan to free the history before a compacted revision.
 #[derive(Clone, Copy, Debug)]
-struct Release {
+struct HistoryRelease {
     at: Micros,
     revision: Revision,
 }
@@ -38,11 +38,11 @@ struct Release {
 /// Keeps track of the apply jobs. Each needs the result of the last, so only one runs at a time.
 #[derive(Debug, Default)]
 pub struct Applier {
-    running: Option<Running>,
-    blocked: Option<Blocked>,
+    running: Option<RunningJob>,
+    blocked: Option<BlockedEntry>,
     /// A running job has these, and leaves none here.
     digests: Digests,
-    release: Option<Release>,
+    release: Option<HistoryRelease>,
     /// This member's latest request to raise the corruption alarm.
     alarm_request: Option<RequestId>,
 }
@@ -73,7 +73,7 @@ impl Applier {
 
     /// The next entry needs the value of `version`. It waits `until` then, or for a repair.
     pub fn block(&mut self, version: Version, until: Micros) {
-        self.blocked = Some(Blocked { version, until, skips_lost_value: false });
+        self.blocked = Some(BlockedEntry { version, until, skips_lost_value: false });
     }
 
     pub fn is_blocked_by(&self, version: &Version) -> bool {
@@ -102,7 +102,7 @@ impl Applier {
         entries: Arc<[Entry]>,
     ) -> ApplyJob {
         assert!(!self.is_busy(), "two apply jobs are in progress");
-        self.running = Some(Running { is_obsolete: false });
+        self.running = Some(RunningJob { is_obsolete: false });
         let release = self.release.take_if(|release| now >= release.at);
         let digests = std::mem::take(&mut self.digests);
         let job = ApplyJob::new(state, entries, release.map(|release| release.revision));
@@ -124,7 +124,10 @@ impl Applier {
     /// Plans to free the history that `keys` has compacted, unless an earlier plan is waiting.
     pub fn plan_release(&mut self, now: Micros, keys: &Keys) {
         if self.release.is_none() && keys.history_from() < keys.compacted() {
-            self.release = Some(Release { at: now + HISTORY_GRACE, revision: keys.compacted() });
+            self.release = Some(HistoryRelease {
+                at: now + HISTORY_RELEASE_DELAY,
+                revision: keys.compacted(),
+            });
         }
     }
 

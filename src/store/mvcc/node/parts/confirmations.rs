@@ -9,7 +9,7 @@ use crate::frame::ReadIndexRequest;
 
 /// A read or a query that has reached the leader.
 #[derive(Clone, Copy, Debug)]
-pub struct Question {
+pub struct PendingReadIndex {
     /// The member that asks, which may be the leader itself.
     pub from: Member,
     pub ask: ReadIndexRequest,
@@ -21,14 +21,14 @@ pub struct Question {
 #[derive(Clone, Copy, Debug)]
 pub enum LeaderWork {
     /// Answer a member's read or query.
-    Answer(Question),
+    Answer(PendingReadIndex),
     /// Propose the expiry of the leases that had run out at this time.
     Expire(Micros),
 }
 
 /// Work for which the role is confirmed.
 #[derive(Clone, Copy, Debug)]
-pub struct Confirmed {
+pub struct ConfirmedWork {
     pub work: LeaderWork,
     /// The commit index at the confirmation.
     pub commit: Index,
@@ -39,7 +39,7 @@ pub struct Confirmed {
 pub struct Confirmations {
     last_ticket: Ticket,
     waiting: BTreeMap<Ticket, LeaderWork>,
-    confirmed: Vec<Confirmed>,
+    confirmed: Vec<ConfirmedWork>,
 }
 
 impl Confirmations {
@@ -53,16 +53,16 @@ impl Confirmations {
     /// The core has confirmed `ticket`, with this commit index.
     pub fn confirm(&mut self, ticket: Ticket, commit: Index) {
         if let Some(work) = self.waiting.remove(&ticket) {
-            self.add_confirmed(Confirmed { work, commit });
+            self.add_confirmed(ConfirmedWork { work, commit });
         }
     }
 
     /// Adds work that needs no further confirmation.
-    pub fn add_confirmed(&mut self, confirmed: Confirmed) {
+    pub fn add_confirmed(&mut self, confirmed: ConfirmedWork) {
         self.confirmed.push(confirmed);
     }
 
-    pub fn take_confirmed(&mut self) -> Vec<Confirmed> {
+    pub fn take_confirmed(&mut self) -> Vec<ConfirmedWork> {
         std::mem::take(&mut self.confirmed)
     }
 

@@ -34,8 +34,8 @@ impl Announcements {
 
 /// The latest announcement that a follower has got.
 #[derive(Clone, Copy, Debug)]
-pub struct Announced {
-    /// It holds only in this term.
+pub struct ReceivedAnnouncement {
+    /// The announcement holds only in this term.
     pub term: Term,
     pub index: Index,
 }

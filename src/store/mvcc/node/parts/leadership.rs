@@ -6,10 +6,10 @@ use laconic_raft::{MemberSet, Micros};
 use super::confirmations::Confirmations;
 use super::early_commits::Announcements;
 use super::lease_timers::LeaseTimers;
-use super::notices::Notices;
+use super::notices::CommitNotices;
 use super::proposals::Proposals;
-use crate::control::{BudgetController, Search, Shares, Spares};
-use crate::frame::Succession;
+use crate::control::{BudgetController, LeaderSearch, LoadShares, SpareFollowers};
+use crate::frame::TransferReason;
 use crate::state::RANKS;
 
 /// A transfer of leadership in progress. Writes wait meanwhile.
@@ -17,10 +17,10 @@ use crate::state::RANKS;
 pub struct Handover {
     /// The possible successors.
     pub candidates: MemberSet,
-    /// When it is given up.
+    /// When the transfer is given up.
     pub until: Micros,
     /// What the others must know about it; `None` if this member only has to give up its role.
-    pub succession: Option<Succession>,
+    pub transfer_reason: Option<TransferReason>,
     /// Each message from a candidate postpones `until`, but not beyond this time.
     pub latest: Micros,
 }
@@ -31,12 +31,12 @@ pub struct Leadership {
     pub proposals: Proposals,
     pub confirmations: Confirmations,
     pub leases: LeaseTimers,
-    pub notices: Notices,
+    pub notices: CommitNotices,
     pub announcements: Announcements,
-    pub spares: Spares,
-    pub search: Search,
-    pub shares: Shares,
-    /// The usual time of each follower's syncs; `None` unless it is an upgraded and sound voter.
+    pub spares: SpareFollowers,
+    pub search: LeaderSearch,
+    pub shares: LoadShares,
+    /// The usual time of each follower's syncs; `None` unless it is an upgraded and healthy voter.
     pub syncs: [Option<Micros>; RANKS],
     pub handover: Option<Handover>,
     /// `None` if no write may wait for others.
@@ -49,7 +49,7 @@ impl Leadership {
         self.budget_controller.as_ref()?.pacer.due_at()
     }
 
-    /// Whether it has no work.
+    /// Whether the leader has no work.
     pub fn is_idle(&self) -> bool {
         self.proposals.is_idle()
             && self.confirmations.is_idle()

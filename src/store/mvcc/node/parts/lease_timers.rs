@@ -13,7 +13,7 @@ use crate::state::{Leases, State};
 pub enum Timer {
     /// The lease runs out at this time, unless it is renewed.
     Running(Micros),
-    /// Its expiry is being committed, so it can no longer be renewed.
+    /// The lease's expiry is being committed, so it can no longer be renewed.
     Expired,
 }
 
@@ -22,7 +22,7 @@ const STARTS_PER_TURN: usize = 10_000;
 
 /// How far a new leader has come with starting the timers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Start {
+enum TimerStartup {
     /// The term's first entry is not applied yet, so the state may lack leases.
     #[default]
     NotBegun,
@@ -34,7 +34,7 @@ enum Start {
 /// When each lease runs out.
 #[derive(Debug, Default)]
 pub struct LeaseTimers {
-    start: Start,
+    start: TimerStartup,
     timers: BTreeMap<i64, (Lease, Timer)>,
     /// The running timers, the earliest first.
     deadlines: BTreeSet<(Micros, i64)>,
@@ -49,15 +49,15 @@ pub struct LeaseTimers {
 impl LeaseTimers {
     /// Whether every lease has its timer.
     pub fn is_started(&self) -> bool {
-        self.start == Start::Done
+        self.start == TimerStartup::Done
     }
 
     /// Gives the next of `leases` their full time, counted from `start`.
     pub fn start_more(&mut self, leases: &Leases, start: Micros) {
         let first = match self.start {
-            Start::NotBegun => i64::MIN,
-            Start::From(id) => id,
-            Start::Done => unreachable!("the timers of the leases start twice in a term"),
+            TimerStartup::NotBegun => i64::MIN,
+            TimerStartup::From(id) => id,
+            TimerStartup::Done => unreachable!("the timers of the leases start twice in a term"),
         };
         let mut rest = leases.iter_from(first);
         for lease in rest.by_ref().take(STARTS_PER_TURN) {
@@ -66,7 +66,7 @@ impl LeaseTimers {
                 self.restart(lease, start);
             }
         }
-        self.start = rest.next().map_or(Start::Done, |next| Start::From(next.id));
+        self.start = rest.next().map_or(TimerStartup::Done, |next| TimerStartup::From(next.id));
     }
 
     /// Gives `lease` its full time, counted from `start`.
@@ -113,7 +113,7 @@ impl LeaseTimers {
     /// Follows an apply job, which has led to `state` and may have `changed` these leases.
     pub fn on_applied(&mut self, now: Micros, state: &State, changed: &[i64]) {
         self.revocations.retain(|_, index| *index > state.index);
-        if self.start == Start::NotBegun {
+        if self.start == TimerStartup::NotBegun {
             return;
         }
         for &id in changed {
@@ -129,7 +129,7 @@ impl LeaseTimers {
 
     /// Whether some timers have started, and others not yet.
     pub const fn is_starting(&self) -> bool {
-        matches!(self.start, Start::From(_))
+        matches!(self.start, TimerStartup::From(_))
     }
 
     /// When to begin the next expiry.

@@ -18,7 +18,7 @@ const MAX_HELD: usize = 256;
 pub struct HeldMessage {
     pub to: Member,
     pub message: Message,
-    /// When its receiver must get a keepalive; `None` once it has.
+    /// When the message's receiver must get a keepalive; `None` once it has.
     late_at: Option<Micros>,
     /// Whether the write in progress has all that it reveals.
     is_covered: bool,

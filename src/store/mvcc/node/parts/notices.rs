@@ -23,7 +23,7 @@ const MAX_CHECKED_CHANGES: usize = 128;
 
 /// What one start of a follower has said about its watchers.
 #[derive(Debug)]
-struct Announced {
+struct WatchedTopics {
     incarnation: u32,
     topics: Arc<Topics>,
 }
@@ -31,27 +31,27 @@ struct Announced {
 #[derive(Debug, Default)]
 struct Follower {
     /// `None` if it has said nothing, as an older version never does. Then any commit is watched.
-    announced: Option<Announced>,
-    /// It must hear at once of the commits up to here.
+    announced: Option<WatchedTopics>,
+    /// The follower must hear at once of the commits up to here.
     urgent: Index,
-    /// Its watchers may wait for the commits up to here.
+    /// The follower's watchers may wait for the commits up to here.
     watched: Index,
-    /// Since when it lacks a commit.
+    /// Since when the follower lacks a commit.
     behind_since: Option<Micros>,
-    /// When it was last sent an append.
+    /// When the follower was last sent an append.
     appended_at: Micros,
 }
 
 /// Whether writes follow each other so closely that their appends carry the commits.
 #[derive(Debug, Default)]
-struct Flow {
+struct WriteFlow {
     /// The commits since the last pause.
     commits: u32,
     /// Since when no write is in flight; `None` while one is.
     idle_since: Option<Micros>,
 }
 
-impl Flow {
+impl WriteFlow {
     /// When the writes stop flowing, unless another arrives.
     fn ends_at(&self) -> Micros {
         if self.commits < FLOW_COMMITS {
@@ -63,14 +63,14 @@ impl Flow {
 
 /// What a leader knows about who waits for its commits.
 #[derive(Debug, Default)]
-pub struct Notices {
+pub struct CommitNotices {
     followers: [Follower; RANKS],
-    flow: Flow,
-    /// The commit index at the last call of [`Notices::on_commit`].
+    flow: WriteFlow,
+    /// The commit index at the last call of [`CommitNotices::on_commit`].
     commit: Index,
 }
 
-impl Notices {
+impl CommitNotices {
     /// A frame has arrived from `sender`. An earlier start of it had other watchers.
     pub fn on_frame(&mut self, sender: Origin) {
         let announced = &mut self.followers[sender.member.rank()].announced;
@@ -80,7 +80,7 @@ impl Notices {
     /// `sender` has watchers for `topics`. They may have missed the commits up to `applied`.
     pub fn on_topics(&mut self, sender: Origin, topics: Arc<Topics>, applied: Index) {
         let follower = &mut self.followers[sender.member.rank()];
-        follower.announced = Some(Announced { incarnation: sender.incarnation, topics });
+        follower.announced = Some(WatchedTopics { incarnation: sender.incarnation, topics });
         follower.watched = follower.watched.max(applied);
     }
 

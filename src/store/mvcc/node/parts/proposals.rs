@@ -14,7 +14,7 @@ use crate::measure::LeaderWrite;
 #[derive(Debug)]
 pub struct Proposal {
     pub command: Arc<[u8]>,
-    /// Where its client waits, and the request's number there.
+    /// Where the command's client waits, and the request's number there.
     pub origin: Origin,
     pub request: RequestId,
     /// The lease that it revokes, if any.
@@ -22,13 +22,13 @@ pub struct Proposal {
     /// Whether a member announces its name and URLs. Members that start together all do that at
     /// once, which says nothing about the load.
     pub is_announcement: bool,
-    /// Whether it changes nothing but keys.
+    /// Whether the command changes nothing but keys.
     pub changes_only_keys: bool,
     /// The last entry that its origin had applied.
     pub seen_index: Index,
-    /// When it arrived at the leader.
+    /// When the command arrived at the leader.
     pub since: Micros,
-    /// When it is dropped, because its client has timed out.
+    /// When the command is dropped, because its client has timed out.
     pub until: Micros,
 }
 

@@ -4,35 +4,38 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Index, Member, MemberSet, Micros};
 
-use crate::frame::{Fetch, Wanted};
+use crate::frame::{DamagedVersion, FetchRequest};
 use crate::values::Version;
 
 /// The time until lost values are asked for again. It doubles each time, up to the longest.
 const FIRST_RETRY: Micros = Micros::from_seconds(2);
 const LONGEST_RETRY: Micros = Micros::from_seconds(3_600);
 
-/// One question to all other members.
+/// One request for copies, sent to all other members.
 #[derive(Debug)]
-pub struct Round {
+pub struct FetchRound {
     number: u64,
     pub versions: Vec<Version>,
     /// The members that have not answered.
     pub silent: MemberSet,
     /// The members that have, each with the last entry that it has applied.
     pub answers: Vec<(Member, Index)>,
-    /// When it ends without the silent ones.
+    /// When the round ends without the silent ones.
     until: Micros,
 }
 
-impl Round {
-    fn fetch(&self) -> Fetch {
-        Fetch { round: self.number, wanted: self.versions.iter().map(Wanted::of).collect() }
+impl FetchRound {
+    fn fetch(&self) -> FetchRequest {
+        FetchRequest {
+            round: self.number,
+            wanted: self.versions.iter().map(DamagedVersion::of).collect(),
+        }
     }
 }
 
 /// How long a member goes on asking the others for copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Asking {
+enum FetchPolicy {
     Always,
     /// The member is stopping, so it gives up when a round times out.
     WhileAnswered,
@@ -43,14 +46,14 @@ enum Asking {
 /// What is in progress to repair values.
 #[derive(Debug)]
 pub struct Repairs {
-    round: Option<Round>,
+    round: Option<FetchRound>,
     last_round: u64,
-    asking: Asking,
+    fetch_policy: FetchPolicy,
     /// When the lost values are asked for again, and the pause after that.
     retry_at: Micros,
     retry_pause: Micros,
-    /// The latest question of each other member, until a job reads its values.
-    questions: BTreeMap<Member, Fetch>,
+    /// The latest request of each other member, until a job reads its values.
+    peer_requests: BTreeMap<Member, FetchRequest>,
     is_job_running: bool,
 }
 
@@ -60,10 +63,10 @@ impl Repairs {
         Repairs {
             round: None,
             last_round: seed / 2,
-            asking: Asking::Always,
+            fetch_policy: FetchPolicy::Always,
             retry_at: Micros::NEVER,
             retry_pause: FIRST_RETRY,
-            questions: BTreeMap::new(),
+            peer_requests: BTreeMap::new(),
             is_job_running: false,
         }
     }
@@ -74,13 +77,13 @@ impl Repairs {
 
     /// The member is about to stop, and must not wait for members that do not answer.
     pub fn on_stopping(&mut self) {
-        if self.asking == Asking::Always {
-            self.asking = Asking::WhileAnswered;
+        if self.fetch_policy == FetchPolicy::Always {
+            self.fetch_policy = FetchPolicy::WhileAnswered;
         }
     }
 
     pub fn has_given_up(&self) -> bool {
-        self.asking == Asking::GivenUp
+        self.fetch_policy == FetchPolicy::GivenUp
     }
 
     /// Begins a round, and returns what to send to the `others`.
@@ -89,18 +92,18 @@ impl Repairs {
         versions: Vec<Version>,
         others: MemberSet,
         until: Micros,
-    ) -> Fetch {
+    ) -> FetchRequest {
         assert!(!self.has_round(), "two rounds are in progress");
         self.last_round += 1;
         let number = self.last_round;
         self.round
-            .insert(Round { number, versions, silent: others, answers: Vec::new(), until })
+            .insert(FetchRound { number, versions, silent: others, answers: Vec::new(), until })
             .fetch()
     }
 
-    /// The question that `member` has not answered yet.
-    pub fn open_question(&self, member: Member) -> Option<Fetch> {
-        self.round.as_ref().filter(|round| round.silent.contains(member)).map(Round::fetch)
+    /// The request that `member` has not answered yet.
+    pub fn unanswered_fetch(&self, member: Member) -> Option<FetchRequest> {
+        self.round.as_ref().filter(|round| round.silent.contains(member)).map(FetchRound::fetch)
     }
 
     /// Notes that `from` has answered the round `number`, and had applied the log up to `applied`.
@@ -115,12 +118,16 @@ impl Repairs {
     }
 
     /// Takes the round if it is over. `is_open` tells whether a version still needs a copy.
-    pub fn end_round(&mut self, now: Micros, is_open: impl Fn(&Version) -> bool) -> Option<Round> {
+    pub fn end_round(
+        &mut self,
+        now: Micros,
+        is_open: impl Fn(&Version) -> bool,
+    ) -> Option<FetchRound> {
         let round = self.round.take_if(|round| {
             round.silent.is_empty() || now >= round.until || !round.versions.iter().any(is_open)
         })?;
-        if now >= round.until && self.asking == Asking::WhileAnswered {
-            self.asking = Asking::GivenUp;
+        if now >= round.until && self.fetch_policy == FetchPolicy::WhileAnswered {
+            self.fetch_policy = FetchPolicy::GivenUp;
         }
         Some(round)
     }
@@ -153,12 +160,12 @@ impl Repairs {
         true
     }
 
-    pub fn on_question(&mut self, from: Member, fetch: Fetch) {
-        self.questions.insert(from, fetch);
+    pub fn on_fetch(&mut self, from: Member, fetch: FetchRequest) {
+        self.peer_requests.insert(from, fetch);
     }
 
-    pub fn take_question(&mut self) -> Option<(Member, Fetch)> {
-        self.questions.pop_first()
+    pub fn take_fetch(&mut self) -> Option<(Member, FetchRequest)> {
+        self.peer_requests.pop_first()
     }
 
     pub const fn is_job_running(&self) -> bool {

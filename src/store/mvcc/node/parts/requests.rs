@@ -10,8 +10,8 @@ use std::sync::Arc;
 use laconic_raft::{Index, Micros, Term};
 
 use crate::command::RequestId;
-use crate::frame::{Answer, Query, ReadIndexRequest, ReadResult};
-use crate::measure::{Agreement, Awaited, Progress};
+use crate::frame::{Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
+use crate::measure::{Agreement, Bottleneck, RequestProgress};
 use crate::node::settings::Settings;
 
 /// The most requests that may wait, and the most bytes of their writes.
@@ -22,7 +22,7 @@ const RESERVED_FOR_RENEWALS: usize = 4_096;
 
 /// What a client asks for.
 #[derive(Debug)]
-pub enum Work {
+pub enum ClientRequest {
     /// A write, as its encoded command.
     Write(Arc<[u8]>),
     /// A linearizable read.
@@ -33,30 +33,30 @@ pub enum Work {
     Query(Query),
 }
 
-impl Work {
+impl ClientRequest {
     pub const fn is_write(&self) -> bool {
-        matches!(self, Work::Write(_))
+        matches!(self, ClientRequest::Write(_))
     }
 
     /// Whether `ask` asks the leader for what this work needs.
     fn is_asked_by(&self, ask: &ReadIndexRequest) -> bool {
         match self {
-            Work::Write(_) => false,
-            Work::Read | Work::CatchUp => ask.query.is_none(),
-            Work::Query(query) => ask.query == Some(*query),
+            ClientRequest::Write(_) => false,
+            ClientRequest::Read | ClientRequest::CatchUp => ask.query.is_none(),
+            ClientRequest::Query(query) => ask.query == Some(*query),
         }
     }
 }
 
 #[derive(Debug)]
-struct Pending {
-    work: Work,
+struct PendingRequest {
+    work: ClientRequest,
     /// The term of the leader that it was passed to; `None` while it is unsent.
     sent_in: Option<Term>,
-    progress: Progress,
+    progress: RequestProgress,
 }
 
-impl Pending {
+impl PendingRequest {
     const fn is_confirmed(&self) -> bool {
         self.progress.confirmed.is_some()
     }
@@ -79,7 +79,7 @@ pub struct Dispatch {
 #[derive(Default)]
 pub struct Outgoing {
     pub commands: Vec<Arc<[u8]>>,
-    pub asks: Vec<ReadIndexRequest>,
+    pub read_index_requests: Vec<ReadIndexRequest>,
 }
 
 /// The requests that wait at this member.
@@ -87,7 +87,7 @@ pub struct Outgoing {
 pub struct Requests {
     last_id: RequestId,
     /// IDs grow, so the first is the oldest.
-    pending: BTreeMap<RequestId, Pending>,
+    pending: BTreeMap<RequestId, PendingRequest>,
     /// The size of the pending writes.
     write_bytes: usize,
     /// How many of the pending requests renew a lease.
@@ -97,7 +97,7 @@ pub struct Requests {
     /// The confirmed reads, by the index that must be applied first. Some may have timed out.
     confirmed: BTreeMap<(Index, RequestId), ReadResult>,
     /// The pending reads that concern only users and roles.
-    of_users: BTreeSet<RequestId>,
+    auth_reads: BTreeSet<RequestId>,
     /// The newest plain read that was sent, and when.
     last_read: Option<(RequestId, Micros)>,
     /// How long the last confirmation of a plain read took, and since when the next is awaited.
@@ -119,26 +119,26 @@ impl Requests {
     }
 
     /// Adds a request, also beyond the limits. Check [`Requests::is_overloaded`] afterwards.
-    pub fn add(&mut self, now: Micros, work: Work) -> RequestId {
+    pub fn add(&mut self, now: Micros, work: ClientRequest) -> RequestId {
         self.last_id += 1;
         match &work {
-            Work::Write(command) => self.write_bytes += command.len(),
-            Work::Query(Query::Renew(_)) => self.renewals += 1,
+            ClientRequest::Write(command) => self.write_bytes += command.len(),
+            ClientRequest::Query(Query::Renew(_)) => self.renewals += 1,
             _ => {}
         }
-        let pending = Pending { work, sent_in: None, progress: Progress::new(now) };
+        let pending = PendingRequest { work, sent_in: None, progress: RequestProgress::new(now) };
         self.pending.insert(self.last_id, pending);
         self.unsent.push(self.last_id);
         self.last_id
     }
 
     /// Ends a request. Returns `None` if it has ended before, as after a timeout.
-    pub fn remove(&mut self, id: RequestId) -> Option<(Work, Progress)> {
-        let Pending { work, progress, .. } = self.pending.remove(&id)?;
-        self.of_users.remove(&id);
+    pub fn remove(&mut self, id: RequestId) -> Option<(ClientRequest, RequestProgress)> {
+        let PendingRequest { work, progress, .. } = self.pending.remove(&id)?;
+        self.auth_reads.remove(&id);
         match &work {
-            Work::Write(command) => self.write_bytes -= command.len(),
-            Work::Query(Query::Renew(_)) => self.renewals -= 1,
+            ClientRequest::Write(command) => self.write_bytes -= command.len(),
+            ClientRequest::Query(Query::Renew(_)) => self.renewals -= 1,
             _ => {}
         }
         Some((work, progress))
@@ -179,7 +179,9 @@ impl Requests {
         let ask = |request, query| ReadIndexRequest { incarnation: to.incarnation, request, query };
         for id in std::mem::take(&mut self.unsent) {
             let Some(pending) = self.pending.get_mut(&id) else { continue };
-            if to.holds_reads && matches!(pending.work, Work::Read | Work::CatchUp) {
+            if to.holds_reads
+                && matches!(pending.work, ClientRequest::Read | ClientRequest::CatchUp)
+            {
                 self.unsent.push(id);
                 continue;
             }
@@ -189,9 +191,13 @@ impl Requests {
             let stays_queued = to.is_local && pending.work.is_write();
             pending.progress.left_at = if stays_queued { None } else { Some(to.now) };
             match &pending.work {
-                Work::Write(command) => outgoing.commands.push(command.clone()),
-                Work::Read | Work::CatchUp => newest_read = newest_read.max(Some(id)),
-                Work::Query(query) => outgoing.asks.push(ask(id, Some(*query))),
+                ClientRequest::Write(command) => outgoing.commands.push(command.clone()),
+                ClientRequest::Read | ClientRequest::CatchUp => {
+                    newest_read = newest_read.max(Some(id))
+                }
+                ClientRequest::Query(query) => {
+                    outgoing.read_index_requests.push(ask(id, Some(*query)))
+                }
             }
         }
         // The answer to the newest plain read serves all earlier ones.
@@ -200,7 +206,7 @@ impl Requests {
                 self.unconfirmed_since = to.now;
             }
             self.last_read = Some((id, to.now));
-            outgoing.asks.push(ask(id, None));
+            outgoing.read_index_requests.push(ask(id, None));
         }
         outgoing
     }
@@ -226,7 +232,7 @@ impl Requests {
     }
 
     /// Confirms the reads that the leader's `answer` serves. It was waiting for `awaited`.
-    pub fn on_answer(&mut self, now: Micros, answer: &Answer, awaited: Awaited) {
+    pub fn on_answer(&mut self, now: Micros, answer: &ReadIndexResponse, awaited: Bottleneck) {
         let ask = &answer.ask;
         let result = answer.result();
         // Earlier plain reads arrived before this one was sent, so its index is recent enough for
@@ -244,7 +250,7 @@ impl Requests {
         let agreement = Agreement { at: now, awaited, requests: served.len() as u32 };
         for (id, pending) in served {
             pending.progress.confirmed = Some(agreement);
-            let needed_index = if self.of_users.contains(id) {
+            let needed_index = if self.auth_reads.contains(id) {
                 answer.index_for_users()
             } else {
                 answer.needed_index()
@@ -266,18 +272,18 @@ impl Requests {
     /// Notes that the read `id` concerns only users and roles.
     pub fn limit_to_users(&mut self, id: RequestId) {
         if self.pending.contains_key(&id) {
-            self.of_users.insert(id);
+            self.auth_reads.insert(id);
         }
     }
 
     pub fn has_reads_of_users(&self) -> bool {
-        !self.of_users.is_empty()
+        !self.auth_reads.is_empty()
     }
 
     /// Takes the confirmed reads of users that need no entry after `index`.
     pub fn take_reads_of_users(&mut self, index: Index) -> Vec<RequestId> {
         let ready = self.confirmed.range(..=(index, RequestId::MAX)).map(|(place, _)| *place);
-        let places = Vec::from_iter(ready.filter(|(_, id)| self.of_users.contains(id)));
+        let places = Vec::from_iter(ready.filter(|(_, id)| self.auth_reads.contains(id)));
         for place in &places {
             self.confirmed.remove(place);
         }
@@ -286,7 +292,7 @@ impl Requests {
 
     /// The requests that can have no effect if they end now: all but the writes that are sent.
     pub fn repeatable(&self) -> Vec<RequestId> {
-        let is_repeatable = |it: &Pending| !it.work.is_write() || it.sent_in.is_none();
+        let is_repeatable = |it: &PendingRequest| !it.work.is_write() || it.sent_in.is_none();
         self.pending.iter().filter(|(_, it)| is_repeatable(it)).map(|(id, _)| *id).collect()
     }
 
@@ -317,7 +323,7 @@ impl Requests {
         self.repeat(|pending, sent_in| pending.work.is_write() && sent_in < applied_term);
     }
 
-    fn repeat(&mut self, is_lost: impl Fn(&Pending, Term) -> bool) {
+    fn repeat(&mut self, is_lost: impl Fn(&PendingRequest, Term) -> bool) {
         for (id, pending) in &mut self.pending {
             if pending.sent_in.is_some_and(|term| is_lost(pending, term)) {
                 pending.sent_in = None;
@@ -329,7 +335,7 @@ impl Requests {
     /// The writes that a leader may have got.
     pub fn sent_writes(&self) -> Vec<RequestId> {
         let is_sent_write =
-            |pending: &Pending| pending.work.is_write() && pending.sent_in.is_some();
+            |pending: &PendingRequest| pending.work.is_write() && pending.sent_in.is_some();
         self.pending
             .iter()
             .filter(|(_, pending)| is_sent_write(pending))

@@ -1,13 +1,13 @@
 //! Decides when a member takes a snapshot for its own disk, and follows it until it is saved.
 //!
-//! Saving writes a *state file*: all keys and the places of their values, but not the values. It
-//! shortens the next start, and it is the only thing that frees disk space ([`crate::values`]).
-//! Its cost grows with the number of keys. So a snapshot is due only when it gains about as much
-//! as it costs, and the bytes that a put causes do not depend on the size of the store.
+//! Saving writes a *state file*: all keys and the locations of their values, but not the values. It
+//! shortens the next start, and it is the only thing that frees disk space ([`crate::values`]). Its
+//! cost grows with the number of keys. So a snapshot is due only when it gains about as much as it
+//! costs, and the bytes that a put causes do not depend on the size of the store.
 
 use laconic_raft::{Entry, Index, Micros};
 
-use crate::disk::{LogGrowth, Purpose, SaveJob, SaveResult};
+use crate::disk::{LogGrowth, SaveJob, SaveResult, SnapshotPurpose};
 use crate::error::Error;
 use crate::node::settings::Settings;
 use crate::snapshot::Snapshot;
@@ -36,21 +36,21 @@ enum SaveState {
     /// to values in the log, so it must not reach the disk before they do (rule R60).
     WaitingForSync(Box<SaveJob>),
     /// The caller is saving the snapshot, and removing the files that it replaces.
-    Saving(Purpose),
+    Saving(SnapshotPurpose),
 }
 
-/// A wish for a snapshot that frees space.
+/// A request for a snapshot that frees space.
 #[derive(Clone, Copy, Debug)]
-struct Request {
-    purpose: Purpose,
+struct CleanUpRequest {
+    purpose: SnapshotPurpose,
     /// The snapshot must free what was compacted up to here. Later compactions do not delay it.
     compacted: Revision,
 }
 
 /// Tells a state from every other, as far as its files are concerned.
-type Mark = (Index, Option<Generation>);
+type StateFingerprint = (Index, Option<Generation>);
 
-fn mark_of(state: &State) -> Mark {
+fn fingerprint_of(state: &State) -> StateFingerprint {
     (state.index, state.keys.generation())
 }
 
@@ -60,13 +60,13 @@ pub struct Snapshotter {
     stage: SaveState,
     /// The entries that were applied since the last snapshot was taken.
     growth: LogGrowth,
-    /// The state's running total of values without a place, when the last snapshot was taken.
-    unplaced_bytes: u64,
-    request: Option<Request>,
+    /// The state's running total of values without a location, when the last snapshot was taken.
+    memory_only_bytes: u64,
+    request: Option<CleanUpRequest>,
     /// Whether a repair waits for the end of a clean-up.
     is_storing_repair: bool,
     /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
-    cleaned: Option<Mark>,
+    cleaned: Option<StateFingerprint>,
     /// No requested snapshot is taken before this time.
     paused_until: Micros,
     /// The pause after the next failure.
@@ -97,7 +97,7 @@ impl Snapshotter {
         Snapshotter {
             stage: SaveState::None,
             growth: replayed,
-            unplaced_bytes: 0,
+            memory_only_bytes: 0,
             request: None,
             is_storing_repair: false,
             cleaned: None,
@@ -114,7 +114,10 @@ impl Snapshotter {
 
     /// An operator asks for a snapshot that frees all that `keys` has compacted by now.
     pub fn request_defragmentation(&mut self, keys: &Keys) {
-        self.request = Some(Request { purpose: Purpose::Defragment, compacted: keys.compacted() });
+        self.request = Some(CleanUpRequest {
+            purpose: SnapshotPurpose::Defragment,
+            compacted: keys.compacted(),
+        });
         self.paused_until = Micros(0);
     }
 
@@ -142,14 +145,17 @@ impl Snapshotter {
     /// Asks for a clean-up, unless one is on its way.
     fn request_clean_up(&mut self, keys: &Keys) {
         if self.request.is_none() && matches!(self.stage, SaveState::None) {
-            self.request = Some(Request { purpose: Purpose::CleanUp, compacted: keys.compacted() });
+            self.request = Some(CleanUpRequest {
+                purpose: SnapshotPurpose::CleanUp,
+                compacted: keys.compacted(),
+            });
         }
     }
 
     /// Asks for a clean-up if the directory has outgrown `state`. The size is measured, so it does
     /// not matter how the garbage came about.
     pub fn check_directory(&mut self, state: &State) {
-        if self.cleaned != Some(mark_of(state)) && exceeds(state, 200, 0) {
+        if self.cleaned != Some(fingerprint_of(state)) && exceeds(state, 200, 0) {
             self.request_clean_up(&state.keys);
         }
     }
@@ -163,11 +169,11 @@ impl Snapshotter {
     /// How the last defragmentation has ended; `None` while one is requested or in progress.
     pub fn defragmented(&self) -> Option<Result<(), Error>> {
         let purposes = [self.request.map(|request| request.purpose), self.purpose()];
-        let is_pending = purposes.contains(&Some(Purpose::Defragment));
+        let is_pending = purposes.contains(&Some(SnapshotPurpose::Defragment));
         if is_pending { None } else { Some(self.defragmented) }
     }
 
-    fn purpose(&self) -> Option<Purpose> {
+    fn purpose(&self) -> Option<SnapshotPurpose> {
         match &self.stage {
             SaveState::None => None,
             SaveState::WaitingForSync(job) => Some(job.purpose),
@@ -187,7 +193,12 @@ impl Snapshotter {
 
     /// Why a snapshot of `state` is due, if one is. An idle member with a tidy directory takes
     /// none.
-    pub fn due_for(&self, now: Micros, state: &State, settings: &Settings) -> Option<Purpose> {
+    pub fn due_for(
+        &self,
+        now: Micros,
+        state: &State,
+        settings: &Settings,
+    ) -> Option<SnapshotPurpose> {
         // A state file is named by its index, and 0 stands for none.
         if !matches!(self.stage, SaveState::None) || state.index == 0 {
             return None;
@@ -205,27 +216,27 @@ impl Snapshotter {
 
         // The next start would replay too many bytes. Values that wait in memory for a snapshot
         // count too, or small puts with `ignore_value` could fill the memory.
-        let unplaced_bytes = keys.values().total_unplaced_bytes() - self.unplaced_bytes;
-        let new_bytes = self.growth.bytes + unplaced_bytes;
+        let memory_only_bytes = keys.values().total_memory_only_bytes() - self.memory_only_bytes;
+        let new_bytes = self.growth.bytes + memory_only_bytes;
         let has_large_log = new_bytes >= settings.snapshot_bytes.max(state_file_bytes);
 
         // The next start would replay too many entries, and a snapshot is cheap.
         let has_many_entries = self.growth.entries >= settings.snapshot_entries.max(1);
         let is_cheap = state_file_bytes <= new_bytes + CHEAP_BYTES;
-        (has_large_log || (has_many_entries && is_cheap)).then_some(Purpose::ShortenLog)
+        (has_large_log || (has_many_entries && is_cheap)).then_some(SnapshotPurpose::ShortenLog)
     }
 
     /// Keeps a snapshot that was just taken, until the log is synced up to it.
-    pub fn on_taken(&mut self, snapshot: Snapshot, purpose: Purpose) {
+    pub fn on_taken(&mut self, snapshot: Snapshot, purpose: SnapshotPurpose) {
         assert!(
             matches!(self.stage, SaveState::None),
             "two snapshots are on their way to the disk"
         );
 
         self.count_from(&snapshot.state.keys);
-        if purpose != Purpose::ShortenLog {
+        if purpose != SnapshotPurpose::ShortenLog {
             self.request = None;
-            self.cleaned = Some(mark_of(&snapshot.state));
+            self.cleaned = Some(fingerprint_of(&snapshot.state));
         }
         self.stage = SaveState::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
     }
@@ -255,18 +266,18 @@ impl Snapshotter {
 
         // Copying more while the old files stay would only fill the disk.
         if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
-            return self.repeat(purpose.max(Purpose::CleanUp), state.keys.history_from());
+            return self.repeat(purpose.max(SnapshotPurpose::CleanUp), state.keys.history_from());
         }
 
         self.is_storing_repair = false;
-        if purpose == Purpose::Defragment {
-            self.defragmented = verdict(state, result, removal);
+        if purpose == SnapshotPurpose::Defragment {
+            self.defragmented = defragmentation_result(state, result, removal);
         }
         self.pause_after(now, purpose, result);
     }
 
     /// Decides how long the next requested snapshot waits, after a save with this `result`.
-    fn pause_after(&mut self, now: Micros, purpose: Purpose, result: SaveResult) {
+    fn pause_after(&mut self, now: Micros, purpose: SnapshotPurpose, result: SaveResult) {
         let pause = if result == SaveResult::Done {
             self.next_pause = SHORTEST_PAUSE + SHORTEST_PAUSE;
             SHORTEST_PAUSE
@@ -277,7 +288,7 @@ impl Snapshotter {
             pause
         };
 
-        if purpose == Purpose::ShortenLog && result == SaveResult::Done {
+        if purpose == SnapshotPurpose::ShortenLog && result == SaveResult::Done {
             // Otherwise frequent snapshots would put a clean-up off for ever.
             self.paused_until = self.paused_until.min(now + pause);
         } else if self.defragmented().is_some() {
@@ -287,9 +298,9 @@ impl Snapshotter {
     }
 
     /// Asks for another snapshot at once.
-    fn repeat(&mut self, purpose: Purpose, compacted: Revision) {
+    fn repeat(&mut self, purpose: SnapshotPurpose, compacted: Revision) {
         let other = self.request.filter(|other| other.purpose >= purpose);
-        self.request = Some(other.unwrap_or(Request { purpose, compacted }));
+        self.request = Some(other.unwrap_or(CleanUpRequest { purpose, compacted }));
         self.paused_until = Micros(0);
     }
 
@@ -298,7 +309,7 @@ impl Snapshotter {
     pub fn on_install(&mut self, keys: &Keys) {
         // The log may never be synced up to a snapshot of the old state.
         if let SaveState::WaitingForSync(job) = &self.stage {
-            if job.purpose != Purpose::ShortenLog {
+            if job.purpose != SnapshotPurpose::ShortenLog {
                 self.repeat(job.purpose, keys.history_from());
             }
             self.stage = SaveState::None;
@@ -310,18 +321,22 @@ impl Snapshotter {
     /// Asks for a snapshot of a state that has replaced the own, and that no write of the log
     /// saves.
     pub fn request_soon(&mut self, keys: &Keys) {
-        self.repeat(Purpose::CleanUp, keys.history_from());
+        self.repeat(SnapshotPurpose::CleanUp, keys.history_from());
     }
 
     /// Counts towards the next snapshot from one with these `keys`.
     fn count_from(&mut self, keys: &Keys) {
         self.growth = LogGrowth::default();
-        self.unplaced_bytes = keys.values().total_unplaced_bytes();
+        self.memory_only_bytes = keys.values().total_memory_only_bytes();
     }
 }
 
 /// What an operator learns of the last save of a defragmentation.
-fn verdict(state: &State, result: SaveResult, removal: Removal) -> Result<(), Error> {
+fn defragmentation_result(
+    state: &State,
+    result: SaveResult,
+    removal: Removal,
+) -> Result<(), Error> {
     match (result, removal) {
         (SaveResult::Failed, _) => Err(Error::CleanUpFailed),
         (_, Removal::HeldBack) => Err(Error::FilesInUse),
@@ -336,9 +351,9 @@ fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
     let state = State { index: 1, ..State::new(Default::default()) };
     let mut snapshotter = Snapshotter::new(LogGrowth::default());
     snapshotter.request_clean_up(&state.keys);
-    snapshotter.stage = SaveState::Saving(Purpose::ShortenLog);
+    snapshotter.stage = SaveState::Saving(SnapshotPurpose::ShortenLog);
     let now = Micros::from_seconds(5);
     snapshotter.end_save(now, &state, SaveResult::Done, Removal::Done);
     let settings = Settings::new(crate::control::Goals::FAILOVER);
-    assert_eq!(snapshotter.due_for(now, &state, &settings), Some(Purpose::CleanUp));
+    assert_eq!(snapshotter.due_for(now, &state, &settings), Some(SnapshotPurpose::CleanUp));
 }

@@ -10,19 +10,20 @@ use laconic_wal::Written;
 
 use crate::frame::{Body, DiskMeter};
 use crate::measure::{
-    Agreement, Awaited, Costs, FirstCopies, Heavy, LeaderChange, LeaderEvidence, LeaderWrite,
-    Progress, Purpose, Rounds, Surplus, Timeline,
+    Agreement, Bottleneck, Costs, DisjointRequests, ExpensiveWrite, ExtraFollowerReason,
+    LeaderChange, LeaderEvidence, LeaderWrite, Purpose, RequestProgress, Timeline,
+    UniqueEntryBytes,
 };
 use crate::node::settings::Settings;
 use crate::state::{Revision, State};
 
 /// A request that ends now.
-pub struct Ended {
+pub struct FinishedRequest {
     pub is_read: bool,
     /// Whether another protocol would not have needed it.
     pub is_avoidable: bool,
-    pub progress: Progress,
-    /// Its entry, if it is a write that was applied.
+    pub progress: RequestProgress,
+    /// The request's entry, if it is a write that was applied.
     pub index: Option<Index>,
     /// When the write of the log began that is in progress now, if there is one.
     pub writing_since: Option<Micros>,
@@ -33,33 +34,33 @@ pub struct Ended {
 pub struct NodeStats {
     costs: Costs,
     /// What the kernel has last counted.
-    counted: DiskMeter,
+    kernel_disk_counts: DiskMeter,
     evidence: LeaderEvidence,
     /// At a leader: the rounds of all requests, and those of writes alone.
-    leader_rounds: Rounds,
-    write_rounds: Rounds,
+    leader_rounds: DisjointRequests,
+    write_rounds: DisjointRequests,
     /// At a follower: the rounds of all requests, and those of reads alone.
-    follower_rounds: Rounds,
-    read_rounds: Rounds,
+    follower_rounds: DisjointRequests,
+    read_rounds: DisjointRequests,
     /// At a follower: the commit index from the latest notice, until that is applied.
     noticed_index: Option<Index>,
     /// The first revision that a notice has brought, until it has woken a watcher.
     noticed_revision: Option<Revision>,
     /// The entries that were sent to each member, and those that were written to the log.
-    sent_entries: BTreeMap<Member, FirstCopies>,
-    written_entries: FirstCopies,
+    sent_entries: BTreeMap<Member, UniqueEntryBytes>,
+    written_entries: UniqueEntryBytes,
     /// The size of the new commands in the write of the log that is in progress.
     writing_bytes: u64,
     /// Since when a leader has needed no message.
     quiet_since: Micros,
     /// Where the present input came from. Whatever it completes has waited for that.
-    input: Awaited,
+    input: Bottleneck,
     /// The commits that are not applied yet, by their last index.
     commits: VecDeque<(Index, Agreement)>,
     /// When the last finished write of the log began and ended.
     last_write: (Micros, Micros),
-    /// When the last heavy write was applied, and that write.
-    heavy: Option<(Micros, Arc<Heavy>)>,
+    /// When the last expensive write was applied, and that write.
+    last_expensive_write: Option<(Micros, Arc<ExpensiveWrite>)>,
 }
 
 /// How many other members a quorum needs. The minimums call this number f.
@@ -73,15 +74,15 @@ impl NodeStats {
     }
 
     pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
-        self.counted = counted;
+        self.kernel_disk_counts = counted;
     }
 
     /// The kernel's counts. The log's own stand in where there are none, as on a disk in memory.
     pub fn disk_meter(&self) -> DiskMeter {
         DiskMeter {
-            syncs: self.counted.syncs.max(self.costs.syncs),
-            log_bytes: self.counted.log_bytes.max(self.costs.written),
-            other_bytes: self.counted.other_bytes,
+            syncs: self.kernel_disk_counts.syncs.max(self.costs.syncs),
+            log_bytes: self.kernel_disk_counts.log_bytes.max(self.costs.written),
+            other_bytes: self.kernel_disk_counts.other_bytes,
         }
     }
 
@@ -93,13 +94,13 @@ impl NodeStats {
         &mut self.evidence
     }
 
-    pub const fn input(&self) -> Awaited {
+    pub const fn input(&self) -> Bottleneck {
         self.input
     }
 
     /// A frame has arrived from `from`.
     pub fn on_frame(&mut self, raft: &Raft, from: Member) {
-        self.input = if raft.is_leader() { Awaited::Follower(from) } else { Awaited::Leader };
+        self.input = if raft.is_leader() { Bottleneck::Follower(from) } else { Bottleneck::Leader };
     }
 
     /// A frame with this `body` is sent `to` a member. It has this many `bytes`.
@@ -118,11 +119,11 @@ impl NodeStats {
 
     /// This leader has sent or got the message at `place`, counted from 1, among the requests or
     /// the answers of one round.
-    pub fn on_fan_out(&mut self, raft: &Raft, surplus: Surplus, place: usize) {
+    pub fn on_fan_out(&mut self, raft: &Raft, surplus: ExtraFollowerReason, place: usize) {
         let is_beyond_quorum = place > 1 && place as u64 > followers_for_quorum(raft);
         let count = match surplus {
-            Surplus::Spares => &mut self.costs.spare_messages,
-            Surplus::ThirdCopy => &mut self.costs.third_copy_messages,
+            ExtraFollowerReason::Spares => &mut self.costs.spare_messages,
+            ExtraFollowerReason::ThirdCopy => &mut self.costs.third_copy_messages,
         };
         *count += u64::from(is_beyond_quorum);
     }
@@ -134,7 +135,7 @@ impl NodeStats {
 
     /// The write of the log that began at `since` is synced.
     pub fn on_synced(&mut self, now: Micros, since: Micros, written: Written) {
-        self.input = Awaited::Disk;
+        self.input = Bottleneck::Disk;
         self.last_write = (since, now);
         self.costs.syncs += 1;
         self.costs.sync_time += written.took;
@@ -159,7 +160,7 @@ impl NodeStats {
         let before = self.commits.back().map_or(applied, |(index, _)| *index);
         // If the followers have committed without this leader, its own disk has caused the delay.
         let is_own_sync_late = raft.is_leader() && raft.synced_through() < Some(through);
-        let awaited = if is_own_sync_late { Awaited::Disk } else { self.input };
+        let awaited = if is_own_sync_late { Bottleneck::Disk } else { self.input };
         let requests = through.saturating_sub(before).clamp(1, u32::MAX.into()) as u32;
         self.commits.push_back((through, Agreement { at: now, awaited, requests }));
     }
@@ -199,8 +200,8 @@ impl NodeStats {
         self.commits.drain(..count);
     }
 
-    pub fn on_heavy_write(&mut self, now: Micros, heavy: Heavy) {
-        self.heavy = Some((now, Arc::new(heavy)));
+    pub fn on_expensive_write(&mut self, now: Micros, heavy: ExpensiveWrite) {
+        self.last_expensive_write = Some((now, Arc::new(heavy)));
     }
 
     /// `leader` leads `term`. The oldest request here has waited for `longest_wait`.
@@ -259,9 +260,9 @@ impl NodeStats {
         now: Micros,
         raft: &Raft,
         reads: Reads,
-        ended: &Ended,
+        ended: &FinishedRequest,
     ) -> Timeline {
-        let Progress { since, left_at, confirmed } = ended.progress;
+        let RequestProgress { since, left_at, confirmed } = ended.progress;
         let agreement = confirmed.or_else(|| self.commit_of(ended.index?));
         let is_free = ended.is_read && raft.is_leader() && reads == Reads::Lease;
         if agreement.is_none() {
@@ -276,7 +277,7 @@ impl NodeStats {
         }
 
         // Without an agreement, the request has waited in vain until now.
-        let cluster = if raft.is_leader() { Awaited::Quorum } else { Awaited::Leader };
+        let cluster = if raft.is_leader() { Bottleneck::Quorum } else { Bottleneck::Leader };
         let Agreement { at: agreed_at, mut awaited, requests } =
             agreement.unwrap_or(Agreement { at: now, awaited: cluster, requests: 1 });
         let left_at = left_at.unwrap_or(agreed_at).min(agreed_at);
@@ -290,7 +291,7 @@ impl NodeStats {
         let on_disk = sync_ended.min(agreed_at).since(sync_began.max(left_at));
         let was_mostly_syncing = on_disk + on_disk > agreed_at.since(left_at);
         if awaited == cluster && !ended.is_read && was_mostly_syncing {
-            awaited = Awaited::Disk;
+            awaited = Bottleneck::Disk;
         }
 
         Timeline {
@@ -301,7 +302,7 @@ impl NodeStats {
             is_agreed: agreement.is_some(),
             shared_by: if is_free { 0 } else { requests },
             saw_election: self.evidence.found_at() > since || raft.trusted_leader().is_none(),
-            behind: self.heavy_write_during(ended),
+            behind: self.expensive_write_during(ended),
         }
     }
 
@@ -313,7 +314,7 @@ impl NodeStats {
 
     /// A follower needs one message to the leader, and for a read also the answer. That could bring
     /// the commits that the read needs, so a notice for a read does not count.
-    fn count_follower_round(&mut self, now: Micros, ended: &Ended) {
+    fn count_follower_round(&mut self, now: Micros, ended: &FinishedRequest) {
         let since = ended.progress.since;
         if self.follower_rounds.add(since, now) {
             self.costs.minimum.follower_messages += 1;
@@ -323,9 +324,9 @@ impl NodeStats {
         }
     }
 
-    /// Another request's heavy write that was applied while this one waited.
-    fn heavy_write_during(&self, ended: &Ended) -> Option<Arc<Heavy>> {
-        let (applied_at, heavy) = self.heavy.as_ref()?;
+    /// Another request's expensive write that was applied while this one waited.
+    fn expensive_write_during(&self, ended: &FinishedRequest) -> Option<Arc<ExpensiveWrite>> {
+        let (applied_at, heavy) = self.last_expensive_write.as_ref()?;
         let is_other = Some(heavy.index) != ended.index;
         (is_other && *applied_at > ended.progress.since).then(|| heavy.clone())
     }

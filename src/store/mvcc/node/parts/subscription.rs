@@ -25,10 +25,10 @@ pub struct Subscription {
     sent: Option<(Term, Arc<Topics>)>,
     sent_at: Micros,
     /// Since when the leader has more topics than are wanted.
-    surplus_since: Option<Micros>,
+    unused_topics_since: Option<Micros>,
     /// The time of the last progress request, and the commit index then.
     last_progress: Option<(Micros, Index)>,
-    /// Until when it asks for every change, for the sake of further progress requests.
+    /// Until when the follower asks for every change, for the sake of further progress requests.
     wants_all_until: Micros,
 }
 
@@ -75,14 +75,16 @@ impl Subscription {
         let topics = match self.sent_in(term).cloned() {
             None => self.wanted.clone(),
             Some(sent) if sent == self.wanted => {
-                self.surplus_since = None;
+                self.unused_topics_since = None;
                 return None;
             }
-            Some(_) if self.surplus_since.take_if(|since| now >= *since + LINGER).is_some() => {
+            Some(_)
+                if self.unused_topics_since.take_if(|since| now >= *since + LINGER).is_some() =>
+            {
                 self.wanted.clone()
             }
             Some(sent) => {
-                self.surplus_since.get_or_insert(now);
+                self.unused_topics_since.get_or_insert(now);
                 let both = sent.union(&self.wanted);
                 (both != *sent).then(|| Arc::new(both))?
             }

@@ -6,9 +6,9 @@ use laconic_raft::{Member, MemberSet, Micros};
 /// Why a member gets a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transfer {
-    /// It needs entries that this leader has dropped.
+    /// The member needs entries that this leader has dropped.
     CatchUp,
-    /// It has asked for a state, because its own is damaged.
+    /// The member has asked for a state, because its own is damaged.
     Repair,
 }
 

@@ -61,7 +61,7 @@ pub struct Slot {
 
 /// An earlier version of a key.
 #[derive(Clone, Debug)]
-struct Replaced {
+struct ReplacedVersion {
     version: Version,
     /// The revision that overwrote or deleted it.
     at: Revision,
@@ -69,15 +69,15 @@ struct Replaced {
 
 /// A current version that has a lease. Its list is not sorted by key.
 #[derive(Clone, Debug)]
-struct Leased(Version);
+struct LeasedVersion(Version);
 
-impl Leased {
+impl LeasedVersion {
     fn is_before(&self, lease: i64, key: &[u8]) -> bool {
         (self.0.lease(), self.0.key()) < (lease, key)
     }
 }
 
-impl Marked for Leased {
+impl Marked for LeasedVersion {
     type Mark = ();
 
     fn mark(&self) {}
@@ -90,7 +90,7 @@ impl Marked for Change {
 }
 
 /// A read of an earlier revision skips the versions that were already replaced by then.
-impl Marked for Replaced {
+impl Marked for ReplacedVersion {
     type Mark = Revision;
 
     fn mark(&self) -> Revision {
@@ -108,11 +108,11 @@ pub struct Keys {
     /// The current versions, by key.
     live: List<Version>,
     /// The earlier versions, by key and revision. Reads of earlier revisions need them.
-    replaced: List<Replaced>,
+    replaced: List<ReplacedVersion>,
     /// The changes in the order in which they happened. Watchers need them.
     history: List<Change>,
     /// The current versions that have leases, by lease and key.
-    leased: List<Leased>,
+    leased: List<LeasedVersion>,
     values: Values,
 
     /// The last revision that is complete.
@@ -262,7 +262,7 @@ impl Keys {
     /// Also that version.
     fn find_replaced(&self, key: &[u8], revision: Revision) -> (usize, Option<&Version>) {
         let wanted = (key, revision);
-        let is_before = |old: &Replaced| (old.version.key(), old.at) < wanted;
+        let is_before = |old: &ReplacedVersion| (old.version.key(), old.at) < wanted;
         let (position, next) = self.replaced.search_key(key, is_before);
         let found = next.filter(|old| (old.version.key(), old.at) == wanted);
         (position, found.map(|old| &old.version))

@@ -8,7 +8,7 @@ use std::ops::{Range, RangeInclusive};
 use super::{Change, Keys, in_range, quota_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::error::{Blocked, Error};
-use crate::list::{Keyed, List, Marked, Wanted};
+use crate::list::{KeyFilter, Keyed, List, Marked};
 use crate::values::{Damage, FileId, Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
@@ -202,7 +202,7 @@ impl Keys {
         let (first, last) = revisions.into_inner();
         let positions = self.changes_before(first)..self.changes_before(last.saturating_add(1));
         let contains = move |key: &[u8]| in_range(key, start, end);
-        self.history.with_keys(positions, Wanted { start, contains, steps })
+        self.history.with_keys(positions, KeyFilter { start, contains, steps })
     }
 
     /// The number of changes from the revision `first` on.
@@ -269,7 +269,7 @@ impl Keys {
     pub(crate) fn usage(&self) -> BTreeMap<FileId, u64> {
         let mut used = BTreeMap::new();
         for version in self.readable() {
-            if let Some(place) = version.place() {
+            if let Some(place) = version.location() {
                 *used.entry(place.file()).or_default() += version.numbers().value_bytes;
             }
         }

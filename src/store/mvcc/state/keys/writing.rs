@@ -1,9 +1,9 @@
 //! Adds versions. All changes of one log entry get one revision, which stays open until the entry
 //! is applied.
 
-use super::{Change, Keys, Leased, Replaced, Slot, quota_bytes, record_bytes};
+use super::{Change, Keys, LeasedVersion, ReplacedVersion, Slot, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
-use crate::values::{Source, Version};
+use crate::values::{SourceEntry, Version};
 
 impl Keys {
     /// The slot of `key`, and its current version.
@@ -41,9 +41,9 @@ impl Keys {
         self.insert(slot, version)
     }
 
-    /// Starts the repair of a version that comes without its value, and without a place.
+    /// Starts the repair of a version that comes without its value, and without a location.
     pub(in crate::state) fn report_if_missing(&self, version: &Version) {
-        let is_missing = version.place().is_none() && version.numbers().value_bytes > 0;
+        let is_missing = version.location().is_none() && version.numbers().value_bytes > 0;
         if let Some(storage) = self.values.storage().filter(|_| is_missing) {
             storage.report(version, None);
         }
@@ -71,7 +71,7 @@ impl Keys {
             self.live_digest = self.live_digest.wrapping_add(new.digest());
             self.count_added(&new);
             if numbers.lease != 0 {
-                self.leased.insert(self.position_in_leased(&new), Leased(new.clone()));
+                self.leased.insert(self.position_in_leased(&new), LeasedVersion(new.clone()));
             }
         }
 
@@ -113,7 +113,7 @@ impl Keys {
     fn unlist(&mut self, old: &Version) {
         self.live_digest = self.live_digest.wrapping_sub(old.digest());
         if old.lease() != 0 {
-            let Leased(removed) = self.leased.remove(self.position_in_leased(old));
+            let LeasedVersion(removed) = self.leased.remove(self.position_in_leased(old));
             assert!(removed.key() == old.key(), "a key is missing from its lease");
         }
     }
@@ -130,7 +130,7 @@ impl Keys {
             return None;
         }
         let (position, _) = self.find_replaced(old.key(), at);
-        self.replaced.insert(position, Replaced { version: old.clone(), at });
+        self.replaced.insert(position, ReplacedVersion { version: old.clone(), at });
         Some(old.clone())
     }
 
@@ -142,7 +142,7 @@ impl Keys {
 
     /// Ends the revision in progress. An entry that has changed nothing makes no revision. The
     /// values came from `source`.
-    pub(crate) fn close_revision(&mut self, source: Source) {
+    pub(crate) fn close_revision(&mut self, source: SourceEntry) {
         if self.is_open {
             self.is_open = false;
             self.closed += 1;
@@ -152,7 +152,7 @@ impl Keys {
 
     /// Ends a revision that was read from a snapshot.
     pub(in crate::state) fn close_restored_revision(&mut self) {
-        self.close_revision(Source::default());
+        self.close_revision(SourceEntry::default());
         // The compacted revision has happened, even if the snapshot has none of its changes.
         self.closed = self.closed.max(self.compacted);
     }

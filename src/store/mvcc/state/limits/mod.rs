@@ -14,8 +14,8 @@ use super::keys::{Change, Keys, quota_bytes};
 use crate::api::{Bytes, Limit, LimitUse, Request};
 use crate::error::Error;
 use overdraft::{Overdraft, drawn};
-use puts::{cost_of, most_of};
-use sums::Sums;
+use puts::{cost_of, max_branch_sum};
+use sums::PrefixSums;
 
 /// Each put is compared with all of them.
 const MAX_LIMITS: usize = 64;
@@ -41,7 +41,7 @@ pub struct Limits {
     /// By prefix.
     all: Vec<LimitUse>,
     /// For each of `all`, what clients do not see.
-    accounts: Vec<(Sums, Overdraft)>,
+    accounts: Vec<(PrefixSums, Overdraft)>,
     is_used: bool,
     has_overdraft: bool,
 }
@@ -55,7 +55,7 @@ impl Limits {
     /// The limits of a snapshot that has these `keys`.
     pub(crate) fn from_stored(stored: StoredLimits, keys: &Keys) -> Limits {
         let StoredLimits { all, is_used, has_overdraft, overdrafts } = stored;
-        let sums = all.iter().map(|used| Sums::of(keys, &used.limit.prefix));
+        let sums = all.iter().map(|used| PrefixSums::of(keys, &used.limit.prefix));
         let overdrafts = overdrafts.into_iter().chain(std::iter::repeat(Overdraft::default()));
         Limits { accounts: sums.zip(overdrafts).collect(), all, is_used, has_overdraft }
     }
@@ -119,7 +119,7 @@ impl Limits {
     pub fn exceeded_by(&self, keys: &Keys, request: &Request) -> Option<&LimitUse> {
         let exceeded = self.all.iter().zip(&self.accounts).find(|(used, (_, overdraft))| {
             let Limit { prefix, max_bytes, .. } = &used.limit;
-            let added = most_of(prefix, request, &|put| cost_of(keys, put));
+            let added = max_branch_sum(prefix, request, &|put| cost_of(keys, put));
             let is_full = *max_bytes > 0 && added > 0 && used.bytes + added > *max_bytes;
             is_full && !(self.has_overdraft && overdraft.covers(keys, prefix, request))
         });
@@ -142,7 +142,7 @@ impl Limits {
             Err(_) if is_removal => {}
             Err(_) if !is_valid || self.all.len() >= MAX_LIMITS => return Err(Error::InvalidLimit),
             Err(place) => {
-                let sums = Sums::of(keys, &limit.prefix);
+                let sums = PrefixSums::of(keys, &limit.prefix);
                 self.all.insert(place, LimitUse { limit, bytes: sums.bytes(), writes: 0 });
                 self.accounts.insert(place, (sums, Overdraft::default()));
                 self.is_used = true;

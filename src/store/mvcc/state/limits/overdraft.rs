@@ -7,7 +7,7 @@
 
 use prost::Message;
 
-use super::puts::{cost_of, most_of};
+use super::puts::{cost_of, max_branch_sum};
 use crate::api::{PutRequest, Request};
 use crate::state::keys::{Keys, quota_bytes};
 use crate::values::{Revision, Version};
@@ -49,7 +49,7 @@ impl Overdraft {
             _ => false,
         };
         let pool_left = POOL_BYTES.saturating_sub(self.drawn);
-        !request.any(is_refused) && most_of(prefix, request, &drawn_by) <= pool_left
+        !request.any(is_refused) && max_branch_sum(prefix, request, &drawn_by) <= pool_left
     }
 
     fn allows_key(self, keys: &Keys, put: &PutRequest) -> bool {

@@ -12,13 +12,13 @@ pub fn cost_of(keys: &Keys, put: &PutRequest) -> u64 {
 }
 
 /// The highest sum of `bytes` over the puts that one branch of `request` makes under `prefix`.
-pub fn most_of(prefix: &[u8], request: &Request, bytes: &dyn Fn(&PutRequest) -> u64) -> u64 {
+pub fn max_branch_sum(prefix: &[u8], request: &Request, bytes: &dyn Fn(&PutRequest) -> u64) -> u64 {
     match request {
         Request::Put(put) if put.key.starts_with(prefix) => bytes(put),
         Request::Txn(txn) => {
             let of_branch = |branch: &[RequestOp]| -> u64 {
                 let requests = branch.iter().flat_map(|op| &op.request);
-                requests.map(|inner| most_of(prefix, inner, bytes)).sum()
+                requests.map(|inner| max_branch_sum(prefix, inner, bytes)).sum()
             };
             of_branch(&txn.success).max(of_branch(&txn.failure))
         }

@@ -8,12 +8,12 @@ use crate::values::Revision;
 
 /// The bytes of all versions that were replaced at or before a revision.
 #[derive(Clone, Copy, Debug)]
-struct Replaced {
+struct ReplacedBytes {
     through: Revision,
     bytes: u64,
 }
 
-impl Marked for Replaced {
+impl Marked for ReplacedBytes {
     type Mark = ();
 
     fn mark(&self) {}
@@ -21,18 +21,18 @@ impl Marked for Replaced {
 
 /// The sums of one prefix. They follow from the keys, so no snapshot stores them.
 #[derive(Clone, Debug, Default)]
-pub struct Sums {
+pub struct PrefixSums {
     /// The bytes of all versions since these sums were begun, and the part that is compacted.
     added: u64,
     compacted: u64,
     /// In the order of the revisions. The first ones may be compacted already.
-    replaced: List<Replaced>,
+    replaced: List<ReplacedBytes>,
 }
 
-impl Sums {
+impl PrefixSums {
     /// Counts the versions under `prefix`.
-    pub fn of(keys: &Keys, prefix: &[u8]) -> Sums {
-        let mut sums = Sums::default();
+    pub fn of(keys: &Keys, prefix: &[u8]) -> PrefixSums {
+        let mut sums = PrefixSums::default();
         let mut by_revision = BTreeMap::<Revision, u64>::new();
         for (version, replaced_at) in keys.versions_under(prefix) {
             sums.added += quota_bytes(version);
@@ -68,7 +68,7 @@ impl Sums {
 
     fn add_replaced(&mut self, through: Revision, bytes: u64) {
         let before = self.replaced.last().map_or(self.compacted, |sum| sum.bytes);
-        self.replaced.push(Replaced { through, bytes: before + bytes });
+        self.replaced.push(ReplacedBytes { through, bytes: before + bytes });
     }
 
     /// The versions that were replaced at or before `revision` no longer count.

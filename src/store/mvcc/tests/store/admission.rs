@@ -1,6 +1,6 @@
 //! The order in which waiting requests are admitted.
 
-use laconic_mvcc::admission::{Ended, FairQueue, Flow, Window};
+use laconic_mvcc::admission::{CompletedWrite, FairQueue, Flow, Window};
 use laconic_raft::Micros;
 
 const GREEDY: Flow = Flow { client: 1, part: 0 };
@@ -49,8 +49,8 @@ fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
 }
 
 /// A write of this `cost` that took this many `millis`, on a disk whose syncs take no time.
-const fn write(cost: u64, millis: u64) -> Ended {
-    Ended { cost, took: Micros::from_millis(millis), batch_time: Micros(0) }
+const fn write(cost: u64, millis: u64) -> CompletedWrite {
+    CompletedWrite { cost, took: Micros::from_millis(millis), batch_time: Micros(0) }
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() 
     let sync = Micros::from_millis(300);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
-        let ended = Ended { batch_time: sync, ..write(window.size() / 2, 600) };
+        let ended = CompletedWrite { batch_time: sync, ..write(window.size() / 2, 600) };
         window.on_ended(Micros(round * sync.0), ended, true);
     }
     assert_eq!(window.size(), 4_000);
@@ -100,7 +100,7 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
         let mut window = Window::for_writes(2);
         for round in 1..=100 {
             for _ in 0..window.size().div_ceil(2 * cost) {
-                let ended = Ended { batch_time: sync, ..write(cost, 600) };
+                let ended = CompletedWrite { batch_time: sync, ..write(cost, 600) };
                 window.on_ended(Micros(round * sync.0), ended, true);
             }
         }
@@ -135,7 +135,11 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
             now += Micros::from_millis(8);
             let took = window.size() / 2;
             let batch_time = Micros::from_millis(delay_millis + took / 8);
-            window.on_ended(now, Ended { batch_time, ..write(16, delay_millis + took) }, true);
+            window.on_ended(
+                now,
+                CompletedWrite { batch_time, ..write(16, delay_millis + took) },
+                true,
+            );
         }
         window.size()
     };

@@ -4,7 +4,7 @@ use std::io::{self, Cursor};
 
 use laconic_mvcc::api::KeyValue;
 use laconic_mvcc::command::Lease;
-use laconic_mvcc::etcd_file::{Database, Head, Layout, write};
+use laconic_mvcc::etcd_file::{Database, DatabaseMetadata, Layout, write};
 
 /// Three versions in each revision, of which one is a deletion.
 fn versions(count: i64, value_bytes: usize) -> Vec<KeyValue> {
@@ -18,7 +18,7 @@ fn versions(count: i64, value_bytes: usize) -> Vec<KeyValue> {
     (0..count).map(version).collect()
 }
 
-fn file_of(head: &Head, versions: &[KeyValue]) -> io::Result<Vec<u8>> {
+fn file_of(head: &DatabaseMetadata, versions: &[KeyValue]) -> io::Result<Vec<u8>> {
     let all = || versions.iter().cloned().map(Ok);
     let mut file = Vec::new();
     let layout = Layout::of(head, all())?;
@@ -27,7 +27,7 @@ fn file_of(head: &Head, versions: &[KeyValue]) -> io::Result<Vec<u8>> {
     Ok(file)
 }
 
-fn read(file: &[u8]) -> io::Result<(Head, Vec<KeyValue>)> {
+fn read(file: &[u8]) -> io::Result<(DatabaseMetadata, Vec<KeyValue>)> {
     let mut database = Database::open(Cursor::new(file))?;
     Ok((database.head()?, database.versions()?.collect::<io::Result<_>>()?))
 }
@@ -35,7 +35,7 @@ fn read(file: &[u8]) -> io::Result<(Head, Vec<KeyValue>)> {
 #[test]
 fn trees_of_every_height_are_read_back() {
     let leases = [7, -7].map(|id| Lease { id, ttl: 60, granted: 1 }).into();
-    let head = Head { compacted: 2, leases, ..Head::default() };
+    let head = DatabaseMetadata { compacted: 2, leases, ..DatabaseMetadata::default() };
     for (count, value_bytes) in (0..12).map(|count| (count, 9_000)).chain([(30_000, 30)]) {
         let versions = versions(count, value_bytes);
         assert_eq!(read(&file_of(&head, &versions).unwrap()).unwrap(), (head.clone(), versions));
@@ -45,13 +45,16 @@ fn trees_of_every_height_are_read_back() {
 #[test]
 fn versions_that_fail_or_are_out_of_order_fail_the_backup() {
     let backwards = Vec::from_iter(versions(6, 1).into_iter().rev());
-    assert!(file_of(&Head::default(), &backwards).is_err());
-    assert!(Layout::of(&Head::default(), [Err(io::Error::other("disk"))].into_iter()).is_err());
+    assert!(file_of(&DatabaseMetadata::default(), &backwards).is_err());
+    assert!(
+        Layout::of(&DatabaseMetadata::default(), [Err(io::Error::other("disk"))].into_iter())
+            .is_err()
+    );
 }
 
 #[test]
 fn damage_to_the_start_of_any_page_never_panics() {
-    let whole = file_of(&Head::default(), &versions(12, 1_500)).unwrap();
+    let whole = file_of(&DatabaseMetadata::default(), &versions(12, 1_500)).unwrap();
     let mut refused = 0;
     for at in (0..whole.len()).filter(|at| at % 4_096 < 64) {
         for byte in [0, 3, 0xff] {
@@ -66,7 +69,7 @@ fn damage_to_the_start_of_any_page_never_panics() {
 
 #[test]
 fn a_branch_that_is_its_own_child_is_refused() {
-    let mut file = file_of(&Head::default(), &versions(12, 1_500)).unwrap();
+    let mut file = file_of(&DatabaseMetadata::default(), &versions(12, 1_500)).unwrap();
     let branch = file.chunks_mut(4_096).find(|page| page[8..10] == [1, 0]).unwrap();
     branch.copy_within(..8, 24);
     assert!(read(&file).unwrap_err().to_string().contains("not a part of its tree"));

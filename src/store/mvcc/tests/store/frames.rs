@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use laconic_mvcc::frame::{
-    Answer, Body, Frame, Query, ReadIndexRequest, ReadResult, SurveyReport, SurveyStep,
+    Body, Frame, Query, ReadIndexRequest, ReadIndexResponse, ReadResult, SurveyReport, SurveyStep,
     needs_repairs, version_1,
 };
 use laconic_mvcc::watch::WatchIndex;
@@ -53,7 +53,7 @@ fn frames() -> Vec<Frame> {
     let others = [
         Body::Forward(vec![Arc::from(*b"put")]),
         Body::ReadIndexRequest(ask),
-        Body::Answer(Answer::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
+        Body::Answer(ReadIndexResponse::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
         Body::Snapshot,
         Body::Alive,
     ];
@@ -104,9 +104,9 @@ fn r92_the_steps_of_a_survey_survive_their_frames() {
     let steps = [
         SurveyStep::Ping { padding: 3 },
         SurveyStep::Pong(Micros(4)),
-        SurveyStep::Rehearse { padding: 5 },
+        SurveyStep::TestBandwidth { padding: 5 },
         SurveyStep::Report(report),
-        SurveyStep::Objection,
+        SurveyStep::Regression,
     ];
     for step in steps {
         let frame = Frame::new(99, 7, Body::Survey(1, step));

@@ -1,7 +1,7 @@
 //! Limits by prefix.
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::Rates;
+use laconic_mvcc::admission::RateLimiter;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Limits, Members, State};
@@ -144,7 +144,7 @@ fn r86_the_running_sums_equal_a_new_count_after_each_compaction() {
 fn r86_a_rate_holds_for_all_members_together() {
     for count in [1, 3, 5] {
         let mut state = limited(0, 10);
-        let mut members = Vec::from_iter((0..count).map(|_| Rates::default()));
+        let mut members = Vec::from_iter((0..count).map(|_| RateLimiter::default()));
         // In each 50 ms, all members get 20 puts before any is applied.
         for now in (0..1_200).map(|step| Micros::from_millis(50 * step)) {
             let limits = state.limits.clone();

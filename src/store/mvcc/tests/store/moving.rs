@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::etcd_file::{self, Database, Head, Layout};
+use laconic_mvcc::etcd_file::{self, Database, DatabaseMetadata, Layout};
 use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::{Error, recovery};
 
@@ -16,7 +16,11 @@ fn put(key: usize, bytes: usize) -> Write {
 
 fn backup(state: &State) -> Vec<u8> {
     let is_closed = state.alarms.is_closed();
-    let head = Head { compacted: state.keys.compacted(), is_closed, ..Head::default() };
+    let head = DatabaseMetadata {
+        compacted: state.keys.compacted(),
+        is_closed,
+        ..DatabaseMetadata::default()
+    };
     let layout = Layout::of(&head, state.keys.versions()).unwrap();
     let mut file = Vec::new();
     let collect = |pages: &[u8]| std::io::Write::write_all(&mut file, pages);

@@ -3,7 +3,7 @@
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Caller, Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Members, ROOT, State, in_range};
 use laconic_raft::Entry;
 use prost::Message;
@@ -72,7 +72,7 @@ fn a_range_is_allowed_exactly_if_each_of_its_keys_is() {
             for &asked in &ranges {
                 let mut wanted = keys.iter().filter(|key| has(asked, key));
                 let expected = wanted.all(|key| given.iter().any(|range| has(*range, key)));
-                let need = Need::Read(asked.0.as_ref(), asked.1.as_ref());
+                let need = RequiredPermission::Read(asked.0.as_ref(), asked.1.as_ref());
                 let is_allowed = state.permit(caller("app").as_ref(), need).is_ok();
                 assert_eq!(is_allowed, expected, "{asked:?} with {given:?}");
             }
@@ -96,15 +96,16 @@ fn r69_a_check_takes_few_steps_however_many_keys_and_permissions_there_are() {
         state.apply(AuthChange::GrantPermission(grant).into()).unwrap();
     }
     let app = caller("app");
-    let quickly = |state: &State| state.permit_if_quick(app.as_ref(), Need::WriteLease(1));
+    let quickly =
+        |state: &State| state.permit_if_quick(app.as_ref(), RequiredPermission::WriteLease(1));
     assert_eq!(quickly(&state), None, "the permissions are not merged yet");
-    assert_eq!(state.permit(app.as_ref(), Need::WriteLease(1)), Ok(()));
+    assert_eq!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
     assert_eq!(quickly(&state), Some(Ok(())));
 
     // Each of these keys needs another permission, so the check must leave the core's thread.
     (0..2_000).for_each(|number| put(&mut state, format!("tenant{number}")));
     assert_eq!(quickly(&state), None);
-    assert_eq!(state.permit(app.as_ref(), Need::WriteLease(1)), Ok(()));
+    assert_eq!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
     put(&mut state, "tenant999x".into());
-    assert!(state.permit(app.as_ref(), Need::WriteLease(1)).is_err());
+    assert!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)).is_err());
 }

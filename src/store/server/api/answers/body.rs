@@ -12,11 +12,11 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::response_buffer::{Next, Payload, Queued, ResponseBuffer};
-use crate::connections::keep_alive::Serving;
-use crate::security::unauthenticated::{UnauthenticatedCall, Unsent};
+use super::response_buffer::{NextChunk, Payload, QueuedPayload, ResponseBuffer};
+use crate::connections::keep_alive::ActiveRequest;
+use crate::security::unauthenticated::{UnauthenticatedCall, UnsentBytes};
 
-pub type Answer = hyper::Response<AnswerBody>;
+pub type Answer = hyper::Response<ResponseBody>;
 
 /// Makes the last frame of a body, if that body needs one, from the result of its call.
 pub type Ending = fn(Result<(), Status>) -> Option<Result<Frame<Bytes>, Status>>;
@@ -39,8 +39,8 @@ impl ResponseReceiver {
         self.0.queued_bytes()
     }
 
-    pub const fn into_body(self, ending: Ending) -> AnswerBody {
-        AnswerBody {
+    pub const fn into_body(self, ending: Ending) -> ResponseBody {
+        ResponseBody {
             source: Source::ResponseBuffer(self, ending),
             unauthenticated_call: None,
             serving: None,
@@ -54,10 +54,10 @@ impl Drop for ResponseReceiver {
     }
 }
 
-pub struct AnswerBody {
+pub struct ResponseBody {
     source: Source,
     unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
-    serving: Option<Serving>,
+    serving: Option<ActiveRequest>,
 }
 
 enum Source {
@@ -66,40 +66,40 @@ enum Source {
     ResponseBuffer(ResponseReceiver, Ending),
 }
 
-impl From<Body> for AnswerBody {
-    fn from(body: Body) -> AnswerBody {
-        AnswerBody { source: Source::Plain(body), unauthenticated_call: None, serving: None }
+impl From<Body> for ResponseBody {
+    fn from(body: Body) -> ResponseBody {
+        ResponseBody { source: Source::Plain(body), unauthenticated_call: None, serving: None }
     }
 }
 
 /// An empty body.
-impl Default for AnswerBody {
-    fn default() -> AnswerBody {
+impl Default for ResponseBody {
+    fn default() -> ResponseBody {
         Body::empty().into()
     }
 }
 
-impl AnswerBody {
+impl ResponseBody {
     /// Keeps a call without a user open, and counts its bytes, until the client has them.
     pub fn count_for(&mut self, unauthenticated_call: Arc<UnauthenticatedCall>) {
         self.unauthenticated_call = Some(unauthenticated_call);
     }
 
     /// Keeps a connection of HTTP/1 from counting as idle until it has taken this whole body.
-    pub fn keep(&mut self, serving: Serving) {
+    pub fn keep(&mut self, serving: ActiveRequest) {
         self.serving = Some(serving);
     }
 
-    fn chunk(&self, payload: Payload, origin: Option<Origin>) -> Chunk {
+    fn chunk(&self, payload: Payload, origin: Option<ChunkOrigin>) -> Chunk {
         let _unauthenticated_bytes = self
             .unauthenticated_call
             .as_ref()
             .map(|unauthenticated_call| unauthenticated_call.count_unsent(payload.bytes()));
-        Chunk(Box::new(Sending { payload, sent_of_piece: 0, origin, _unauthenticated_bytes }))
+        Chunk(Box::new(InFlightChunk { payload, sent_of_piece: 0, origin, _unauthenticated_bytes }))
     }
 }
 
-impl hyper::body::Body for AnswerBody {
+impl hyper::body::Body for ResponseBody {
     type Data = Chunk;
     type Error = Status;
 
@@ -111,19 +111,24 @@ impl hyper::body::Body for AnswerBody {
             Source::Plain(body) => ready!(Pin::new(body).poll_frame(context)),
             Source::ResponseBuffer(ResponseReceiver(buffer), ending) => {
                 match ready!(buffer.poll_next(context)) {
-                    Next::Data(Queued { payload, is_counted }) => {
-                        let origin =
-                            Origin { buffer: buffer.clone(), is_counted, taken_at: Instant::now() };
+                    NextChunk::Data(QueuedPayload { payload, is_counted }) => {
+                        let origin = ChunkOrigin {
+                            buffer: buffer.clone(),
+                            is_counted,
+                            taken_at: Instant::now(),
+                        };
                         return Poll::Ready(Some(Ok(Frame::data(
                             self.chunk(payload, Some(origin)),
                         ))));
                     }
-                    Next::End(result) => {
+                    NextChunk::End(result) => {
                         let last = ending(result);
                         self.source = Source::Plain(Body::empty());
                         last
                     }
-                    Next::Reset => Some(Err(Status::unavailable("the client has stopped reading"))),
+                    NextChunk::Reset => {
+                        Some(Err(Status::unavailable("the client has stopped reading")))
+                    }
                 }
             }
         };
@@ -144,24 +149,24 @@ impl hyper::body::Body for AnswerBody {
 }
 
 /// Bytes that the connection has taken. The box keeps h2's frames small.
-pub struct Chunk(Box<Sending>);
+pub struct Chunk(Box<InFlightChunk>);
 
-struct Sending {
+struct InFlightChunk {
     payload: Payload,
     /// How much of the payload's first piece has left.
     sent_of_piece: usize,
-    origin: Option<Origin>,
-    _unauthenticated_bytes: Option<Unsent>,
+    origin: Option<ChunkOrigin>,
+    _unauthenticated_bytes: Option<UnsentBytes>,
 }
 
 /// The buffer that a chunk has come from.
-struct Origin {
+struct ChunkOrigin {
     buffer: Arc<ResponseBuffer>,
     is_counted: bool,
     taken_at: Instant,
 }
 
-impl Sending {
+impl InFlightChunk {
     fn free_piece(&mut self) {
         let bytes = self.payload.take_piece().len();
         if let Some(origin) = self.origin.as_ref().filter(|origin| origin.is_counted) {
@@ -170,7 +175,7 @@ impl Sending {
     }
 }
 
-impl Drop for Sending {
+impl Drop for InFlightChunk {
     fn drop(&mut self) {
         while self.payload.bytes() > 0 {
             self.free_piece();
@@ -207,7 +212,7 @@ impl Buf for Chunk {
             return;
         }
 
-        if let Some(Origin { buffer, taken_at, .. }) = &self.0.origin {
+        if let Some(ChunkOrigin { buffer, taken_at, .. }) = &self.0.origin {
             let now = Instant::now();
             buffer.on_progress(now, count);
             if count == self.remaining() {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::permit::{COMMON, Gates, SHARES, Share};
-use super::reader::Reader;
+use super::permit::{COMMON_POOL, MemoryPool, POOLS, PoolGates};
+use super::reader::ClientReader;
 use super::registry::Registry;
 use super::response_buffer::{CallKind, ResponseBuffer};
 
@@ -21,14 +21,14 @@ const OWN_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// The unread answers of a member.
-pub struct Answers {
-    pub(super) gates: Gates,
+pub struct ResponseLedger {
+    pub(super) gates: PoolGates,
     /// The buffers that have a permit.
     pub(super) holders: Registry<Weak<ResponseBuffer>>,
     /// The answers that wait at those gates, each with the reader of its connection.
-    pub(super) waiters: Registry<(Share, Arc<Reader>)>,
+    pub(super) waiters: Registry<(MemoryPool, Arc<ClientReader>)>,
     /// Only one of the waiting answers looks for stalled streams, and that answer holds this lock.
-    looking: tokio::sync::Mutex<StallChecks>,
+    stall_check_lock: tokio::sync::Mutex<StallChecks>,
 }
 
 struct StallChecks {
@@ -37,29 +37,29 @@ struct StallChecks {
 }
 
 /// A buffer whose client does not read.
-struct Stalled {
+struct StalledBuffer {
     buffer: Arc<ResponseBuffer>,
     stall: Duration,
 }
 
-impl Answers {
-    pub fn new() -> Arc<Answers> {
-        Arc::new(Answers {
-            gates: Gates::for_member(),
+impl ResponseLedger {
+    pub fn new() -> Arc<ResponseLedger> {
+        Arc::new(ResponseLedger {
+            gates: PoolGates::for_member(),
             holders: Registry::new(),
             waiters: Registry::new(),
-            looking: StallChecks { last_at: Instant::now(), warned_at: None }.into(),
+            stall_check_lock: StallChecks { last_at: Instant::now(), warned_at: None }.into(),
         })
     }
 
-    /// How many answers wait for the member's memory. The common share is open to all of them.
+    /// How many answers wait for the member's memory. The common pool is open to all of them.
     pub fn waiting(&self) -> usize {
-        self.gates.of(COMMON).waiting()
+        self.gates.of(COMMON_POOL).waiting()
     }
 
     /// Takes permits away from stalled streams, until this future is dropped.
     pub(super) async fn evict_stalled(&self) -> ! {
-        let mut looks = self.looking.lock().await;
+        let mut looks = self.stall_check_lock.lock().await;
         loop {
             sleep_until(looks.last_at + CHECK_INTERVAL).await;
             let pause = std::mem::replace(&mut looks.last_at, Instant::now()).elapsed();
@@ -68,7 +68,7 @@ impl Answers {
                 continue;
             }
 
-            let has_reset = self.look(looks.last_at);
+            let has_reset = self.check_stalls(looks.last_at);
             if has_reset && looks.warned_at.is_none_or(|at| at.elapsed() >= WARNING_PAUSE) {
                 looks.warned_at = Some(Instant::now());
                 tracing::warn!("unread answers take too much memory, so stalled streams are reset");
@@ -77,9 +77,9 @@ impl Answers {
     }
 
     /// Returns whether it has reset a stream.
-    pub(super) fn look(&self, now: Instant) -> bool {
+    pub(super) fn check_stalls(&self, now: Instant) -> bool {
         let outlets = self.holders.items().into_iter().filter_map(|buffer| buffer.upgrade());
-        let all = outlets.map(|buffer| Stalled { stall: buffer.stall(now), buffer });
+        let all = outlets.map(|buffer| StalledBuffer { stall: buffer.stall(now), buffer });
         let stalled = Vec::from_iter(all.filter(|it| it.stall >= STALL_UNTIL_BYPASS));
 
         // gRPC libraries read the response of a unary call without being asked, so the order in
@@ -88,19 +88,19 @@ impl Answers {
             stream.buffer.leave_connection();
         }
 
-        // An answer waits for several shares, so the memory in one share may be enough.
-        SHARES.into_iter().any(|share| self.reset_in(share, &stalled))
+        // An answer waits for several pools, so the memory in one pool may be enough.
+        POOLS.into_iter().any(|pool| self.reset_in(pool, &stalled))
     }
 
-    /// Resets streams for the answers that wait for `share`. Returns whether it has reset any.
-    fn reset_in(&self, share: Share, stalled: &[Stalled]) -> bool {
+    /// Resets streams for the answers that wait for `pool`. Returns whether it has reset any.
+    fn reset_in(&self, pool: MemoryPool, stalled: &[StalledBuffer]) -> bool {
         let mut waiters = self.waiters.items();
-        waiters.retain(|(wanted, _)| *wanted == share);
-        let has_stopped = |Stalled { buffer, stall }: &&Stalled| {
+        waiters.retain(|(wanted, _)| *wanted == pool);
+        let has_stopped = |StalledBuffer { buffer, stall }: &&StalledBuffer| {
             let delays_others = waiters.iter().any(|(_, it)| !Arc::ptr_eq(it, &buffer.reader));
             *stall >= if delays_others { buffer.reader.stall_timeout() } else { OWN_STALL_TIMEOUT }
         };
-        let sized = stalled.iter().filter(has_stopped).map(|it| (it.buffer.bytes_in(share), it));
+        let sized = stalled.iter().filter(has_stopped).map(|it| (it.buffer.bytes_in(pool), it));
         let mut stopped = Vec::from_iter(sized);
 
         // Large answers go first, so that few clients are harmed. Among answers of similar size,
@@ -109,9 +109,9 @@ impl Answers {
 
         let mut held: u64 = stopped.iter().map(|(bytes, _)| bytes).sum();
         let mut has_reset = false;
-        for (bytes, Stalled { buffer, .. }) in stopped {
-            // If most of the share is being read, a reset would hardly shorten anybody's wait.
-            if held <= share.bytes / 4 || self.gates.of(share).waiting() == 0 {
+        for (bytes, StalledBuffer { buffer, .. }) in stopped {
+            // If most of the pool is being read, a reset would hardly shorten anybody's wait.
+            if held <= pool.bytes / 4 || self.gates.of(pool).waiting() == 0 {
                 break;
             }
             buffer.reset();

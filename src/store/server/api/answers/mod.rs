@@ -2,7 +2,7 @@
 //! R87).
 //!
 //! A call computes its answer's size from the index, and makes a `reservation` before it loads any
-//! value. That gives the answer a `permit` in one of the member's shares. The encoded answer then
+//! value. That gives the answer a `permit` in one of the member's pools. The encoded answer then
 //! waits in the call's `response_buffer`, from which the HTTP `body` takes it in pieces. Each piece
 //! gives its part of the permit back when its memory is freed.
 //!
@@ -19,9 +19,9 @@ mod response_buffer;
 #[cfg(test)]
 mod tests;
 
-pub use body::{Answer, AnswerBody, Ending, ResponseReceiver};
-pub use ledger::Answers;
+pub use body::{Answer, Ending, ResponseBody, ResponseReceiver};
+pub use ledger::ResponseLedger;
 pub use permit::SMALL_BYTES;
 pub use reader::Transport;
-pub use reservation::{Backlog, Encoding, Reservation};
+pub use reservation::{ConnectionBacklog, Encoding, Reservation};
 pub use response_buffer::{CallKind, Payload, ResponseBuffer};

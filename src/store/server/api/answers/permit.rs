@@ -1,4 +1,4 @@
-//! The shares of the memory for unread answers, and one answer's permit in a share.
+//! The pools of the memory for unread answers, and one answer's permit in a pool.
 
 use laconic_mvcc::admission::Window;
 
@@ -8,57 +8,58 @@ use crate::member::gate::{Gate, Ticket};
 pub const SMALL_BYTES: usize = 16 << 10;
 
 /// A part of the memory for unread answers. It admits answers until it is full, so the last answer
-/// may exceed it. Otherwise an answer that is larger than the share could never be sent.
+/// may exceed it. Otherwise an answer that is larger than the pool could never be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Share {
+pub struct MemoryPool {
     position: usize,
     pub bytes: u64,
     largest_answer: u64,
 }
 
-/// The share that is open to every answer.
-pub const COMMON: Share = Share { position: 0, bytes: 192 << 20, largest_answer: u64::MAX };
+/// The pool that is open to every answer.
+pub const COMMON_POOL: MemoryPool =
+    MemoryPool { position: 0, bytes: 192 << 20, largest_answer: u64::MAX };
 
-/// An answer takes the first share that has enough free memory, so the later shares stay free for
-/// as long as possible. Thus no answer waits because much larger answers are read slowly.
-pub const SHARES: [Share; 5] = [
-    COMMON,
+/// An answer takes the first pool that has enough free memory, so the later pools stay free for as
+/// long as possible. Thus no answer waits because much larger answers are read slowly.
+pub const POOLS: [MemoryPool; 5] = [
+    COMMON_POOL,
     // A page of a list.
-    Share { position: 1, bytes: 32 << 20, largest_answer: 16 << 20 },
+    MemoryPool { position: 1, bytes: 32 << 20, largest_answer: 16 << 20 },
     // The largest value.
-    Share { position: 2, bytes: 16 << 20, largest_answer: 2 << 20 },
+    MemoryPool { position: 2, bytes: 16 << 20, largest_answer: 2 << 20 },
     // The events of a watcher that catches up.
-    Share { position: 3, bytes: 8 << 20, largest_answer: 512 << 10 },
+    MemoryPool { position: 3, bytes: 8 << 20, largest_answer: 512 << 10 },
     // A usual value, or a part of a backup.
-    Share { position: 4, bytes: 8 << 20, largest_answer: 128 << 10 },
+    MemoryPool { position: 4, bytes: 8 << 20, largest_answer: 128 << 10 },
 ];
 
-/// The shares that are open to an answer with this many `bytes`.
-pub fn shares_for(bytes: u64) -> impl Iterator<Item = Share> {
-    SHARES.into_iter().filter(move |share| bytes <= share.largest_answer)
+/// The pools that are open to an answer with this many `bytes`.
+pub fn pools_for(bytes: u64) -> impl Iterator<Item = MemoryPool> {
+    POOLS.into_iter().filter(move |pool| bytes <= pool.largest_answer)
 }
 
-/// A gate for each share.
-pub struct Gates([Gate; SHARES.len()]);
+/// A gate for each pool.
+pub struct PoolGates([Gate; POOLS.len()]);
 
-impl Gates {
-    pub fn for_member() -> Gates {
-        Gates(SHARES.map(|share| Gate::new(Window::fixed(share.bytes))))
+impl PoolGates {
+    pub fn for_member() -> PoolGates {
+        PoolGates(POOLS.map(|pool| Gate::new(Window::fixed(pool.bytes))))
     }
 
-    /// A connection may take a quarter of each share, so one slow link delays no other client.
-    pub fn for_connection() -> Gates {
-        Gates(SHARES.map(|share| Gate::new(Window::fixed(share.bytes / 4))))
+    /// A connection may take a quarter of each pool, so one slow link delays no other client.
+    pub fn for_connection() -> PoolGates {
+        PoolGates(POOLS.map(|pool| Gate::new(Window::fixed(pool.bytes / 4))))
     }
 
-    pub const fn of(&self, share: Share) -> &Gate {
-        &self.0[share.position]
+    pub const fn of(&self, pool: MemoryPool) -> &Gate {
+        &self.0[pool.position]
     }
 }
 
 /// The memory of one answer. It counts for the member and for the answer's connection.
 pub struct MemoryPermit {
-    pub share: Share,
+    pub pool: MemoryPool,
     bytes: u64,
     in_member: Option<Ticket>,
     in_connection: Option<Ticket>,
@@ -67,17 +68,12 @@ pub struct MemoryPermit {
 impl MemoryPermit {
     /// Both tickets must have been admitted with a cost of `bytes`.
     pub const fn new(
-        share: Share,
+        pool: MemoryPool,
         bytes: u64,
         in_member: Ticket,
         in_connection: Ticket,
     ) -> MemoryPermit {
-        MemoryPermit {
-            share,
-            bytes,
-            in_member: Some(in_member),
-            in_connection: Some(in_connection),
-        }
+        MemoryPermit { pool, bytes, in_member: Some(in_member), in_connection: Some(in_connection) }
     }
 
     pub const fn bytes(&self) -> u64 {
@@ -96,10 +92,10 @@ impl MemoryPermit {
         self.in_member = None;
     }
 
-    /// From now on, a permit in the common share no longer counts for its connection. The permits
-    /// in the other shares still do, so that a single connection never fills those shares.
+    /// From now on, a permit in the common pool no longer counts for its connection. The permits in
+    /// the other pools still do, so that a single connection never fills those pools.
     pub fn leave_connection(&mut self) {
-        if self.share == COMMON {
+        if self.pool == COMMON_POOL {
             self.in_connection = None;
         }
     }

@@ -31,7 +31,7 @@ pub enum Transport {
 }
 
 /// The client's end of one connection.
-pub struct Reader {
+pub struct ClientReader {
     pub transport: Transport,
     progress: Mutex<Progress>,
 }
@@ -46,11 +46,11 @@ struct Progress {
     bytes: u64,
 }
 
-impl Reader {
-    pub fn new(transport: Transport) -> Reader {
+impl ClientReader {
+    pub fn new(transport: Transport) -> ClientReader {
         let now = Instant::now();
         let progress = Progress { moved_at: now, round_ends: [now; MISSED_ROUNDS], bytes: 0 };
-        Reader { transport, progress: Mutex::new(progress) }
+        ClientReader { transport, progress: Mutex::new(progress) }
     }
 
     /// The connection has taken this many `bytes` of any stream.

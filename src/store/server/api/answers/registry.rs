@@ -10,7 +10,7 @@ use crate::tasks::locked;
 pub struct Registry<T>(Arc<Mutex<BTreeMap<u64, T>>>);
 
 /// An item stays in its list until this is dropped.
-pub struct Listed<T> {
+pub struct Registration<T> {
     registry: Registry<T>,
     number: u64,
 }
@@ -20,11 +20,11 @@ impl<T: Clone> Registry<T> {
         Registry(Arc::default())
     }
 
-    pub fn add(&self, item: T) -> Listed<T> {
+    pub fn add(&self, item: T) -> Registration<T> {
         let mut items = locked(&self.0);
         let number = items.last_key_value().map_or(0, |(last, _)| last + 1);
         items.insert(number, item);
-        Listed { registry: self.clone(), number }
+        Registration { registry: self.clone(), number }
     }
 
     pub fn items(&self) -> Vec<T> {
@@ -32,7 +32,7 @@ impl<T: Clone> Registry<T> {
     }
 }
 
-impl<T> Drop for Listed<T> {
+impl<T> Drop for Registration<T> {
     fn drop(&mut self) {
         locked(&self.registry.0).remove(&self.number);
     }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use laconic_mvcc::Error;
 
-use super::ledger::Answers;
-use super::permit::{COMMON, Gates, MemoryPermit, SMALL_BYTES, Share, shares_for};
-use super::reader::{Reader, Transport};
+use super::ledger::ResponseLedger;
+use super::permit::{COMMON_POOL, MemoryPermit, MemoryPool, PoolGates, SMALL_BYTES, pools_for};
+use super::reader::{ClientReader, Transport};
 use super::response_buffer::{CallKind, Payload, ResponseBuffer};
 use crate::api::admission::sender;
 use crate::tasks::locked;
@@ -22,46 +22,46 @@ tokio::task_local! {
 }
 
 /// The unread answers of one connection.
-pub struct Backlog {
-    answers: Arc<Answers>,
-    gates: Gates,
-    reader: Arc<Reader>,
+pub struct ConnectionBacklog {
+    answers: Arc<ResponseLedger>,
+    gates: PoolGates,
+    reader: Arc<ClientReader>,
 }
 
-impl Backlog {
-    pub fn new(answers: Arc<Answers>, transport: Transport) -> Arc<Backlog> {
-        let reader = Arc::new(Reader::new(transport));
-        Arc::new(Backlog { answers, gates: Gates::for_connection(), reader })
+impl ConnectionBacklog {
+    pub fn new(answers: Arc<ResponseLedger>, transport: Transport) -> Arc<ConnectionBacklog> {
+        let reader = Arc::new(ClientReader::new(transport));
+        Arc::new(ConnectionBacklog { answers, gates: PoolGates::for_connection(), reader })
     }
 
     fn try_take(&self, bytes: u64) -> Option<MemoryPermit> {
-        shares_for(bytes).find_map(|share| {
-            let in_connection = self.gates.of(share).try_pass(bytes)?;
-            let in_member = self.answers.gates.of(share).try_pass(bytes)?;
-            Some(MemoryPermit::new(share, bytes, in_member, in_connection))
+        pools_for(bytes).find_map(|pool| {
+            let in_connection = self.gates.of(pool).try_pass(bytes)?;
+            let in_member = self.answers.gates.of(pool).try_pass(bytes)?;
+            Some(MemoryPermit::new(pool, bytes, in_member, in_connection))
         })
     }
 
-    /// Counts memory that is in use already, even if all shares are full.
+    /// Counts memory that is in use already, even if all pools are full.
     fn take_now(&self, bytes: u64) -> MemoryPermit {
-        let in_member = self.answers.gates.of(COMMON).pass(bytes);
-        MemoryPermit::new(COMMON, bytes, in_member, self.gates.of(COMMON).pass(bytes))
+        let in_member = self.answers.gates.of(COMMON_POOL).pass(bytes);
+        MemoryPermit::new(COMMON_POOL, bytes, in_member, self.gates.of(COMMON_POOL).pass(bytes))
     }
 
-    async fn take_from(&self, share: Share, bytes: u64) -> Result<MemoryPermit, Error> {
-        let mut in_connection = self.gates.of(share).arrive(bytes, sender);
+    async fn take_from(&self, pool: MemoryPool, bytes: u64) -> Result<MemoryPermit, Error> {
+        let mut in_connection = self.gates.of(pool).arrive(bytes, sender);
         in_connection.wait().await?;
 
-        let _waiter = self.answers.waiters.add((share, self.reader.clone()));
-        let mut in_member = self.answers.gates.of(share).arrive(bytes, sender);
+        let _waiter = self.answers.waiters.add((pool, self.reader.clone()));
+        let mut in_member = self.answers.gates.of(pool).arrive(bytes, sender);
         in_member.wait().await?;
-        Ok(MemoryPermit::new(share, bytes, in_member, in_connection))
+        Ok(MemoryPermit::new(pool, bytes, in_member, in_connection))
     }
 
-    /// Waits for all shares that are open to this many `bytes`, and takes the first that has enough
+    /// Waits for all pools that are open to this many `bytes`, and takes the first that has enough
     /// free memory.
     async fn take(&self, bytes: u64) -> Result<MemoryPermit, Error> {
-        let waits = shares_for(bytes).map(|share| Box::pin(self.take_from(share, bytes)));
+        let waits = pools_for(bytes).map(|pool| Box::pin(self.take_from(pool, bytes)));
         let mut waits = Vec::from_iter(waits);
         let first = poll_fn(|context| {
             let mut polls = waits.iter_mut().map(|wait| wait.as_mut().poll(context));
@@ -86,7 +86,7 @@ pub enum Encoding {
 /// The permit for the next answer of one call. A thread that loads the answer keeps a reference, so
 /// a client that leaves frees no memory that is still in use.
 pub struct Reservation {
-    backlog: Arc<Backlog>,
+    backlog: Arc<ConnectionBacklog>,
     kind: CallKind,
     encoding: Encoding,
     permit: Mutex<Option<MemoryPermit>>,
@@ -94,7 +94,11 @@ pub struct Reservation {
 
 impl Reservation {
     /// A reservation that has no permit yet.
-    pub fn new(backlog: Arc<Backlog>, kind: CallKind, encoding: Encoding) -> Arc<Reservation> {
+    pub fn new(
+        backlog: Arc<ConnectionBacklog>,
+        kind: CallKind,
+        encoding: Encoding,
+    ) -> Arc<Reservation> {
         Arc::new(Reservation { backlog, kind, encoding, permit: Mutex::new(None) })
     }
 

@@ -15,9 +15,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::permit::{MemoryPermit, Share};
-use super::reader::{Reader, Transport};
-use super::registry::{Listed, Registry};
+use super::permit::{MemoryPermit, MemoryPool};
+use super::reader::{ClientReader, Transport};
+use super::registry::{Registration, Registry};
 use crate::tasks::locked;
 use crate::telemetry::account::Account;
 
@@ -71,15 +71,15 @@ impl Payload {
 }
 
 /// A payload on its way through a buffer.
-pub struct Queued {
+pub struct QueuedPayload {
     pub payload: Payload,
     /// Whether the buffer's permits count the payload.
     pub is_counted: bool,
 }
 
 /// What a connection gets from a buffer.
-pub enum Next {
-    Data(Queued),
+pub enum NextChunk {
+    Data(QueuedPayload),
     /// All responses are taken, and the call has this result.
     End(Result<(), Status>),
     Reset,
@@ -87,7 +87,7 @@ pub enum Next {
 
 /// The way of one call's answers to its client.
 pub struct ResponseBuffer {
-    pub(super) reader: Arc<Reader>,
+    pub(super) reader: Arc<ClientReader>,
     pub(super) kind: CallKind,
     /// The member's buffers that have a permit.
     holders: Registry<Weak<ResponseBuffer>>,
@@ -98,13 +98,13 @@ pub struct ResponseBuffer {
 }
 
 struct State {
-    queue: VecDeque<Queued>,
+    queue: VecDeque<QueuedPayload>,
     result: Option<Result<(), Status>>,
     /// The permits of the counted bytes, in the order in which those bytes leave.
     permits: VecDeque<MemoryPermit>,
     /// The counted bytes that the connection has taken, and has not yet freed.
     in_connection: usize,
-    listed: Option<Listed<Weak<ResponseBuffer>>>,
+    listed: Option<Registration<Weak<ResponseBuffer>>>,
     /// When the buffer last made progress, or began to wait for its client.
     moved_at: Instant,
     is_closed: bool,
@@ -158,7 +158,7 @@ impl State {
 /// The call's side.
 impl ResponseBuffer {
     pub(super) fn new(
-        reader: Arc<Reader>,
+        reader: Arc<ClientReader>,
         kind: CallKind,
         holders: Registry<Weak<ResponseBuffer>>,
     ) -> Arc<ResponseBuffer> {
@@ -206,7 +206,9 @@ impl ResponseBuffer {
             state.moved_at = Instant::now();
         }
         state.permits.extend(permit);
-        state.queue.extend(payloads.into_iter().map(|payload| Queued { payload, is_counted }));
+        state
+            .queue
+            .extend(payloads.into_iter().map(|payload| QueuedPayload { payload, is_counted }));
         state.wake_connection();
     }
 
@@ -248,19 +250,19 @@ impl ResponseBuffer {
         locked(&self.state).queue.iter().map(|queued| queued.payload.bytes()).sum()
     }
 
-    pub(super) fn poll_next(&self, context: &Context) -> Poll<Next> {
+    pub(super) fn poll_next(&self, context: &Context) -> Poll<NextChunk> {
         let mut state = locked(&self.state);
         ready!(state.poll_ready(context));
         if state.is_closed {
-            return Poll::Ready(Next::Reset);
+            return Poll::Ready(NextChunk::Reset);
         }
         let Some(mut next) = state.queue.pop_front() else {
-            return Poll::Ready(Next::End(state.result.take().expect("the outlet is ready")));
+            return Poll::Ready(NextChunk::End(state.result.take().expect("the outlet is ready")));
         };
 
         // HTTP/1 gets the whole payload, because clients of the gateway parse each chunk by itself.
         if matches!(self.reader.transport, Transport::Http2) && !next.payload.rest.is_empty() {
-            let piece = Queued { payload: next.payload.take_piece().into(), ..next };
+            let piece = QueuedPayload { payload: next.payload.take_piece().into(), ..next };
             state.queue.push_front(next);
             next = piece;
         }
@@ -270,7 +272,7 @@ impl ResponseBuffer {
             state.moved_at = Instant::now();
         }
         self.wake_call(&state);
-        Poll::Ready(Next::Data(next))
+        Poll::Ready(NextChunk::Data(next))
     }
 
     /// The connection has sent this many `bytes`.
@@ -295,7 +297,7 @@ impl ResponseBuffer {
     pub(super) fn close(&self) {
         let mut state = locked(&self.state);
         state.is_closed = true;
-        while let Some(Queued { payload, is_counted }) = state.queue.pop_front() {
+        while let Some(QueuedPayload { payload, is_counted }) = state.queue.pop_front() {
             let counted = if is_counted { payload.bytes() } else { 0 };
             drop(payload);
             state.release(counted);
@@ -320,11 +322,11 @@ impl ResponseBuffer {
         self.reader.stall(now, locked(&self.state).moved_at)
     }
 
-    pub(super) fn bytes_in(&self, share: Share) -> u64 {
+    pub(super) fn bytes_in(&self, pool: MemoryPool) -> u64 {
         locked(&self.state)
             .permits
             .iter()
-            .filter(|permit| permit.share == share)
+            .filter(|permit| permit.pool == pool)
             .map(MemoryPermit::bytes)
             .sum()
     }

@@ -7,24 +7,24 @@ use hyper::body::Body;
 use prost::bytes::{Buf, Bytes};
 use tokio::time::Instant;
 
-use super::permit::COMMON;
-use super::reader::Reader;
+use super::permit::COMMON_POOL;
+use super::reader::ClientReader;
 use super::response_buffer::PIECE_BYTES;
 use super::*;
 use crate::tasks::BoxFuture;
 
 const MIB: u64 = 1 << 20;
 
-fn connect(answers: &Arc<Answers>) -> Arc<Backlog> {
-    Backlog::new(answers.clone(), Transport::Http2)
+fn connect(answers: &Arc<ResponseLedger>) -> Arc<ConnectionBacklog> {
+    ConnectionBacklog::new(answers.clone(), Transport::Http2)
 }
 
-fn stream(backlog: &Arc<Backlog>) -> Arc<Reservation> {
+fn stream(backlog: &Arc<ConnectionBacklog>) -> Arc<Reservation> {
     Reservation::new(backlog.clone(), CallKind::Stream, Encoding::Protobuf)
 }
 
 /// A stream with an unread answer, if that has enough free memory. Its zeros take no real memory.
-fn unread(backlog: &Arc<Backlog>, bytes: u64) -> Option<Arc<ResponseBuffer>> {
+fn unread(backlog: &Arc<ConnectionBacklog>, bytes: u64) -> Option<Arc<ResponseBuffer>> {
     let reservation = stream(backlog);
     let buffer = reservation.try_reserve(bytes).then(|| reservation.open_buffer())?;
     reservation.send(vec![Bytes::from(vec![0; bytes as usize]).into()], &buffer);
@@ -35,7 +35,7 @@ fn is_ready(wait: &mut BoxFuture<()>) -> bool {
     wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
 }
 
-fn waiting(backlog: &Arc<Backlog>, bytes: u64) -> BoxFuture<()> {
+fn waiting(backlog: &Arc<ConnectionBacklog>, bytes: u64) -> BoxFuture<()> {
     let reservation = stream(backlog);
     let mut wait: BoxFuture<()> =
         Box::pin(async move { reservation.reserve(bytes).await.unwrap() });
@@ -49,7 +49,7 @@ fn after(seconds: u64) -> Instant {
 
 #[test]
 fn r87_large_answers_leave_room_for_smaller_ones() {
-    let answers = Answers::new();
+    let answers = ResponseLedger::new();
     let fill = |bytes| Vec::from_iter(std::iter::from_fn(|| unread(&connect(&answers), bytes)));
     let held = [64 * MIB, 8 * MIB, MIB, MIB / 2, MIB / 8].map(fill);
     assert_eq!(held.each_ref().map(Vec::len), [3, 4, 16, 16, 64]);
@@ -57,7 +57,7 @@ fn r87_large_answers_leave_room_for_smaller_ones() {
 
 #[test]
 fn r87_one_connection_takes_a_quarter_of_the_bound() {
-    let backlog = connect(&Answers::new());
+    let backlog = connect(&ResponseLedger::new());
     assert_eq!(Vec::from_iter(std::iter::from_fn(|| unread(&backlog, MIB / 8))).len(), 64 * 8);
 }
 
@@ -65,7 +65,7 @@ fn r87_one_connection_takes_a_quarter_of_the_bound() {
 fn r87_room_shrinks_with_each_piece_and_http_1_gets_one_chunk() {
     let http1 = Transport::Http1 { close: Default::default() };
     for (transport, chunk_bytes) in [(http1, 3 * PIECE_BYTES), (Transport::Http2, PIECE_BYTES)] {
-        let reservation = stream(&Backlog::new(Answers::new(), transport));
+        let reservation = stream(&ConnectionBacklog::new(ResponseLedger::new(), transport));
         let buffer = reservation.open_buffer();
         reservation.send(vec![Payload::new(vec![0; 3 * PIECE_BYTES])], &buffer);
         let mut body = ResponseReceiver::new(buffer.clone()).into_body(|_| None);
@@ -75,48 +75,48 @@ fn r87_room_shrinks_with_each_piece_and_http_1_gets_one_chunk() {
         assert_eq!(chunk.remaining(), chunk_bytes);
 
         chunk.advance(PIECE_BYTES - 1);
-        assert_eq!(buffer.bytes_in(COMMON), 3 * PIECE_BYTES as u64);
+        assert_eq!(buffer.bytes_in(COMMON_POOL), 3 * PIECE_BYTES as u64);
         chunk.advance(1);
-        assert_eq!(buffer.bytes_in(COMMON), 2 * PIECE_BYTES as u64);
+        assert_eq!(buffer.bytes_in(COMMON_POOL), 2 * PIECE_BYTES as u64);
         drop((body, chunk));
-        assert_eq!(buffer.bytes_in(COMMON), 0);
+        assert_eq!(buffer.bytes_in(COMMON_POOL), 0);
     }
 }
 
 #[tokio::test]
 async fn r87_only_the_streams_that_a_waiting_answer_needs_are_reset() {
-    let answers = Answers::new();
+    let answers = ResponseLedger::new();
     let outlets = [1, 130, 70, 1].map(|size| unread(&connect(&answers), size * MIB).unwrap());
-    assert!(!answers.look(after(3_600)), "nothing waits");
+    assert!(!answers.check_stalls(after(3_600)), "nothing waits");
 
     let mut wait = waiting(&connect(&answers), 20 * MIB);
-    assert!(answers.look(after(3)) && is_ready(&mut wait));
+    assert!(answers.check_stalls(after(3)) && is_ready(&mut wait));
     assert_eq!(outlets.map(|buffer| buffer.is_closed()), [false, true, false, false]);
 }
 
 #[tokio::test]
 async fn r87_a_paused_client_is_not_reset_for_the_memory_of_others() {
-    let answers = Answers::new();
+    let answers = ResponseLedger::new();
     let _paused = unread(&connect(&answers), 40 * MIB);
     let steady = unread(&connect(&answers), 160 * MIB).unwrap();
     let _wait = waiting(&connect(&answers), 20 * MIB);
 
     steady.reader.on_progress(after(3_600), 1);
-    assert!(!answers.look(after(3_599)));
+    assert!(!answers.check_stalls(after(3_599)));
 }
 
 #[tokio::test]
 async fn r87_unread_streams_do_not_block_the_stream_that_their_client_reads_first() {
-    let answers = Answers::new();
+    let answers = ResponseLedger::new();
     let backlog = connect(&answers);
     let _read_later = unread(&backlog, 100 * MIB);
     let mut wait = waiting(&backlog, 20 * MIB);
-    assert!(!answers.look(after(3_600)) && is_ready(&mut wait));
+    assert!(!answers.check_stalls(after(3_600)) && is_ready(&mut wait));
 }
 
 #[test]
 fn r87_a_stream_stalls_only_if_its_connection_is_silent_or_other_streams_overtake_it() {
-    let reader = Reader::new(Transport::Http2);
+    let reader = ClientReader::new(Transport::Http2);
     let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
     assert_eq!(reader.stall(at(5), start).as_secs(), 5);

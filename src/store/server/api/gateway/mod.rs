@@ -21,7 +21,7 @@ use tokio_stream::StreamExt;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::answers::{Answer, AnswerBody, Backlog, Ending};
+use super::answers::{Answer, ConnectionBacklog, Ending, ResponseBody};
 use super::grpc::{self, Call, Codec, MeteredRequestBody, Reply, Route, ToJson, max_message_bytes};
 use schema::{Method, SCHEMA};
 use streams::frame;
@@ -85,7 +85,7 @@ fn error_line(status: &Status) -> String {
     format!("{}\n", json!({"error": error}))
 }
 
-fn response(status: StatusCode, body: impl Into<AnswerBody>) -> Answer {
+fn response(status: StatusCode, body: impl Into<ResponseBody>) -> Answer {
     let mut response = Answer::new(body.into());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -120,7 +120,7 @@ fn metadata(headers: &HeaderMap) -> HeaderMap {
 /// Answers a request. `open` starts a gRPC call, from its method and its headers.
 pub async fn answer<F: Future<Output = Result<Call, Status>>>(
     request: Request<Incoming>,
-    backlog: &Arc<Backlog>,
+    backlog: &Arc<ConnectionBacklog>,
     open: impl FnOnce(&'static grpc::Method, HeaderMap) -> F,
 ) -> Answer {
     let method = match find_method(request.method(), request.uri().path()) {

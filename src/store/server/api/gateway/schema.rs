@@ -9,7 +9,7 @@ pub static SCHEMA: LazyLock<Schema> = LazyLock::new(|| Schema::parse(include_str
 pub type Name = &'static str;
 
 pub struct Method {
-    /// Its path in gRPC.
+    /// The method's path in gRPC.
     pub path: String,
     pub request: Name,
     pub response: Name,
@@ -25,7 +25,7 @@ pub struct Field {
     /// A scalar type of protobuf, an enum or a message.
     pub kind: Name,
     pub is_list: bool,
-    /// Whether it excludes the other such fields of its message.
+    /// Whether the field excludes the other such fields of its message.
     pub is_choice: bool,
 }
 

@@ -12,13 +12,13 @@ use hyper::header::HeaderName;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::Request;
 use laconic_mvcc::command::{Caller, Write};
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Outcome, State};
 
 use super::method::Permission;
 use super::users;
 use crate::api::context::Api;
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::security::auth::Origin;
 use crate::tasks;
 
@@ -42,9 +42,9 @@ pub struct Credentials {
     /// The common name in its certificate, if that names users.
     name: Option<Arc<str>>,
     token: Option<Arc<Token>>,
-    /// Why they name no user, if that was found at the start of their call.
+    /// Why the credentials name no user, if that was found at the start of their call.
     refusal: Option<Error>,
-    /// Whether their login must return a token, even while authentication is off.
+    /// Whether the client's login must return a token, even while authentication is off.
     pub needs_token: bool,
 }
 
@@ -69,10 +69,10 @@ impl Credentials {
         Credentials { token, ..self.clone() }
     }
 
-    /// Why they name no user in `state`, if they do not.
+    /// Why the credentials name no user in `state`, if they do not.
     pub fn refusal_in(&self, api: &Api, state: &State) -> Option<Error> {
         let caller = self.caller(api, state);
-        caller.and_then(|caller| state.permit(caller.as_ref(), Need::User)).err()
+        caller.and_then(|caller| state.permit(caller.as_ref(), RequiredPermission::User)).err()
     }
 
     /// The user of their token, once that is checked.
@@ -106,16 +106,16 @@ impl Credentials {
 pub async fn admit(api: &Api, permission: Permission) -> Result<(), Error> {
     match permission {
         Permission::Public | Permission::PerRequest => Ok(()),
-        Permission::User => require(api, Need::User).await.map(drop),
-        Permission::CurrentUser => confirm(api, Need::User).await,
-        Permission::Root => confirm(api, Need::Root).await,
+        Permission::User => require(api, RequiredPermission::User).await.map(drop),
+        Permission::CurrentUser => confirm(api, RequiredPermission::User).await,
+        Permission::Root => confirm(api, RequiredPermission::Root).await,
     }
 }
 
 /// Checks the current call against `state`. Returns its caller, if authentication is on. A need for
 /// keys or leases can take long to check, and belongs to [`check_keys`].
-pub fn check(api: &Api, state: &State, need: Need) -> Result<Option<Caller>, Error> {
-    if !state.auth.is_enabled || matches!(need, Need::Nothing) {
+pub fn check(api: &Api, state: &State, need: RequiredPermission) -> Result<Option<Caller>, Error> {
+    if !state.auth.is_enabled || matches!(need, RequiredPermission::Nothing) {
         return Ok(None);
     }
     let caller = current_caller(api, state)?;
@@ -124,7 +124,11 @@ pub fn check(api: &Api, state: &State, need: Need) -> Result<Option<Caller>, Err
 }
 
 /// Does what [`check`] does, without delaying other clients (rule R69).
-pub async fn check_keys(api: &Api, state: &State, need: Need<'_>) -> Result<Option<Caller>, Error> {
+pub async fn check_keys(
+    api: &Api,
+    state: &State,
+    need: RequiredPermission<'_>,
+) -> Result<Option<Caller>, Error> {
     if !state.auth.is_enabled {
         return Ok(None);
     }
@@ -146,7 +150,7 @@ fn current_caller(api: &Api, state: &State) -> Result<Option<Caller>, Error> {
 ///
 /// A stream from before authentication was turned on has no valid token, because none could be
 /// issued. It gets an error after which clients log in and resume it.
-pub fn check_again(api: &Api, state: &State, need: Need) -> Result<(), Error> {
+pub fn check_again(api: &Api, state: &State, need: RequiredPermission) -> Result<(), Error> {
     if !state.auth.is_enabled {
         return Ok(());
     }
@@ -174,15 +178,15 @@ pub fn check_identity(api: &Api) -> Result<(), Error> {
 
 /// Checks the current call against this member's state. That may lack a recent grant or login, so a
 /// denial counts only after it has caught up, if it can.
-pub async fn require(api: &Api, need: Need<'_>) -> Result<Option<Caller>, Error> {
-    if matches!(need, Need::Nothing) || !api.node.is_auth_enabled() {
+pub async fn require(api: &Api, need: RequiredPermission<'_>) -> Result<Option<Caller>, Error> {
+    if matches!(need, RequiredPermission::Nothing) || !api.node.is_auth_enabled() {
         return Ok(None);
     }
     check_identity(api)?;
     let (checked, can_catch_up) = {
         let view = api.node.view();
         let has_leader = view.is_ready && view.leader.is_some();
-        let can_catch_up = has_leader || view.standing == Standing::LastSurvivor;
+        let can_catch_up = has_leader || view.availability == Availability::LastSurvivor;
         (check_keys(api, &view.state, need).await, can_catch_up)
     };
     if checked.is_ok() || !can_catch_up {
@@ -196,10 +200,16 @@ pub async fn require(api: &Api, need: Need<'_>) -> Result<Option<Caller>, Error>
 }
 
 /// Checks the current call against a `state` whose users are current, but perhaps not its keys.
-async fn check_current(api: &Api, state: &State, need: Need<'_>) -> Result<Option<Caller>, Error> {
+async fn check_current(
+    api: &Api,
+    state: &State,
+    need: RequiredPermission<'_>,
+) -> Result<Option<Caller>, Error> {
     let names_lease = match need {
-        Need::Keys(request) => request.any(|it| matches!(it, Request::Put(put) if put.lease != 0)),
-        _ => matches!(need, Need::WriteLease(_)),
+        RequiredPermission::Keys(request) => {
+            request.any(|it| matches!(it, Request::Put(put) if put.lease != 0))
+        }
+        _ => matches!(need, RequiredPermission::WriteLease(_)),
     };
     match check_keys(api, state, need).await {
         // A lease may have lost a forbidden key since this state (rule R83).
@@ -212,7 +222,7 @@ async fn check_current(api: &Api, state: &State, need: Need<'_>) -> Result<Optio
 
 /// Checks the current call against users and roles that have every acknowledged change. It is for
 /// an action that is not checked again in the log, or by a linearizable read.
-pub async fn confirm(api: &Api, need: Need<'_>) -> Result<(), Error> {
+pub async fn confirm(api: &Api, need: RequiredPermission<'_>) -> Result<(), Error> {
     if !api.node.has_users_or_roles() {
         return Ok(());
     }

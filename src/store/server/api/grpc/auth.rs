@@ -7,13 +7,13 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::{AuthChange, Write};
 use laconic_mvcc::frame::USERS_SINCE;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Auth, ROOT};
 
 use super::access::{self, CREDENTIALS};
 use super::{kv, users};
 use crate::api::context::Api;
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::security::auth::new_key;
 use crate::telemetry::account;
 use crate::telemetry::metrics::DiskFigures;
@@ -44,7 +44,7 @@ async fn change(api: &Api, change: AuthChange) -> Changed {
 }
 
 /// The users and roles with every acknowledged change, if the caller has what it needs.
-async fn read(api: &Api, need: Need<'_>) -> Result<Arc<Auth>, Error> {
+async fn read(api: &Api, need: RequiredPermission<'_>) -> Result<Arc<Auth>, Error> {
     let state = &api.admission.linearizable().await?.state;
     access::check(api, state, need).map(|_| state.auth.clone())
 }
@@ -79,7 +79,7 @@ pub async fn authenticate(
     let origin = CREDENTIALS.with(|it| it.origin.clone());
     let check = api.passwords.check(&user, &request.password, &origin);
     account::hashing_password(check).await?;
-    let is_survivor = api.node.view().standing == Standing::LastSurvivor;
+    let is_survivor = api.node.view().availability == Availability::LastSurvivor;
     let can_write = !is_survivor && !DiskFigures::get().lacks_directory;
     if api.tokens.lacks_key(&auth) && can_write {
         if api.tokens.lacks_key(&api.node.view().state.auth) {
@@ -92,7 +92,7 @@ pub async fn authenticate(
 }
 
 pub async fn status(api: Arc<Api>, (): ()) -> Result<AuthStatusResponse, Error> {
-    let auth = read(&api, Need::Nothing).await?;
+    let auth = read(&api, RequiredPermission::Nothing).await?;
     Ok(AuthStatusResponse {
         header: api.header(),
         enabled: auth.is_enabled,
@@ -158,13 +158,13 @@ pub async fn revoke_permission(api: Arc<Api>, request: RevokePermissionRequest) 
 }
 
 pub async fn get_user(api: Arc<Api>, request: Name) -> Result<NamesResponse, Error> {
-    let auth = read(&api, Need::Named(&request.name)).await?;
+    let auth = read(&api, RequiredPermission::Named(&request.name)).await?;
     let user = auth.users.get(&request.name).ok_or(Error::UserNotFound)?;
     Ok(NamesResponse { header: api.header(), names: user.roles.clone() })
 }
 
 pub async fn get_role(api: Arc<Api>, request: Name) -> Result<RoleGetResponse, Error> {
-    let auth = read(&api, Need::Role(&request.name)).await?;
+    let auth = read(&api, RequiredPermission::Role(&request.name)).await?;
     let role = auth.roles.get(&request.name).ok_or(Error::RoleNotFound)?;
     // The role `root` stores no permissions, but etcd shows one for all keys.
     let everything = Permission {
@@ -177,11 +177,21 @@ pub async fn get_role(api: Arc<Api>, request: Name) -> Result<RoleGetResponse, E
 }
 
 pub async fn list_users(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&api, Need::Root).await?.users.values().map(|it| it.name.clone()).collect();
+    let names = read(&api, RequiredPermission::Root)
+        .await?
+        .users
+        .values()
+        .map(|it| it.name.clone())
+        .collect();
     Ok(NamesResponse { header: api.header(), names })
 }
 
 pub async fn list_roles(api: Arc<Api>, (): ()) -> Result<NamesResponse, Error> {
-    let names = read(&api, Need::Root).await?.roles.values().map(|it| it.name.clone()).collect();
+    let names = read(&api, RequiredPermission::Root)
+        .await?
+        .roles
+        .values()
+        .map(|it| it.name.clone())
+        .collect();
     Ok(NamesResponse { header: api.header(), names })
 }

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_history::counts::printable;
-use laconic_history::{Act, Event, unix_now};
+use laconic_history::{AdminAction, Event, unix_now};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, KeyValue, SnapshotResponse};
-use laconic_mvcc::etcd_file::{self, Head, Layout};
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::etcd_file::{self, DatabaseMetadata, Layout};
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::recovery::with_whole_log;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Auth, Keys, State, Version};
@@ -109,10 +109,10 @@ pub async fn snapshot(
     let _permit = BACKUPS.try_acquire().map_err(|_| Error::TooManyRequests)?;
     let snapshot = take(&api).await?.pin();
     // The state that admitted the call may have been older than the first user.
-    access::check(&api, &snapshot.state, Need::Root)?;
+    access::check(&api, &snapshot.state, RequiredPermission::Root)?;
     // The call counts only at its end, and can delay others long before that.
     let who = printable(account::client().as_bytes());
-    api.profiler.record(Event::Acted { who, act: Act::Backup });
+    api.profiler.record(Event::Acted { who, act: AdminAction::Backup });
     let header = api.header_at(snapshot.state.keys.revision());
     let own = api.clone();
     let send = move |blob: &[u8], remaining: usize| {
@@ -190,7 +190,7 @@ fn send_backup(
     state: &State,
     send: impl Fn(&[u8], usize) -> io::Result<()>,
 ) -> io::Result<()> {
-    let head = Head {
+    let head = DatabaseMetadata {
         compacted: state.keys.compacted(),
         leases: state.leases.iter().collect(),
         auth: Auth::clone(&state.auth),

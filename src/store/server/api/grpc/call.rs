@@ -7,7 +7,7 @@ use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use laconic_history::{ErrorKind, Operation, RequestError, Timing};
 use laconic_mvcc::Error;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
@@ -18,7 +18,7 @@ use super::method::{CallDuration, Method, Permission, WithoutQuorum};
 use super::retry::{GoClient, learner_code, needs_first_token, not_started};
 use crate::api::answers::CallKind;
 use crate::api::context::Api;
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::member::view::View;
 use crate::security::unauthenticated::{self, ConnectionAccount, UnauthenticatedCall};
 use crate::tasks::BoxFuture;
@@ -59,9 +59,9 @@ pub struct Call {
     api: Arc<Api>,
     account: Arc<Account>,
     credentials: Credentials,
-    /// Its memory account, if it has no user and its connection has one.
+    /// The call's memory account, if it has no user and its connection has one.
     unauthenticated_call: Option<Arc<UnauthenticatedCall>>,
-    /// It counts among its connection's open streams, if it is one.
+    /// The call counts among its connection's open streams, if it is one.
     _stream: Option<OpenStream>,
     method: &'static Method,
     /// The client prefers an error to waiting for a leader, because it can try another member.
@@ -91,7 +91,7 @@ impl Call {
         let is_go_client = go_client.is_some();
         {
             let mut served = account.served();
-            served.act = method.act;
+            served.admin_action = method.admin_action;
             served.connection = client.connection;
             served.is_go_client = is_go_client;
         }
@@ -125,7 +125,7 @@ impl Call {
         let unauthenticated_call = (refusal.is_some() && !memory_account.is_unauthenticated())
             .then(|| memory_account.open_call());
         if refusal.is_some() && self.method.permission != Permission::Public {
-            let required = access::require(&self.api, Need::User);
+            let required = access::require(&self.api, RequiredPermission::User);
             refusal = CREDENTIALS.scope(self.credentials.clone(), required).await.err();
         }
         match refusal {
@@ -198,7 +198,7 @@ impl Call {
             (Error::NotForLearner, CallKind::Unary) => {
                 Status::new(self.learner_code, error.to_string())
             }
-            // Its account has the text that names the limit.
+            // The call's account has the text that names the limit.
             (Error::PrefixFull | Error::PrefixTooFast, _) => {
                 let text = self.account.served().error.as_ref().map(|error| error.text.clone());
                 text.map_or_else(|| status(error), Status::resource_exhausted)
@@ -280,12 +280,12 @@ impl Call {
     async fn wait_for_election(&self) -> Result<(), Error> {
         let mut changes = self.api.subscribers.subscribe_to_rare_changes();
         loop {
-            let View { leader, standing, is_ready, .. } = *self.api.node.view();
-            match standing {
+            let View { leader, availability, is_ready, .. } = *self.api.node.view();
+            match availability {
                 _ if leader.is_some() => return Ok(()),
-                Standing::CannotServe => return Err(Error::CutOff),
-                Standing::InContact if is_ready => {}
-                Standing::InContact | Standing::LastSurvivor => {
+                Availability::CannotServe => return Err(Error::CutOff),
+                Availability::Available if is_ready => {}
+                Availability::Available | Availability::LastSurvivor => {
                     return Err(Error::NoLeader);
                 }
             }
@@ -305,7 +305,7 @@ impl Call {
         let mut changes = self.api.subscribers.subscribe_to_rare_changes();
         let mut deadline = None;
         while !self.api.node.cannot_serve() {
-            let lacks_quorum = self.api.node.view().standing == Standing::LastSurvivor;
+            let lacks_quorum = self.api.node.view().availability == Availability::LastSurvivor;
             let lacks_leader = self.requires_leader && lacks_quorum;
             deadline = lacks_leader.then(|| deadline.unwrap_or(Instant::now() + LEADERLESS_FOR));
             let changed = changes.changed();

@@ -5,10 +5,10 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_history::Stock;
+use laconic_history::ResourceKind;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Keys, Revision, Version};
 use laconic_mvcc::watch::Subscription;
 use tokio::sync::{Notify, oneshot, watch};
@@ -27,19 +27,19 @@ const DEFAULT_TTL: i64 = 60;
 const WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// The range of the candidates' keys.
-struct Queue {
+struct WaitQueue {
     start: Bytes,
     end: Bytes,
 }
 
-impl Queue {
-    fn of(name: &[u8]) -> Queue {
-        Queue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
+impl WaitQueue {
+    fn of(name: &[u8]) -> WaitQueue {
+        WaitQueue { start: [name, b"/"].concat().into(), end: [name, b"0"].concat().into() }
     }
 
     /// A candidate learns of the others, so it must be allowed to read their keys.
-    fn need(&self) -> Need<'_> {
-        Need::Read(&self.start, &self.end)
+    fn need(&self) -> RequiredPermission<'_> {
+        RequiredPermission::Read(&self.start, &self.end)
     }
 
     /// The candidate at `revision` that has the lowest `rank`. Those without one do not count.
@@ -99,19 +99,19 @@ impl Queue {
 }
 
 /// Waits for changes of a range. Other commits do not wake it (rule R62).
-struct Changes {
+struct RangeWatcher {
     subscription: Subscription,
     woken: Arc<Notify>,
 }
 
-impl Changes {
-    fn of(api: &Api, start: &Bytes, end: &Bytes) -> Changes {
+impl RangeWatcher {
+    fn of(api: &Api, start: &Bytes, end: &Bytes) -> RangeWatcher {
         let woken = Arc::new(Notify::new());
         let waker = woken.clone();
         let subscription =
             api.subscribers.watch_index.subscribe(start, end, move || waker.notify_one());
         api.node.on_new_watcher();
-        Changes { subscription, woken }
+        RangeWatcher { subscription, woken }
     }
 
     /// The first revision that may have changed the range since the last call.
@@ -155,7 +155,7 @@ fn delete(candidate: &LeaderKey) -> TxnRequest {
 }
 
 /// One call's write of its candidate's key. All calls with the same lease share that key.
-struct Claim {
+struct CandidateKey {
     candidate: LeaderKey,
     /// The revision of the write. A later one shows that another call has taken the key over.
     revision: Revision,
@@ -163,7 +163,7 @@ struct Claim {
     _delays_stop: watch::Receiver<()>,
 }
 
-impl Claim {
+impl CandidateKey {
     /// The transaction that deletes the key; `None` if another call may rely on it.
     async fn deletion(&self, keys: &Keys) -> Option<TxnRequest> {
         let LeaderKey { name, key, create_revision, .. } = &self.candidate;
@@ -179,7 +179,7 @@ impl Claim {
         });
         if self.revision != *create_revision {
             // An earlier call may have won with this key, unless a rival is still before it.
-            let rival = Queue::of(name).before(keys, *create_revision).await?;
+            let rival = WaitQueue::of(name).before(keys, *create_revision).await?;
             let key = Bytes::copy_from_slice(rival.key());
             deletion.compare.push(is_created_at(key, rival.create_revision()));
         }
@@ -205,16 +205,16 @@ impl Claim {
 }
 
 /// Withdraws a claim if its call ends while it waits.
-struct Withdrawal {
+struct WithdrawGuard {
     api: Arc<Api>,
     credentials: Credentials,
     /// `None` once the candidate no longer waits.
-    claim: Option<Claim>,
+    claim: Option<CandidateKey>,
 }
 
-impl Withdrawal {
-    fn of(api: &Arc<Api>, claim: Claim) -> Withdrawal {
-        Withdrawal { api: api.clone(), credentials: CREDENTIALS.get(), claim: Some(claim) }
+impl WithdrawGuard {
+    fn of(api: &Arc<Api>, claim: CandidateKey) -> WithdrawGuard {
+        WithdrawGuard { api: api.clone(), credentials: CREDENTIALS.get(), claim: Some(claim) }
     }
 
     fn cancel(mut self) {
@@ -222,7 +222,7 @@ impl Withdrawal {
     }
 }
 
-impl Drop for Withdrawal {
+impl Drop for WithdrawGuard {
     fn drop(&mut self) {
         let Some(claim) = self.claim.take() else { return };
         tasks::spawn(CREDENTIALS.scope(self.credentials.clone(), claim.withdraw(self.api.clone())));
@@ -230,7 +230,7 @@ impl Drop for Withdrawal {
 }
 
 /// Writes the candidate's key. One from an earlier call with the same lease keeps its place.
-async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Error> {
+async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<CandidateKey, Error> {
     let CampaignRequest { name, mut lease, value } = request;
     let _delays_stop = api.candidates.subscribe();
     if lease == 0 {
@@ -249,7 +249,7 @@ async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Erro
     let created = api.node.view().state.keys.get(&candidate.key).map(|own| own.create_revision());
     candidate.create_revision =
         created.filter(|it| *it <= revision).ok_or(Error::SessionExpired)?;
-    Ok(Claim { candidate, revision, _delays_stop })
+    Ok(CandidateKey { candidate, revision, _delays_stop })
 }
 
 /// Runs [`enqueue`] in a task of its own. If the client leaves meanwhile, the write may still take
@@ -257,13 +257,13 @@ async fn enqueue(api: &Arc<Api>, request: CampaignRequest) -> Result<Claim, Erro
 async fn join_queue(
     api: &Arc<Api>,
     request: CampaignRequest,
-) -> Result<(LeaderKey, Withdrawal), Error> {
+) -> Result<(LeaderKey, WithdrawGuard), Error> {
     let (done, joined) = oneshot::channel();
     let api = api.clone();
     let join = CREDENTIALS.scope(CREDENTIALS.get(), async move {
         let claim = enqueue(&api, request).await;
         // If this fails, the withdrawal is dropped, and so begins.
-        let _ = done.send(claim.map(|it| (it.candidate.clone(), Withdrawal::of(&api, it))));
+        let _ = done.send(claim.map(|it| (it.candidate.clone(), WithdrawGuard::of(&api, it))));
     });
     tasks::spawn(account::current().expect("a call has an account").run(join));
     joined.await.map_err(|_| Error::Stopped)?
@@ -272,7 +272,7 @@ async fn join_queue(
 /// Waits until the key of `rival` is gone. A member that cannot serve would never see that.
 async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
-    let mut changes = Changes::of(api, &key, &Bytes::new());
+    let mut changes = RangeWatcher::of(api, &key, &Bytes::new());
     let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
     while exists(&api.node.view().state.keys, &key, rival.create_revision()) {
         if api.node.cannot_serve() {
@@ -288,10 +288,10 @@ async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
 }
 
 pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<CampaignResponse, Error> {
-    let queue = Queue::of(&request.name);
+    let queue = WaitQueue::of(&request.name);
     access::require(&api, queue.need()).await?;
     let (own, withdrawal) = join_queue(&api, request).await?;
-    let waiting = api.resource_guard(Stock::Waiters);
+    let waiting = api.resource_guard(ResourceKind::Waiters);
     waiting.add(&own.key);
     // Each candidate waits only for the one before it, so a release wakes one and not all.
     loop {
@@ -331,7 +331,7 @@ pub async fn resign(api: Arc<Api>, request: ProclaimRequest) -> Result<HeaderRes
 }
 
 pub async fn leader(api: Arc<Api>, name: Bytes) -> Result<LeaderResponse, Error> {
-    let queue = Queue::of(&name);
+    let queue = WaitQueue::of(&name);
     let state = &api.admission.linearizable().await?.state;
     access::check_keys(&api, state, queue.need()).await?;
     let keys = &state.keys;
@@ -346,10 +346,10 @@ pub async fn observe(
     responses: Responses<LeaderResponse>,
 ) -> Result<(), Error> {
     let Some(name) = requests.next().await else { return Ok(()) };
-    let queue = Queue::of(&name);
+    let queue = WaitQueue::of(&name);
     access::require(&api, queue.need()).await?;
     let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
-    let mut changes = Changes::of(&api, &queue.start, &queue.end);
+    let mut changes = RangeWatcher::of(&api, &queue.start, &queue.end);
     let (mut seen, mut leader) = {
         let state = &api.admission.linearizable().await?.state;
         access::check_again(&api, state, queue.need())?;

@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 
 use super::stream::{Requests, Responses};
 use crate::api::context::Api;
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::telemetry::metrics::DiskFigures;
 
 const SERVING: u32 = 1;
@@ -16,7 +16,7 @@ const SERVICE_UNKNOWN: u32 = 3;
 /// A member without a leader still serves during an election, because requests wait for its end.
 fn verdict(api: &Api) -> u32 {
     let view = api.node.view();
-    let is_in_contact = view.is_ready && view.standing == Standing::InContact;
+    let is_in_contact = view.is_ready && view.availability == Availability::Available;
     if is_in_contact && !DiskFigures::get().lacks_directory { SERVING } else { NOT_SERVING }
 }
 

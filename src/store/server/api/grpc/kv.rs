@@ -7,8 +7,8 @@ use laconic_mvcc::Error;
 use laconic_mvcc::admission::{cost_to_apply, is_large_sort, memory_of};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::permissions::Need;
-use laconic_mvcc::quota::{self, Freshness, Verdict};
+use laconic_mvcc::permissions::RequiredPermission;
+use laconic_mvcc::quota::{self, Freshness, QuotaDecision};
 use laconic_mvcc::state::{Outcome, RangeSizes, State, written_value_bytes};
 
 use super::reads::read_keys;
@@ -28,14 +28,14 @@ pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
         let verdict =
             quota::judge(&api.node.view().state, freshness, bytes as u64, api.flags.quota());
         match verdict {
-            Verdict::Accept => return Ok(()),
-            Verdict::CatchUp => {
+            QuotaDecision::Accept => return Ok(()),
+            QuotaDecision::CatchUp => {
                 Box::pin(api.admission.linearizable()).await?;
                 Box::pin(api.node.until(|view| !view.state.keys.is_compacting())).await?;
                 freshness = Freshness::Confirmed;
             }
-            Verdict::Refuse => return Err(Error::NoSpace),
-            Verdict::RaiseAlarm => {
+            QuotaDecision::Refuse => return Err(Error::NoSpace),
+            QuotaDecision::RaiseAlarm => {
                 api.node.write(api.node.no_space_alarm()).await?;
                 return Err(Error::NoSpace);
             }
@@ -122,7 +122,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     if bytes > api.flags.max_request_bytes as usize {
         return Err(Error::TooLarge);
     }
-    let caller = access::require(api, Need::Keys(&request)).await?;
+    let caller = access::require(api, RequiredPermission::Keys(&request)).await?;
 
     // A write cannot be repeated, so its response needs a memory permit before the write begins.
     // That wait comes first, while the write holds nothing that others need, such as its prefix's

@@ -9,7 +9,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Query, ReadResult};
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 
@@ -113,7 +113,7 @@ pub async fn keep_alive(
 async fn renew(api: Arc<Api>, id: i64) -> Result<LeaseResponse, Error> {
     access::touch_token(&api);
     // The leader does not know the caller, so this check is the only one.
-    access::confirm(&api, Need::WriteLease(id)).await?;
+    access::confirm(&api, RequiredPermission::WriteLease(id)).await?;
     SERIES.renewals.increment(1);
     // Taken first, so that the lease was not revoked at or before this revision.
     let header = api.header();
@@ -135,7 +135,8 @@ pub async fn time_to_live(
     let id = request.id;
     let result = api.admission.query(Query::Remaining(id)).await?;
     let state = &api.node.view().state;
-    let need = if request.keys { Need::ReadLease(id) } else { Need::User };
+    let need =
+        if request.keys { RequiredPermission::ReadLease(id) } else { RequiredPermission::User };
     access::check_keys(&api, state, need).await?;
     let header = api.header_at(state.keys.revision());
     let missing =
@@ -159,7 +160,7 @@ pub async fn time_to_live(
 /// follower sorts by the time to live, and then by age.
 pub async fn list(api: Arc<Api>, (): ()) -> Result<LeaseLeasesResponse, Error> {
     let state = &api.admission.linearizable().await?.state;
-    access::check_keys(&api, state, Need::ReadLeases).await?;
+    access::check_keys(&api, state, RequiredPermission::ReadLeases).await?;
     let mut timed = Vec::with_capacity(state.leases.len());
     let mut unasked = state.leases.iter().peekable();
     // The core's thread gets a few at a time, so that its other work passes in between.

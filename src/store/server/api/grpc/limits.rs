@@ -65,19 +65,19 @@ fn refuse(error: Error, used: &LimitUse) -> Error {
 }
 
 /// A write that the limits have let pass. It counts for their rates until this is dropped.
-pub struct Admitted<'a> {
+pub struct RatePermit<'a> {
     api: &'a Api,
     prefixes: Vec<Bytes>,
 }
 
-impl Drop for Admitted<'_> {
+impl Drop for RatePermit<'_> {
     fn drop(&mut self) {
         locked(&self.api.admission.rates).on_ended(&self.prefixes);
     }
 }
 
 /// Checks a write against this member's state.
-fn check<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, (Error, LimitUse)> {
+fn check<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, (Error, LimitUse)> {
     // The view is taken under the lock, so that the buckets never see a count go back.
     let mut rates = locked(&api.admission.rates);
     let state = &api.node.view().state;
@@ -85,12 +85,12 @@ fn check<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, (Error, Li
         return Err((Error::PrefixFull, used.clone()));
     }
     match rates.admit(api.profiler.clock.now(), &state.limits, request) {
-        Ok(prefixes) => Ok(Admitted { api, prefixes }),
+        Ok(prefixes) => Ok(RatePermit { api, prefixes }),
         Err(used) => Err((Error::PrefixTooFast, used.clone())),
     }
 }
 
-pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<Admitted<'a>, Error> {
+pub async fn admit<'a>(api: &'a Api, request: &Request) -> Result<RatePermit<'a>, Error> {
     begin_overdraft(api).await?;
     if let Ok(admitted) = check(api, request) {
         return Ok(admitted);

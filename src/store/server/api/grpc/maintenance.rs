@@ -6,7 +6,7 @@ use std::time::Duration;
 use laconic_mvcc::Error;
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Outcome, State, Version};
 
 use super::access;
@@ -42,8 +42,9 @@ fn lost_keys(api: &Api, state: &State) -> Vec<String> {
     let is_current = |version: &&Version| {
         state.keys.get(version.key()).is_some_and(|now| now.revision() == version.revision())
     };
-    let may_read =
-        |version: &&Version| access::check(api, state, Need::Read(version.key(), &[])).is_ok();
+    let may_read = |version: &&Version| {
+        access::check(api, state, RequiredPermission::Read(version.key(), &[])).is_ok()
+    };
     let lost = state.keys.lost();
     let named = lost.iter().filter(is_current).filter(may_read).take(MAX_LOST_KEYS);
     let line = |version: &Version| {

@@ -34,7 +34,7 @@ pub fn timeout_of(headers: &HeaderMap) -> Option<Duration> {
 
 /// Which sides of a call send a stream.
 #[derive(Clone, Copy)]
-pub enum Shape {
+pub enum StreamingKind {
     Unary,
     ServerStream,
     BidiStream,
@@ -42,28 +42,31 @@ pub enum Shape {
 
 /// How a method counts among the requests of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Counted {
+pub enum RequestAccounting {
     /// A client waits for its answer.
     Timed(OperationKind),
-    /// It waits on purpose, as for a lock. So its time means nothing, and its client may cancel it.
+    /// The call waits on purpose, as for a lock. So its time means nothing, and its client may
+    /// cancel it.
     Waiting(OperationKind),
-    /// It is a stream that stays open, so only an error counts.
+    /// The call is a stream that stays open, so only an error counts.
     OpenEnded,
-    /// It is for operators and monitoring.
+    /// The method is for operators and monitoring.
     Never,
 }
 
-impl Counted {
+impl RequestAccounting {
     /// Counts a call that has ended with `code`.
     fn count(self, code: Code, took: Duration) {
         let outcome = if code == Code::Ok { AnswerKind::Ok } else { AnswerKind::Fail };
         match (self, code) {
-            (Counted::Timed(operation), _) => count_answer(operation, outcome, Some(took)),
-            (Counted::Never, _) | (Counted::OpenEnded, Code::Ok) => {}
+            (RequestAccounting::Timed(operation), _) => {
+                count_answer(operation, outcome, Some(took))
+            }
+            (RequestAccounting::Never, _) | (RequestAccounting::OpenEnded, Code::Ok) => {}
             // The client has stopped waiting, which is how such a call usually ends.
             (_, Code::Cancelled | Code::DeadlineExceeded) => {}
-            (Counted::Waiting(operation), _) => count_answer(operation, outcome, None),
-            (Counted::OpenEnded, _) => count_answer(OperationKind::Get, outcome, None),
+            (RequestAccounting::Waiting(operation), _) => count_answer(operation, outcome, None),
+            (RequestAccounting::OpenEnded, _) => count_answer(OperationKind::Get, outcome, None),
         }
     }
 }
@@ -79,21 +82,26 @@ pub struct MethodSeries {
     kind: &'static str,
     service: &'static str,
     method: &'static str,
-    counted: Counted,
+    counted: RequestAccounting,
     started: Counter,
-    /// It exists from the first call on, because etcd's dashboard subtracts it from `started`.
+    /// The series exists from the first call on, because etcd's dashboard subtracts it from
+    /// `started`.
     succeeded: Counter,
-    /// It appears when the first call ends.
+    /// The series appears when the first call ends.
     seconds: OnceLock<Latency>,
 }
 
 impl MethodSeries {
     /// `path` is `/SERVICE/METHOD`.
-    pub fn new(path: &'static str, shape: Shape, counted: Counted) -> MethodSeries {
+    pub fn new(
+        path: &'static str,
+        shape: StreamingKind,
+        counted: RequestAccounting,
+    ) -> MethodSeries {
         let kind = match shape {
-            Shape::Unary => "unary",
-            Shape::ServerStream => "server_stream",
-            Shape::BidiStream => "bidi_stream",
+            StreamingKind::Unary => "unary",
+            StreamingKind::ServerStream => "server_stream",
+            StreamingKind::BidiStream => "bidi_stream",
         };
         let (service, method) = path.trim_start_matches('/').split_once('/').unwrap_or_default();
         MethodSeries {
@@ -111,7 +119,7 @@ impl MethodSeries {
         let MethodSeries { kind, service, method, .. } = self;
         let seconds = || Latency(histogram(&CALL_SECONDS, &[kind, service, method]));
         // etcd's alert on slow unary calls must not fire because a client waits for a lock.
-        let is_candidate = self.counted == Counted::Waiting(OperationKind::Put);
+        let is_candidate = self.counted == RequestAccounting::Waiting(OperationKind::Put);
         if !is_candidate {
             self.seconds.get_or_init(seconds).observe(took);
         }
@@ -180,7 +188,8 @@ impl Drop for Meter {
         };
         series.count_end(code, took);
         let only_reads = *self.only_reads.get_mut();
-        let counted = if only_reads { Counted::Timed(OperationKind::Get) } else { series.counted };
+        let counted =
+            if only_reads { RequestAccounting::Timed(OperationKind::Get) } else { series.counted };
         counted.count(code, took);
     }
 }

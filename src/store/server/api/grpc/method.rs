@@ -2,9 +2,9 @@
 
 use std::sync::OnceLock;
 
-use laconic_history::{Act, Operation};
+use laconic_history::{AdminAction, Operation};
 
-use super::meter::{Counted, MethodSeries, Shape};
+use super::meter::{MethodSeries, RequestAccounting, StreamingKind};
 
 /// What a caller needs before the method's handler runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,20 +55,20 @@ pub enum CallDuration {
 pub struct Method {
     /// `/SERVICE/NAME`.
     pub path: &'static str,
-    pub shape: Shape,
+    pub shape: StreamingKind,
     pub permission: Permission,
     pub without_quorum: WithoutQuorum,
     pub duration: CallDuration,
-    pub counted: Counted,
+    pub counted: RequestAccounting,
     /// What the budget and the doctor call it.
     pub operation: Operation,
     /// What the history remembers of each call.
-    pub act: Option<Act>,
+    pub admin_action: Option<AdminAction>,
     pub(super) series: OnceLock<MethodSeries>,
 }
 
 impl Method {
-    /// Its metrics. They appear with the first call.
+    /// The method's metrics. They appear with the first call.
     pub(super) fn series(&self) -> &MethodSeries {
         self.series.get_or_init(|| MethodSeries::new(self.path, self.shape, self.counted))
     }

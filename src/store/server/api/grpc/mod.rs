@@ -42,13 +42,13 @@ use laconic_history::{ErrorKind, RequestError};
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::answers::{Answer, Backlog, CallKind, Reservation};
+use crate::api::answers::{Answer, CallKind, ConnectionBacklog, Reservation};
 pub use call::{Call, Client, max_message_bytes, requires_leader};
 pub use codec::{Codec, Reply, ToJson};
 pub use meter::timeout_of;
 pub use method::Method;
 pub use request_body::MeteredRequestBody;
-pub use retry::{is_go_client, is_sent_away, not_started, was_sent_away};
+pub use retry::{is_go_client, is_redirected, not_started, was_redirected};
 use routes::Handler;
 pub use routes::Route;
 use unary::Unary;
@@ -58,7 +58,7 @@ impl Route {
     pub async fn answer(
         &self,
         call: Call,
-        backlog: &Arc<Backlog>,
+        backlog: &Arc<ConnectionBacklog>,
         request: Request<Body>,
     ) -> Answer {
         let codec = match Codec::of(request.headers()) {
@@ -73,7 +73,7 @@ impl Route {
     pub async fn serve(
         &self,
         call: Call,
-        backlog: &Arc<Backlog>,
+        backlog: &Arc<ConnectionBacklog>,
         codec: Codec,
         request: Request<Body>,
     ) -> Result<Reply, Status> {

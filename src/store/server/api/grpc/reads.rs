@@ -6,7 +6,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::admission::{LARGE_BYTES, is_large, is_large_sort};
 use laconic_mvcc::api::{Request, Response};
 use laconic_mvcc::command::Caller;
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{RangeSizes, State};
 
 use super::access;
@@ -46,7 +46,7 @@ pub async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     } else {
         api.node.catch_up_with(highest_revision(&request)).await;
     }
-    let caller = access::require(api, Need::Keys(&request)).await?;
+    let caller = access::require(api, RequiredPermission::Keys(&request)).await?;
     let reservation = Reservation::current().ok_or(Error::Stopped)?;
 
     let is_one_key = matches!(&request, Request::Range(range) if range.range_end.is_empty());
@@ -57,7 +57,7 @@ pub async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     let draft = {
         let state = &api.node.view().state;
         // The state that is read may be newer than the one that was checked above.
-        state.permit(caller.as_ref(), Need::Keys(&request))?;
+        state.permit(caller.as_ref(), RequiredPermission::Keys(&request))?;
         state.draft(&request)?
     };
     // One small value is found more quickly than another thread is woken.
@@ -81,10 +81,10 @@ struct Scan {
 }
 
 /// How far one attempt at a [`Scan`] has come.
-enum Attempt {
+enum ScanAttempt {
     Answered(Response),
     NeedsTurnToSort,
-    NeedsRoom(u64),
+    NeedsMemory(u64),
 }
 
 impl Scan {
@@ -109,9 +109,9 @@ impl Scan {
             let attempt = if is_list { api.admission.list(attempt).await } else { attempt.await };
 
             match attempt {
-                Ok(Attempt::Answered(response)) => return Ok(response),
-                Ok(Attempt::NeedsTurnToSort) => next_turn = Some(api.admission.sort().await?),
-                Ok(Attempt::NeedsRoom(bytes)) => self.reservation.reserve(bytes).await?,
+                Ok(ScanAttempt::Answered(response)) => return Ok(response),
+                Ok(ScanAttempt::NeedsTurnToSort) => next_turn = Some(api.admission.sort().await?),
+                Ok(ScanAttempt::NeedsMemory(bytes)) => self.reservation.reserve(bytes).await?,
                 Err(error) => {
                     self.reservation.release();
                     if !repair_wait.waits_after(Some(error)).await {
@@ -124,23 +124,23 @@ impl Scan {
 
     /// Measures and reads the same `state`. The thread keeps the `turn_to_sort`, so a client that
     /// leaves cannot start another sort.
-    fn attempt(&self, state: &State, turn_to_sort: Option<Ticket>) -> Result<Attempt, Error> {
+    fn attempt(&self, state: &State, turn_to_sort: Option<Ticket>) -> Result<ScanAttempt, Error> {
         let request = &self.request;
-        state.permit(self.caller.as_ref(), Need::Keys(request))?;
+        state.permit(self.caller.as_ref(), RequiredPermission::Keys(request))?;
 
         // The branch of a transaction that would read too much may not be the one that runs.
         let sizes = state.check_cost(request).unwrap_or_else(|_| RangeSizes::largest(&state.keys));
         if is_large_sort(sizes) && turn_to_sort.is_none() {
-            return Ok(Attempt::NeedsTurnToSort);
+            return Ok(ScanAttempt::NeedsTurnToSort);
         }
         if !self.reservation.try_reserve(sizes.returned) {
-            return Ok(Attempt::NeedsRoom(sizes.returned));
+            return Ok(ScanAttempt::NeedsMemory(sizes.returned));
         }
 
         let response = state.read(request)?;
         if let Some(account) = &self.account {
             account::note_read(&mut account.served(), request, &response);
         }
-        Ok(Attempt::Answered(response))
+        Ok(ScanAttempt::Answered(response))
     }
 }

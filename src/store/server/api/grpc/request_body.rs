@@ -40,7 +40,7 @@ pub struct MeteredRequestBody {
     account: Arc<Account>,
     /// `None` for gRPC, whose prefix has the size.
     json: Option<JsonSize>,
-    /// Its ticket, and the end of the wait for its next bytes.
+    /// The request's ticket, and the end of the wait for its next bytes.
     counted: Option<(Ticket, Pin<Box<Sleep>>)>,
 }
 

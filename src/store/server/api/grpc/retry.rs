@@ -43,7 +43,7 @@ pub fn not_started() -> Status {
 }
 
 /// Whether a member that cannot serve refuses a call of `method` before it reads the request.
-pub fn is_sent_away(method: &Method, headers: &HeaderMap) -> bool {
+pub fn is_redirected(method: &Method, headers: &HeaderMap) -> bool {
     match method.without_quorum {
         WithoutQuorum::Refuses => true,
         WithoutQuorum::HandsOver => is_go_client(headers),
@@ -55,7 +55,7 @@ pub fn is_sent_away(method: &Method, headers: &HeaderMap) -> bool {
 }
 
 /// Whether `answer` tells its client to use another member.
-pub fn was_sent_away(answer: &Answer) -> bool {
+pub fn was_redirected(answer: &Answer) -> bool {
     let Some(status) = Status::from_header_map(answer.headers()) else { return false };
     let texts = [Error::CutOff.to_string(), Error::NoLeader.to_string()];
     status.message() == not_started().message() || texts.iter().any(|it| it == status.message())

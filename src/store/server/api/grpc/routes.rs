@@ -3,12 +3,12 @@
 
 use std::sync::{LazyLock, OnceLock};
 
-use laconic_history::{Act, Operation};
+use laconic_history::{AdminAction, Operation};
 use laconic_records::OperationKind::{Get, Put};
 use rustc_hash::FxHashMap;
 
-use super::meter::Counted::{self, *};
-use super::meter::Shape;
+use super::meter::RequestAccounting::{self, *};
+use super::meter::StreamingKind;
 use super::method::CallDuration::{self, *};
 use super::method::Method;
 use super::method::Permission::{self, *};
@@ -33,9 +33,9 @@ type Row = (
     Permission,
     WithoutQuorum,
     CallDuration,
-    Counted,
+    RequestAccounting,
     Operation,
-    Option<Act>,
+    Option<AdminAction>,
 );
 
 #[rustfmt::skip]
@@ -51,7 +51,7 @@ const TABLE: &[Row] = &[
     ("/etcdserverpb.KV/Txn", Unary(|it| it.pass_to_txn(kv::txn)),
         PerRequest, Tries, Briefly, Timed(Put), Operation::Txn, None),
     ("/etcdserverpb.KV/Compact", Unary(|it| it.pass_to(kv::compact)),
-        Root, Refuses, Briefly, Timed(Put), Operation::Compact, Some(Act::Compaction)),
+        Root, Refuses, Briefly, Timed(Put), Operation::Compact, Some(AdminAction::Compaction)),
 
     ("/etcdserverpb.Watch/Watch", BidiStream(|it| it.pass_to(watch::watch)),
         PerRequest, HandsOver, UntilStopped, OpenEnded, Operation::Watch, None),
@@ -69,15 +69,15 @@ const TABLE: &[Row] = &[
         User, Refuses, Briefly, Timed(Get), Operation::LeaseQuery, None),
 
     ("/etcdserverpb.Cluster/MemberAdd", Unary(|it| it.pass_to(cluster::add)),
-        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(AdminAction::MemberChange)),
     ("/etcdserverpb.Cluster/MemberRemove", Unary(|it| it.pass_to(cluster::remove)),
-        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(AdminAction::MemberChange)),
     ("/etcdserverpb.Cluster/MemberUpdate", Unary(|it| it.pass_to(cluster::update)),
-        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(AdminAction::MemberChange)),
     ("/etcdserverpb.Cluster/MemberList", Unary(|it| it.pass_to(cluster::list)),
         User, Tries, Briefly, Never, Operation::Maintenance, None),
     ("/etcdserverpb.Cluster/MemberPromote", Unary(|it| it.pass_to(cluster::promote)),
-        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::MemberChange)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(AdminAction::MemberChange)),
 
     ("/etcdserverpb.Maintenance/Alarm", Unary(|it| it.pass_to(maintenance::alarm)),
         CurrentUser, Tries, Briefly, Never, Operation::Maintenance, None),
@@ -92,7 +92,7 @@ const TABLE: &[Row] = &[
     ("/etcdserverpb.Maintenance/Snapshot", ServerStream(|it| it.pass_to(backup::snapshot)),
         Root, Answers, Long, Never, Operation::Backup, None),
     ("/etcdserverpb.Maintenance/MoveLeader", Unary(|it| it.pass_to(maintenance::move_leader)),
-        Root, Tries, Briefly, Never, Operation::Maintenance, Some(Act::LeaderMove)),
+        Root, Tries, Briefly, Never, Operation::Maintenance, Some(AdminAction::LeaderMove)),
 
     ("/laconic.Limits/Set", Unary(|it| it.pass_to(limits::set)),
         Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
@@ -125,7 +125,7 @@ const TABLE: &[Row] = &[
     ("/etcdserverpb.Auth/AuthStatus", Unary(|it| it.pass_to(auth::status)),
         Public, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/AuthEnable", Unary(|it| it.pass_to(auth::enable)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Lockdown)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::Lockdown)),
     ("/etcdserverpb.Auth/AuthDisable", Unary(|it| it.pass_to(auth::disable)),
         Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/UserAdd", Unary(|it| it.pass_to(auth::add_user)),
@@ -135,13 +135,13 @@ const TABLE: &[Row] = &[
     ("/etcdserverpb.Auth/UserList", Unary(|it| it.pass_to(auth::list_users)),
         Root, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/UserDelete", Unary(|it| it.pass_to(auth::delete_user)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::UserChange)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::UserChange)),
     ("/etcdserverpb.Auth/UserChangePassword", Unary(|it| it.pass_to(auth::change_password)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::UserChange)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::UserChange)),
     ("/etcdserverpb.Auth/UserGrantRole", Unary(|it| it.pass_to(auth::grant_role)),
         Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/UserRevokeRole", Unary(|it| it.pass_to(auth::revoke_role)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::Revocation)),
     ("/etcdserverpb.Auth/RoleAdd", Unary(|it| it.pass_to(auth::add_role)),
         Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/RoleGet", Unary(|it| it.pass_to(auth::get_role)),
@@ -149,11 +149,11 @@ const TABLE: &[Row] = &[
     ("/etcdserverpb.Auth/RoleList", Unary(|it| it.pass_to(auth::list_roles)),
         Root, Tries, Briefly, Timed(Get), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/RoleDelete", Unary(|it| it.pass_to(auth::delete_role)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::Revocation)),
     ("/etcdserverpb.Auth/RoleGrantPermission", Unary(|it| it.pass_to(auth::grant_permission)),
         Root, Tries, Briefly, Timed(Put), Operation::Maintenance, None),
     ("/etcdserverpb.Auth/RoleRevokePermission", Unary(|it| it.pass_to(auth::revoke_permission)),
-        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(Act::Revocation)),
+        Root, Tries, Briefly, Timed(Put), Operation::Maintenance, Some(AdminAction::Revocation)),
 ];
 
 /// The row for every other path.
@@ -179,9 +179,9 @@ impl Route {
     fn new(row: &Row) -> Route {
         let &(path, handler, permission, without_quorum, duration, counted, operation, act) = row;
         let shape = match handler {
-            Unary(_) | Unimplemented => Shape::Unary,
-            ServerStream(_) => Shape::ServerStream,
-            BidiStream(_) => Shape::BidiStream,
+            Unary(_) | Unimplemented => StreamingKind::Unary,
+            ServerStream(_) => StreamingKind::ServerStream,
+            BidiStream(_) => StreamingKind::BidiStream,
         };
 
         let series = OnceLock::new();
@@ -193,7 +193,7 @@ impl Route {
             duration,
             counted,
             operation,
-            act,
+            admin_action: act,
             series,
         };
         Route { method, handler }

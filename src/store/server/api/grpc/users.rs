@@ -9,7 +9,7 @@ use laconic_raft::{Index, Term};
 use tokio::sync::Mutex;
 
 use crate::api::context::Api;
-use crate::member::contact::Standing;
+use crate::member::contact::Availability;
 use crate::tasks;
 
 /// This member's state, with users and roles that have every acknowledged change.
@@ -21,10 +21,10 @@ pub async fn current(api: &Api) -> Result<State, Error> {
     let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut confirmed = std::pin::pin!(api.node.confirm_users());
     loop {
-        match api.node.view().standing {
-            Standing::InContact => {}
-            Standing::CannotServe => return Err(Error::CutOff),
-            Standing::LastSurvivor => {
+        match api.node.view().availability {
+            Availability::Available => {}
+            Availability::CannotServe => return Err(Error::CutOff),
+            Availability::LastSurvivor => {
                 let auth = of_whole_log(api).await?;
                 return Ok(State { auth, ..api.node.view().state.clone() });
             }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use laconic_history::{ErrorKind, Operation, RequestError, Stock};
+use laconic_history::{ErrorKind, Operation, RequestError, ResourceKind};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
@@ -119,7 +119,7 @@ impl<'a> StreamWatchers<'a> {
         let watchers =
             Watchers::new(&api.subscribers.watch_index, max_bytes, move || woken.notify_one());
         let guard = WatchGuard::new(&api.node.view().state);
-        let resource_guard = api.resource_guard(Stock::Watchers);
+        let resource_guard = api.resource_guard(ResourceKind::Watchers);
         StreamWatchers {
             api,
             watchers,
@@ -286,7 +286,7 @@ impl<'a> StreamWatchers<'a> {
         self.api.node.on_new_watcher();
         self.show_latest_start();
         if let Some(key) = lock.filter(|_| !response.canceled) {
-            let open = || (HashSet::new(), self.api.resource_guard(Stock::Waiters));
+            let open = || (HashSet::new(), self.api.resource_guard(ResourceKind::Waiters));
             let (ids, resource_guard) = self.waiters.get_or_insert_with(open);
             ids.insert(response.watch_id);
             resource_guard.add(&key);

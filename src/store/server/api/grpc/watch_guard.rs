@@ -6,7 +6,7 @@ use std::sync::Arc;
 use laconic_history::{ErrorKind, RequestError};
 use laconic_mvcc::Error;
 use laconic_mvcc::api::{Bytes, WatchCreateRequest};
-use laconic_mvcc::permissions::Need;
+use laconic_mvcc::permissions::RequiredPermission;
 use laconic_mvcc::state::{Auth, State};
 use laconic_mvcc::watch::Watchers;
 
@@ -33,7 +33,9 @@ pub async fn admit(api: &Api, request: &WatchCreateRequest) -> Result<(), Reques
     }
     // As in etcd, an empty key stands for the smallest one.
     let key = if request.key.is_empty() { Bytes::from_static(&[0]) } else { request.key.clone() };
-    access::require(api, Need::Read(&key, &request.range_end)).await.map_err(reason)?;
+    access::require(api, RequiredPermission::Read(&key, &request.range_end))
+        .await
+        .map_err(reason)?;
     Ok(())
 }
 
@@ -64,11 +66,12 @@ impl WatchGuard {
         }
         let before = std::mem::replace(&mut self.checked, state.auth.clone());
         if !before.is_enabled {
-            access::check_again(api, state, Need::User)?;
+            access::check_again(api, state, RequiredPermission::User)?;
         }
 
         let denied = Vec::from_iter(watchers.ranges().filter_map(|(id, key, end)| {
-            let denial = access::check_again(api, state, Need::Read(key, end)).err()?;
+            let denial =
+                access::check_again(api, state, RequiredPermission::Read(key, end)).err()?;
             Some((id, reason(denial)))
         }));
         Ok(denied)

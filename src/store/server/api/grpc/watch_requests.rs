@@ -25,7 +25,7 @@ pub struct WatchRequests {
     requests: Requests<WatchRequest>,
     /// The requests that are read, and not handed out yet.
     taken: VecDeque<WatchRequest>,
-    /// They wait for this. It began after the last of them had arrived.
+    /// The catch-up that those requests wait for. It began after the last of them had arrived.
     catching_up: Option<BoxFuture<()>>,
 }
 

@@ -33,7 +33,7 @@ pub type Queue = Arc<Mutex<()>>;
 #[derive(Debug)]
 pub enum Refusal {
     Wrong,
-    /// Its login has no guess left before this time.
+    /// This address and user have no guess left before this time.
     Wait(Instant, Queue),
 }
 

@@ -23,7 +23,7 @@ const MAX_PASSWORD_BYTES: usize = 72;
 /// The connection on which a login arrives.
 pub struct Origin {
     address: IpAddr,
-    /// Whether its last password was wrong.
+    /// Whether the connection's last password was wrong.
     has_failed: AtomicBool,
 }
 

@@ -30,7 +30,7 @@ pub struct TlsConfigs {
     pub acceptor: TlsAcceptor,
     pub connector: TlsConnector,
     /// Each file with certificates, and when it is valid.
-    pub lives: Vec<(String, der::Life)>,
+    pub validity_periods: Vec<(String, der::Validity)>,
     /// When each file was last changed before it was read.
     modified: Vec<Option<SystemTime>>,
     /// Why newer files could not be read.
@@ -180,18 +180,21 @@ impl Sources {
         all.map(|path| path.metadata().ok()?.modified().ok()).collect()
     }
 
-    fn lives(&self) -> Vec<(String, der::Life)> {
-        let lives = |path| {
+    fn validity_periods(&self) -> Vec<(String, der::Validity)> {
+        let periods_in = |path| {
             let certificates = files::certificates(path).unwrap_or_default();
-            Vec::from_iter(certificates.iter().filter_map(der::life)).into_iter()
+            Vec::from_iter(certificates.iter().filter_map(der::validity)).into_iter()
         };
         // A chain ends with its first link that does. Of several authorities, one is enough.
         let chains = self.own.iter().chain(&self.calling).map(|(chain, _)| chain);
-        let chains = chains.map(|path| (path, lives(path).min_by_key(|life| life.until)));
-        let trusted =
-            self.authorities.iter().map(|it| (it, lives(it).max_by_key(|life| life.until)));
-        let known = chains.chain(trusted).filter_map(|(path, life)| Some((path, life?)));
-        known.map(|(path, life)| (path.display().to_string(), life)).collect()
+        let chains =
+            chains.map(|path| (path, periods_in(path).min_by_key(|validity| validity.until)));
+        let trusted = self
+            .authorities
+            .iter()
+            .map(|it| (it, periods_in(it).max_by_key(|validity| validity.until)));
+        let known = chains.chain(trusted).filter_map(|(path, validity)| Some((path, validity?)));
+        known.map(|(path, validity)| (path.display().to_string(), validity)).collect()
     }
 
     fn load(&self) -> Result<TlsConfigs, Failure> {
@@ -220,7 +223,7 @@ impl Sources {
         Ok(TlsConfigs {
             acceptor: Arc::new(server).into(),
             connector: Arc::new(client).into(),
-            lives: self.lives(),
+            validity_periods: self.validity_periods(),
             modified,
             failure: None,
         })

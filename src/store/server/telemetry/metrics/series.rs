@@ -137,15 +137,15 @@ impl Series {
 /// Why a connection was rejected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rejection {
-    /// Its TLS handshake failed, or the port has no TLS.
+    /// The connection's TLS handshake failed, or the port has no TLS.
     Tls,
-    /// It used no TLS on a port that needs it.
+    /// The connection used no TLS on a port that needs it.
     Plaintext,
-    /// It came to a peer port, but not from a member of this cluster.
+    /// The connection came to a peer port, but not from a member of this cluster.
     Cluster,
     /// There were too many connections.
     Limit,
-    /// It had named no user, and such connections took too much memory (rule R70).
+    /// The connection had named no user, and such connections took too much memory (rule R70).
     Unauthenticated,
 }
 

@@ -27,17 +27,17 @@ const MAX_CUTS: usize = 4;
 
 /// What the connections of clients have shown.
 #[derive(Default)]
-pub struct Observed {
+pub struct ClientLinkStats {
     pub links: BTreeMap<IpAddr, Link>,
     /// The connections that were closed with open streams, and how long they had been silent.
     pub cuts: Vec<(IpAddr, Duration)>,
 }
 
-static OBSERVED: Mutex<Observed> =
-    Mutex::new(Observed { links: BTreeMap::new(), cuts: Vec::new() });
+static OBSERVED: Mutex<ClientLinkStats> =
+    Mutex::new(ClientLinkStats { links: BTreeMap::new(), cuts: Vec::new() });
 
 /// All since the last call.
-pub fn take() -> Observed {
+pub fn take() -> ClientLinkStats {
     std::mem::take(&mut locked(&OBSERVED))
 }
 
@@ -75,20 +75,20 @@ struct Client {
 }
 
 /// An accepted connection.
-pub struct Measured {
+pub struct MeasuredStream {
     stream: TcpStream,
     /// `None` if the caller is no client.
     client: Option<Client>,
 }
 
-impl Measured {
-    pub fn new(stream: TcpStream, client: Option<IpAddr>, streams: OpenStreams) -> Measured {
+impl MeasuredStream {
+    pub fn new(stream: TcpStream, client: Option<IpAddr>, streams: OpenStreams) -> MeasuredStream {
         let now = Instant::now();
         let client = client.map(|address| {
             let meter = TcpMeter::new(&stream);
             Client { address, streams, meter, measured_at: now, active_at: now }
         });
-        Measured { stream, client }
+        MeasuredStream { stream, client }
     }
 
     /// Bytes have passed. It asks the kernel, unless that was done within this `pause`.
@@ -116,13 +116,13 @@ impl Measured {
     }
 }
 
-impl Drop for Measured {
+impl Drop for MeasuredStream {
     fn drop(&mut self) {
         self.measure(Duration::ZERO);
     }
 }
 
-impl AsyncRead for Measured {
+impl AsyncRead for MeasuredStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context,
@@ -138,7 +138,7 @@ impl AsyncRead for Measured {
     }
 }
 
-impl AsyncWrite for Measured {
+impl AsyncWrite for MeasuredStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context,

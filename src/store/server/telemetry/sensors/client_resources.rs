@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
-use laconic_common::tls::der::Life;
+use laconic_common::tls::der::Validity;
 use laconic_history::counts::{longest_prefix, printable};
-use laconic_history::{Holder, LateStream, Level, Stock};
+use laconic_history::{Holder, LateStream, Level, ResourceKind};
 use laconic_mvcc::state::Revision;
 use laconic_raft::Micros;
 
@@ -23,7 +23,7 @@ const QUICK_SEND: Micros = Micros::from_millis(50);
 #[derive(Clone, Copy)]
 struct Delay {
     since: Micros,
-    /// How long it has waited for its client, without the send in progress.
+    /// How long the stream has waited for its client, without the send in progress.
     blocked: Micros,
     sending_since: Option<Micros>,
     /// The revision of its last event.
@@ -40,7 +40,7 @@ struct State {
     delay: Option<Delay>,
     /// A watcher gets no event up to this revision, and since when one has been so far ahead.
     skipped: Option<(Revision, Micros)>,
-    certificate: Option<Life>,
+    certificate: Option<Validity>,
     streams: Option<OpenStreams>,
 }
 
@@ -70,7 +70,7 @@ impl State {
 }
 
 struct Entry {
-    stock: Stock,
+    resource_kind: ResourceKind,
     who: Arc<str>,
     state: Mutex<State>,
 }
@@ -91,19 +91,23 @@ pub struct ResourceGuard {
 /// What all clients hold at one moment.
 #[derive(Default)]
 pub struct ResourceSnapshot {
-    pub levels: BTreeMap<Stock, Level>,
+    pub levels: BTreeMap<ResourceKind, Level>,
     pub late: Vec<LateStream>,
     pub late_watchers: u64,
     /// The connection with the most open streams.
     pub most_streams: Holder,
     /// The certificate of a connected client that ends first.
-    pub client_certificate: Option<(String, Life)>,
+    pub client_certificate: Option<(String, Validity)>,
 }
 
 impl ClientResources {
-    /// `who` holds none of `stock` yet.
-    pub fn open(self: &Arc<ClientResources>, stock: Stock, who: Arc<str>) -> ResourceGuard {
-        let entry = Arc::new(Entry { stock, who, state: Mutex::default() });
+    /// `who` holds none of `resource_kind` yet.
+    pub fn open(
+        self: &Arc<ClientResources>,
+        resource_kind: ResourceKind,
+        who: Arc<str>,
+    ) -> ResourceGuard {
+        let entry = Arc::new(Entry { resource_kind, who, state: Mutex::default() });
         locked(&self.entries).insert(Arc::as_ptr(&entry).addr(), entry.clone());
         ResourceGuard { client_resources: self.clone(), entry }
     }
@@ -117,16 +121,16 @@ impl ClientResources {
     ) -> ResourceSnapshot {
         let entries = Vec::from_iter(locked(&self.entries).values().cloned());
         let mut snapshot = ResourceSnapshot::default();
-        let mut amounts = BTreeMap::<(Stock, &str, Box<[u8]>), u64>::new();
+        let mut amounts = BTreeMap::<(ResourceKind, &str, Box<[u8]>), u64>::new();
         for entry in &entries {
             let state = locked(&entry.state);
-            *amounts.entry((entry.stock, &entry.who, state.prefix.clone())).or_default() +=
+            *amounts.entry((entry.resource_kind, &entry.who, state.prefix.clone())).or_default() +=
                 state.amount;
-            let first = snapshot.client_certificate.as_ref().map(|(_, life)| life.until);
-            if let Some(life) =
+            let first = snapshot.client_certificate.as_ref().map(|(_, validity)| validity.until);
+            if let Some(validity) =
                 state.certificate.filter(|it| first.is_none_or(|end| it.until < end))
             {
-                snapshot.client_certificate = Some((printable(entry.who.as_bytes()), life));
+                snapshot.client_certificate = Some((printable(entry.who.as_bytes()), validity));
             }
             let amount = state.streams.as_ref().map_or(0, OpenStreams::count).into();
             if amount > snapshot.most_streams.amount {
@@ -141,26 +145,26 @@ impl ClientResources {
                     .add_to(&mut snapshot.late);
             }
         }
-        for ((stock, who, prefix), amount) in amounts {
+        for ((resource_kind, who, prefix), amount) in amounts {
             snapshot.add(
-                stock,
+                resource_kind,
                 Holder { who: printable(who.as_bytes()), what: printable(&prefix), amount },
             );
         }
         let behind = snapshot.late.clone().into_iter().filter(|late| !late.is_ahead);
         for LateStream { who, what, revisions, .. } in behind {
-            snapshot.add(Stock::UnsentEvents, Holder { who, what, amount: revisions });
+            snapshot.add(ResourceKind::UnsentEvents, Holder { who, what, amount: revisions });
         }
         snapshot
     }
 }
 
 impl ResourceSnapshot {
-    fn add(&mut self, stock: Stock, holder: Holder) {
+    fn add(&mut self, resource_kind: ResourceKind, holder: Holder) {
         if holder.amount == 0 {
             return;
         }
-        let level = self.levels.entry(stock).or_default();
+        let level = self.levels.entry(resource_kind).or_default();
         level.value += holder.amount;
         level.peak = level.value;
         level.holders.push(holder);
@@ -170,7 +174,7 @@ impl ResourceSnapshot {
 }
 
 impl ResourceGuard {
-    /// It holds one more, which is about `key`.
+    /// The client holds one more, which is about `key`.
     pub fn add(&self, key: &[u8]) {
         let prefix = longest_prefix(key);
         let mut state = locked(&self.entry.state);
@@ -189,13 +193,13 @@ impl ResourceGuard {
         locked(&self.entry.state).prefix.clone()
     }
 
-    /// It holds only this many.
+    /// The client holds only this many.
     pub fn reduce_to(&self, amount: usize) {
         locked(&self.entry.state).amount = amount as u64;
     }
 
-    /// It is a connection with this `certificate`, and with these `streams`.
-    pub fn set_connection(&self, certificate: Option<Life>, streams: OpenStreams) {
+    /// The holder is a connection with this `certificate`, and with these `streams`.
+    pub fn set_connection(&self, certificate: Option<Validity>, streams: OpenStreams) {
         let mut state = locked(&self.entry.state);
         state.certificate = certificate;
         state.streams = Some(streams);
@@ -251,14 +255,15 @@ mod tests {
     #[test]
     fn a_level_names_its_largest_holders_until_they_leave() {
         let client_resources = Arc::<ClientResources>::default();
-        let leaking = client_resources.open(Stock::Watchers, "leaky".into());
-        let modest = client_resources.open(Stock::Watchers, "modest".into());
+        let leaking = client_resources.open(ResourceKind::Watchers, "leaky".into());
+        let modest = client_resources.open(ResourceKind::Watchers, "modest".into());
         for key in ["/other/a", "/config/a", "/config/b", "/config/c"] {
             leaking.add(key.as_bytes());
         }
         modest.add(b"/jobs/1");
-        let level =
-            || client_resources.snapshot(Micros(0), 1, GOAL).levels[&Stock::Watchers].clone();
+        let level = || {
+            client_resources.snapshot(Micros(0), 1, GOAL).levels[&ResourceKind::Watchers].clone()
+        };
         let first = Holder { who: "leaky".into(), what: "/config/".into(), amount: 4 };
         assert_eq!((level().value, &level().holders[0]), (5, &first));
         drop(leaking);
@@ -268,7 +273,7 @@ mod tests {
     #[test]
     fn a_stream_is_late_only_while_it_stays_behind() {
         let client_resources = Arc::<ClientResources>::default();
-        let stream = client_resources.open(Stock::Watchers, "reader".into());
+        let stream = client_resources.open(ResourceKind::Watchers, "reader".into());
         let late =
             |seconds| client_resources.snapshot(Micros::from_seconds(seconds), 50, GOAL).late;
         stream.begin_send(Micros(0), 10, 0);

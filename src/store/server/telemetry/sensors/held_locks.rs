@@ -27,7 +27,7 @@ const LONG_WAIT: Micros = Micros::from_seconds(5);
 
 struct Candidate {
     who: Arc<str>,
-    /// Since when it holds the lock while others wait, or waits for a stray key.
+    /// Since when the candidate holds the lock while others wait, or waits for a stray key.
     blocks_since: Option<Micros>,
 }
 

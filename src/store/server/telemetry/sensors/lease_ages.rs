@@ -3,7 +3,7 @@
 //! A lease has no time of day, only the index of its grant. So this remembers when the member had
 //! applied which index.
 
-use laconic_history::Standing;
+use laconic_history::ClusterStatus;
 use laconic_mvcc::state::State;
 use laconic_raft::Micros;
 
@@ -13,7 +13,7 @@ const MAX_LEASES: usize = 5_000;
 
 /// The member had applied an index at a time.
 #[derive(Clone, Copy)]
-struct Mark {
+struct AppliedAt {
     index: u64,
     at: Micros,
 }
@@ -21,29 +21,29 @@ struct Mark {
 #[derive(Default)]
 pub struct LeaseAges {
     /// The oldest first. A mark that is dropped only makes some leases look younger.
-    marks: Vec<Mark>,
+    marks: Vec<AppliedAt>,
 }
 
 impl LeaseAges {
     /// Fills in the figures of the leases in `state`. Call it once a second.
-    pub fn measure(&mut self, state: &State, now: Micros, standing: &mut Standing) {
+    pub fn measure(&mut self, state: &State, now: Micros, status: &mut ClusterStatus) {
         if state.leases.is_empty() {
             return self.marks.clear();
         }
-        self.mark(Mark { index: state.index, at: now });
+        self.mark(AppliedAt { index: state.index, at: now });
         let mut times = Vec::new();
         for lease in state.leases.iter().take(MAX_LEASES) {
             let ttl_us = lease.ttl.unsigned_abs().saturating_mul(1_000_000);
             if self.age_of(lease.granted, now).0 / 2 > ttl_us {
-                standing.aged_leases += 1;
+                status.aged_leases += 1;
             }
             times.push(ttl_us);
         }
         let middle = times.len() / 2;
-        standing.lease_ttl_us = *times.select_nth_unstable(middle).1;
+        status.lease_ttl_us = *times.select_nth_unstable(middle).1;
     }
 
-    fn mark(&mut self, mark: Mark) {
+    fn mark(&mut self, mark: AppliedAt) {
         if self.marks.last().is_some_and(|last| last.index >= mark.index) {
             return;
         }
@@ -65,7 +65,7 @@ fn an_age_is_never_overstated() {
     let mut ages = LeaseAges::default();
     let now = Micros::from_seconds(5_000);
     for second in 0..5_000 {
-        ages.mark(Mark { index: 10 * second, at: Micros::from_seconds(second) });
+        ages.mark(AppliedAt { index: 10 * second, at: Micros::from_seconds(second) });
     }
     assert!(ages.marks.len() <= MAX_MARKS);
     assert_eq!(ages.age_of(49_900, now), Micros::from_seconds(10));

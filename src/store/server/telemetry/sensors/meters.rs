@@ -6,10 +6,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use laconic_common::tls::der::Life;
+use laconic_common::tls::der::Validity;
 use laconic_history::counts::Histogram;
 use laconic_history::{
-    Event, Holder, Level, MemberHistory, NodeReading, Packed, Work, WorkMeter, unix_now,
+    CompressedSlice, Event, Holder, Level, MemberHistory, NodeReading, Work, WorkMeter, unix_now,
 };
 use laconic_mvcc::Error;
 use laconic_mvcc::node::Node;
@@ -20,13 +20,13 @@ use super::held_locks::Locks;
 use crate::reply::{self, Reply};
 use crate::tasks::locked;
 
-/// The receiver of news takes it for the present, so it must be recent.
-const NEWS_FOR: Duration = Duration::from_secs(1);
+/// The receiver dates a lifecycle notice by its arrival, so the notice must be recent.
+const NOTICE_LIFETIME: Duration = Duration::from_secs(1);
 
 /// Something for the sampler to do.
 pub enum HistoryRequest {
     /// The reply is the member's state, and its slices that are at most this old.
-    Read { age: Micros, reply: Reply<(MemberHistory, Vec<Packed>)> },
+    Read { age: Micros, reply: Reply<(MemberHistory, Vec<CompressedSlice>)> },
     /// Save everything, because the member ends with this event.
     Stop { event: Event, done: Reply<()> },
 }
@@ -51,11 +51,11 @@ pub struct Meters {
     /// The times of those probes, by rank.
     round_trips: Mutex<BTreeMap<u8, Histogram>>,
     /// The member's own certificates, by their files.
-    certificates: Mutex<Vec<(String, Life)>>,
+    certificates: Mutex<Vec<(String, Validity)>>,
     /// The Unix time at which the member last sent a whole backup.
     last_backup: Mutex<Option<Micros>>,
     /// What the other members are told, and since when.
-    news: Mutex<(String, Instant)>,
+    lifecycle_notice: Mutex<(String, Instant)>,
     requests: Sender<HistoryRequest>,
 }
 
@@ -75,7 +75,7 @@ impl Meters {
             round_trips: Mutex::default(),
             certificates: Mutex::default(),
             last_backup: Mutex::default(),
-            news: Mutex::new((String::new(), Instant::now())),
+            lifecycle_notice: Mutex::new((String::new(), Instant::now())),
             requests,
         };
         (meters, queued)
@@ -134,14 +134,15 @@ impl Meters {
     }
 
     /// The members that this one calls from now on are told of `event`.
-    pub fn set_news(&self, event: &Event) {
-        *locked(&self.news) = (serde_json::to_string(event).unwrap_or_default(), Instant::now());
+    pub fn set_lifecycle_notice(&self, event: &Event) {
+        *locked(&self.lifecycle_notice) =
+            (serde_json::to_string(event).unwrap_or_default(), Instant::now());
     }
 
-    /// That event as JSON; empty once it is no news.
-    pub fn news(&self) -> String {
-        let (news, since) = &*locked(&self.news);
-        if since.elapsed() < NEWS_FOR { news.clone() } else { String::new() }
+    /// That event as JSON; empty once it is too old.
+    pub fn lifecycle_notice(&self) -> String {
+        let (lifecycle_notice, since) = &*locked(&self.lifecycle_notice);
+        if since.elapsed() < NOTICE_LIFETIME { lifecycle_notice.clone() } else { String::new() }
     }
 
     pub fn set_last_backup(&self, at: Micros) {
@@ -152,20 +153,20 @@ impl Meters {
         *locked(&self.last_backup)
     }
 
-    pub fn set_certificates(&self, lives: Vec<(String, Life)>) {
-        *locked(&self.certificates) = lives;
+    pub fn set_certificates(&self, validity_periods: Vec<(String, Validity)>) {
+        *locked(&self.certificates) = validity_periods;
     }
 
     /// The certificate that ends first, of the member's own and that of this `client`.
-    pub fn certificate_level(&self, client: Option<(String, Life)>) -> Option<Level> {
+    pub fn certificate_level(&self, client: Option<(String, Validity)>) -> Option<Level> {
         let own = locked(&self.certificates).clone().into_iter();
-        let own = own.map(|(what, life)| (Holder { what, ..Holder::default() }, life));
-        let client = client.map(|(who, life)| (Holder { who, ..Holder::default() }, life));
-        let (holder, life) = own.chain(client).min_by_key(|(_, life)| life.until)?;
-        let age = (unix_now().0 / 1_000_000).saturating_sub(life.from);
+        let own = own.map(|(what, validity)| (Holder { what, ..Holder::default() }, validity));
+        let client = client.map(|(who, validity)| (Holder { who, ..Holder::default() }, validity));
+        let (holder, validity) = own.chain(client).min_by_key(|(_, validity)| validity.until)?;
+        let age = (unix_now().0 / 1_000_000).saturating_sub(validity.from);
         Some(Level {
             holders: vec![holder],
-            ..Level::new(age, life.until.saturating_sub(life.from))
+            ..Level::new(age, validity.until.saturating_sub(validity.from))
         })
     }
 

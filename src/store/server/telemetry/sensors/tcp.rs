@@ -15,7 +15,7 @@ sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, Words, Buffer
 /// Places in [`Words`].
 const ROUND_TRIP_US: usize = 17;
 const RETRANSMISSIONS: usize = 25;
-/// It has two words, and only its changes matter.
+/// This counter has two words, and only its changes matter.
 const BYTES_ACKNOWLEDGED: usize = if cfg!(target_endian = "little") { 30 } else { 31 };
 const BYTES_UNSENT: usize = 36;
 const DATA_SEGMENTS: usize = 39;

@@ -88,7 +88,7 @@ impl Connection {
         };
         let (sender, connection) = h2::client::handshake(stream).await?;
         let mut task = JoinSet::new();
-        // Its error is also that of the next call.
+        // The connection's error is also that of the next call.
         task.spawn(async { drop(connection.await) });
         Ok(Connection { sender, _task: task })
     }
@@ -161,7 +161,7 @@ pub struct Collector {
     runtime: Runtime,
 }
 
-/// It leaves out the headers, which may be secret.
+/// This output leaves out the headers, which may be secret.
 impl fmt::Debug for Collector {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         write!(out, "the collector at {}", self.destination.address)

@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Destination {
     pub address: Authority,
-    /// They often have a secret key.
+    /// The headers often have a secret key.
     pub headers: HeaderMap,
     /// `None` without TLS.
     pub tls: Option<TlsConnector>,

@@ -20,8 +20,8 @@ const MAX_RUNS: usize = 16;
 static MESSAGE_TIMES: LazyLock<Mutex<TimeSamples>> = LazyLock::new(Mutex::default);
 
 /// What is measured of a span.
-enum Timed {
-    /// When it was entered and left.
+enum SpanTiming {
+    /// When the span was entered and left.
     Runs { clock: MonotonicClock, times: Vec<(Micros, Micros)> },
     /// The CPU time of a message. Wall time would include whatever process the message wakes.
     Message { kind: &'static str, side: Side, entered_ns: u64, busy_ns: u64 },
@@ -34,7 +34,7 @@ fn thread_time_ns() -> u64 {
 
 pub struct Timer;
 
-fn update(id: &Id, context: Context<Registry>, change: fn(&mut Timed)) {
+fn update(id: &Id, context: Context<Registry>, change: fn(&mut SpanTiming)) {
     if let Some(span) = context.span(id)
         && let Some(timed) = span.extensions_mut().get_mut()
     {
@@ -45,23 +45,23 @@ fn update(id: &Id, context: Context<Registry>, change: fn(&mut Timed)) {
 impl Layer<Registry> for Timer {
     fn on_enter(&self, id: &Id, context: Context<Registry>) {
         update(id, context, |timed| match timed {
-            Timed::Runs { clock, times } if times.len() < MAX_RUNS => {
+            SpanTiming::Runs { clock, times } if times.len() < MAX_RUNS => {
                 let now = clock.now();
                 times.push((now, now));
             }
-            Timed::Runs { .. } => {}
-            Timed::Message { entered_ns, .. } => *entered_ns = thread_time_ns(),
+            SpanTiming::Runs { .. } => {}
+            SpanTiming::Message { entered_ns, .. } => *entered_ns = thread_time_ns(),
         });
     }
 
     fn on_exit(&self, id: &Id, context: Context<Registry>) {
         update(id, context, |timed| match timed {
-            Timed::Runs { clock, times } => {
+            SpanTiming::Runs { clock, times } => {
                 if let Some((_, ended)) = times.last_mut() {
                     *ended = clock.now();
                 }
             }
-            Timed::Message { entered_ns, busy_ns, .. } => {
+            SpanTiming::Message { entered_ns, busy_ns, .. } => {
                 *busy_ns += thread_time_ns().saturating_sub(*entered_ns);
             }
         });
@@ -70,7 +70,7 @@ impl Layer<Registry> for Timer {
     fn on_close(&self, id: Id, context: Context<Registry>) {
         update(&id, context, |timed| {
             // A message that was dropped from its queue has never been entered.
-            if let Timed::Message { kind, side, busy_ns: busy_ns @ 1.., .. } = *timed {
+            if let SpanTiming::Message { kind, side, busy_ns: busy_ns @ 1.., .. } = *timed {
                 locked(&MESSAGE_TIMES).add(kind, side, 1, busy_ns);
             }
         });
@@ -85,7 +85,7 @@ fn with_extensions<T>(span: &Span, call: impl FnOnce(ExtensionsMut) -> T) -> Opt
 
 /// Lets `span` count for the messages of this `kind` when it closes.
 pub fn time_message(span: &Span, kind: &'static str, side: Side) {
-    let timed = Timed::Message { kind, side, entered_ns: 0, busy_ns: 0 };
+    let timed = SpanTiming::Message { kind, side, entered_ns: 0, busy_ns: 0 };
     with_extensions(span, |mut all| all.insert(timed));
 }
 
@@ -96,13 +96,13 @@ pub fn message_times() -> TimeSamples {
 
 /// Lets `span` remember its runs on this `clock`.
 pub fn keep_runs(span: &Span, clock: MonotonicClock) {
-    with_extensions(span, |mut all| all.insert(Timed::Runs { clock, times: Vec::new() }));
+    with_extensions(span, |mut all| all.insert(SpanTiming::Runs { clock, times: Vec::new() }));
 }
 
 /// When each run in `span` began and ended. A request that is not sampled has none.
 pub fn take_runs(span: &Span) -> Vec<(Micros, Micros)> {
-    match with_extensions(span, |mut all| all.remove::<Timed>()).flatten() {
-        Some(Timed::Runs { times, .. }) => times,
+    match with_extensions(span, |mut all| all.remove::<SpanTiming>()).flatten() {
+        Some(SpanTiming::Runs { times, .. }) => times,
         _ => Vec::new(),
     }
 }

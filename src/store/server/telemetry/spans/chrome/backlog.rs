@@ -16,7 +16,7 @@ const MAX_RECORDS: usize = 1 << 16;
 static BACKLOG: Mutex<Backlog> = Mutex::new(Backlog { records: Vec::new(), names: Vec::new() });
 
 pub struct Backlog {
-    /// Their times are Unix times.
+    /// The records' times are Unix times.
     pub records: Vec<Record>,
     /// The members' names, by rank.
     pub names: Vec<String>,

@@ -50,7 +50,7 @@ pub fn message_label(name: &str, fields: &Value) -> Option<String> {
 
 /// A span without a parent, whose stages share its ID.
 struct Root {
-    /// Its ID in the file. `tracing` reuses IDs, but Perfetto keeps the first label of each.
+    /// The span's ID in the file. `tracing` reuses IDs, but Perfetto keeps the first label of each.
     serial: u64,
     open_spans: usize,
 }

@@ -24,7 +24,7 @@ pub struct MemberTrace {
     pub started: Option<Micros>,
     /// The names that the member knew, by rank.
     pub names: Vec<String>,
-    /// Their times are Unix times.
+    /// The records' times are Unix times.
     pub records: Vec<Record>,
     /// Each span that has ended, after its stages.
     pub spans: Vec<Vec<ClosedSpan>>,

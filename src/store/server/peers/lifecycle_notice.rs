@@ -1,13 +1,14 @@
 //! A member tells the others that it has started, that it cannot, or that it ends, and why. A
 //! member that is down cannot be asked, and one with a full or empty disk has no history of that.
 //!
-//! The news is an event of the history, as JSON in a `Hello`. Earlier versions ignore it.
+//! Such a *lifecycle notice* is an event of the history, as JSON in a `Hello`. Earlier versions
+//! ignore it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use laconic_common::Failure;
-use laconic_history::{Event, Sign};
+use laconic_history::{ErrorCause, Event};
 use laconic_mvcc::state::Slot;
 use laconic_raft::Member;
 use rustix::fs::statvfs;
@@ -20,9 +21,9 @@ use crate::connections::listen::ConnectionInfo;
 use crate::flags::Flags;
 use crate::security::tls::Tls;
 
-/// A member that ends waits this long for the others to take its last words.
+/// A member that ends waits this long for the others to receive its shutdown notice.
 const SHUTDOWN_NOTICE_TIMEOUT: Duration = Duration::from_millis(300);
-const MAX_NEWS_BYTES: usize = 4 << 10;
+const MAX_NOTICE_BYTES: usize = 4 << 10;
 
 const MAX_FAILURE_LETTERS: usize = 400;
 
@@ -30,13 +31,13 @@ const MAX_FAILURE_LETTERS: usize = 400;
 pub fn exit_reason(flags: &Flags, failure: &Failure) -> String {
     let words = String::from_iter(failure.to_string().chars().take(MAX_FAILURE_LETTERS));
     // The error is the same as for a full disk. Some file systems count no inodes.
-    let lacks_inodes = Sign::of(&words) == Some(Sign::NoSpace)
+    let lacks_inodes = ErrorCause::of(&words) == Some(ErrorCause::NoSpace)
         && statvfs(flags.directory()).is_ok_and(|it| it.f_files > 0 && it.f_favail == 0);
     if lacks_inodes { format!("{words}; its file system has no free inode") } else { words }
 }
 
-/// The news of a member that does not start because of this `failure`.
-pub fn failed_start_news(failure: &str) -> String {
+/// The notice of a member that does not start because of this `failure`.
+pub fn failed_start_notice(failure: &str) -> String {
     let event = Event::FailedToStart { failure: failure.to_owned() };
     serde_json::to_string(&event).unwrap_or_default()
 }
@@ -44,8 +45,8 @@ pub fn failed_start_news(failure: &str) -> String {
 /// Tells the members in `--initial-cluster` why this one cannot start. It may not know its rank, so
 /// it calls without a slot, and gives its name.
 pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
-    let news = failed_start_news(&exit_reason(flags, failure));
-    let hello = Hello { news, name: flags.name.clone(), ..Hello::default() };
+    let lifecycle_notice = failed_start_notice(&exit_reason(flags, failure));
+    let hello = Hello { lifecycle_notice, name: flags.name.clone(), ..Hello::default() };
     let tls = Tls::for_peers(flags).ok().flatten();
     let mut calls = JoinSet::new();
     for (_, url) in flags.initial_cluster.iter().filter(|(name, _)| *name != flags.name) {
@@ -56,22 +57,26 @@ pub async fn report_failed_start(flags: &Flags, failure: &Failure) {
     let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
 }
 
-fn parse(news: &str) -> Option<Event> {
-    serde_json::from_str(news).ok().filter(|_| news.len() <= MAX_NEWS_BYTES)
+fn parse(lifecycle_notice: &str) -> Option<Event> {
+    serde_json::from_str(lifecycle_notice)
+        .ok()
+        .filter(|_| lifecycle_notice.len() <= MAX_NOTICE_BYTES)
 }
 
 impl Peers {
-    /// Records the news in a `Hello` of the member `from`.
-    pub(super) fn on_news(&self, from: Member, news: &str) {
-        if let Some(event @ (Event::Started { .. } | Event::Stopped { .. })) = parse(news) {
+    /// Records the notice in a `Hello` of the member `from`.
+    pub(super) fn on_lifecycle_notice(&self, from: Member, lifecycle_notice: &str) {
+        if let Some(event @ (Event::Started { .. } | Event::Stopped { .. })) =
+            parse(lifecycle_notice)
+        {
             self.telemetry.profiler.record(Event::Heard { from: from.0, event: event.into() });
         }
     }
 
-    /// Records the news in the `hello` of a caller without a slot, if it is from a member that is
+    /// Records the notice in the `hello` of a caller without a slot, if it is from a member that is
     /// down.
-    pub(super) async fn on_news_without_slot(&self, hello: &Hello, caller: &ConnectionInfo) {
-        let failure = match parse(&hello.news) {
+    pub(super) async fn on_notice_without_slot(&self, hello: &Hello, caller: &ConnectionInfo) {
+        let failure = match parse(&hello.lifecycle_notice) {
             Some(Event::FailedToStart { failure }) => Some(failure),
             _ if hello.waits_at.is_some() => None,
             _ => return,
@@ -97,19 +102,19 @@ impl Peers {
 
     /// Tells the members that this one is connected to that it ends with this `event`.
     pub async fn announce_shutdown(self: &Arc<Peers>, event: &Event) {
-        self.telemetry.meters.set_news(event);
+        self.telemetry.meters.set_lifecycle_notice(event);
         let connected = self.handle.view().connected;
         let others = connected.iter().filter(|rank| *rank != self.handle.identity.me());
         let mut calls = JoinSet::new();
         for slot in others.filter_map(|rank| self.slot(rank)) {
-            calls.spawn(self.clone().greet_once(slot));
+            calls.spawn(self.clone().send_hello(slot));
         }
         // The others do without it if they are slow.
         let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
     }
 
-    async fn greet_once(self: Arc<Peers>, slot: Slot) {
+    async fn send_hello(self: Arc<Peers>, slot: Slot) {
         // Only the `Hello` matters.
-        let _ = self.connect(&slot, &self.hello(&slot, Traffic::Beside), None).await;
+        let _ = self.connect(&slot, &self.hello(&slot, Traffic::SideChannel), None).await;
     }
 }

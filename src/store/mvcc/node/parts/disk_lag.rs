@@ -27,7 +27,7 @@ pub enum DiskFault {
 
 /// How far a member and its cluster are.
 #[derive(Clone, Copy, Debug)]
-pub struct Indexes {
+pub struct LogIndexes {
     /// The last entry that this member has applied.
     pub applied: Index,
     /// The last committed entry that it has received.
@@ -36,38 +36,39 @@ pub struct Indexes {
     pub committed: Index,
 }
 
-/// Whether a member keeps pace with the others.
+/// Whether a member's disk makes it lag behind the others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Pace {
-    /// Its disk holds up no client. It may still lag for other reasons.
+pub enum DiskLag {
+    /// The member's disk holds up no client. It may still lag for other reasons.
     #[default]
-    Unhindered,
-    /// Its disk has stalled, and it has waited `since` then for the committed entry after
+    NotLagging,
+    /// The member's disk has stalled, and it has waited `since` then for the committed entry after
     /// `applied`.
     Waiting { since: Micros, applied: Index },
-    /// Its directory was lost, but the entries up to `excused` may have been committed before that.
+    /// The member's directory was lost, but the entries up to `excused` may have been committed
+    /// before that.
     WithoutFiles { since: Micros, excused: Index },
-    /// It cannot serve until it has applied the entry `needed`.
+    /// The member cannot serve until it has applied the entry `needed`.
     LeftBehind { needed: Index },
 }
 
-impl Pace {
-    /// The pace of a member whose disk works, and that has `applied` the entries up to this index.
-    pub const fn with_working_disk(self, applied: Index) -> Pace {
+impl DiskLag {
+    /// The lag of a member whose disk works, and that has `applied` the entries up to this index.
+    pub const fn with_working_disk(self, applied: Index) -> DiskLag {
         match self {
-            Pace::LeftBehind { needed } if applied < needed => self,
-            _ => Pace::Unhindered,
+            DiskLag::LeftBehind { needed } if applied < needed => self,
+            _ => DiskLag::NotLagging,
         }
     }
 
-    /// The pace of a member whose disk has this `fault`.
+    /// The lag of a member whose disk has this `fault`.
     pub fn with_fault(
         self,
         now: Micros,
         fault: DiskFault,
-        at: Indexes,
+        at: LogIndexes,
         stall_time: Micros,
-    ) -> Pace {
+    ) -> DiskLag {
         let DiskFault::Stalled { after, began_at } = fault else {
             return self.without_directory(now, at, stall_time);
         };
@@ -77,28 +78,28 @@ impl Pace {
             return self.with_working_disk(at.applied);
         }
 
-        let left_behind = Pace::LeftBehind { needed: at.committed };
+        let left_behind = DiskLag::LeftBehind { needed: at.committed };
         match self {
-            Pace::LeftBehind { .. } => left_behind,
-            Pace::Waiting { since, applied } if applied == at.applied => {
+            DiskLag::LeftBehind { .. } => left_behind,
+            DiskLag::Waiting { since, applied } if applied == at.applied => {
                 let is_frozen = is_frozen(now.since(began_at), stall_time);
                 let has_waited = now >= since + stall_time;
                 if is_frozen && has_waited { left_behind } else { self }
             }
-            _ => Pace::Waiting { since: now, applied: at.applied },
+            _ => DiskLag::Waiting { since: now, applied: at.applied },
         }
     }
 
-    /// The pace of a member that has needed `write_time` so far to store a part of a snapshot.
+    /// The lag of a member that has needed `write_time` so far to store a part of a snapshot.
     pub fn with_stalled_snapshot(
         self,
         write_time: Micros,
-        at: Indexes,
+        at: LogIndexes,
         stall_time: Micros,
-    ) -> Pace {
+    ) -> DiskLag {
         // A member that has received all commits can serve without this snapshot.
         if is_frozen(write_time, stall_time) && at.committed > at.received {
-            Pace::LeftBehind { needed: at.committed }
+            DiskLag::LeftBehind { needed: at.committed }
         } else {
             self
         }
@@ -106,19 +107,19 @@ impl Pace {
 
     /// A member without its directory refuses all writes (rule R89). So its clients are better off
     /// elsewhere as soon as the others commit, even while this member still applies the entries.
-    fn without_directory(self, now: Micros, at: Indexes, stall_time: Micros) -> Pace {
+    fn without_directory(self, now: Micros, at: LogIndexes, stall_time: Micros) -> DiskLag {
         let committed = at.committed;
         match self {
-            Pace::Unhindered | Pace::Waiting { .. } => {
-                Pace::WithoutFiles { since: now, excused: at.received }
+            DiskLag::NotLagging | DiskLag::Waiting { .. } => {
+                DiskLag::WithoutFiles { since: now, excused: at.received }
             }
-            // The news of a commit from before the loss may still be on its way.
-            Pace::WithoutFiles { since, .. } if now < since + stall_time => {
-                Pace::WithoutFiles { since, excused: at.received }
+            // The notice of a commit from before the loss may still be on its way.
+            DiskLag::WithoutFiles { since, .. } if now < since + stall_time => {
+                DiskLag::WithoutFiles { since, excused: at.received }
             }
-            Pace::WithoutFiles { excused, .. } if committed <= excused => self,
-            Pace::WithoutFiles { .. } | Pace::LeftBehind { .. } => {
-                Pace::LeftBehind { needed: committed }
+            DiskLag::WithoutFiles { excused, .. } if committed <= excused => self,
+            DiskLag::WithoutFiles { .. } | DiskLag::LeftBehind { .. } => {
+                DiskLag::LeftBehind { needed: committed }
             }
         }
     }

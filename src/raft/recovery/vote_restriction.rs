@@ -1,4 +1,5 @@
-//! A managed member from its start until it has caught up with a leader (rules R79 and R80).
+//! Restricts the votes of a managed member from its start until it has caught up with a leader
+//! (rules R79 and R80).
 //!
 //! Its directory may have forgotten entries without showing it: the disk has lost a write, or the
 //! directory is an old copy. Raft's election is then no longer safe. But the members tell each
@@ -6,28 +7,29 @@
 //! that it has heard of, and only members that have had the chance to object to its directory.
 
 use super::disk_check;
-use crate::message::question::Question;
+use crate::message::pre_vote_kind::PreVoteKind;
 use crate::message::{Cause, Message, Position};
 use crate::node::Role;
-use crate::state::loss::{LostAnnouncement, RollCall};
+use crate::state::loss::{LostAnnouncement, VoteRestriction};
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
-/// How many election timeouts the member with the longest log gets to win. It may have gone.
+/// How many election timeouts the member with the longest log gets to win. That member may have
+/// crashed since.
 const TIMEOUTS_FOR_LONGEST_LOG: u64 = 4;
-/// How long a member in doubt waits for the next of the others to appear.
-const MAX_WAIT_IN_DOUBT: Micros = Micros::from_seconds(10);
+/// How long a member that has dropped a torn write waits for the next voter to appear.
+const MAX_WAIT_AFTER_TORN_WRITE: Micros = Micros::from_seconds(10);
 
 impl Core {
-    /// Ends the roll call if this member has all that a leader has committed.
-    pub fn maybe_end_roll_call(&mut self, leads: bool) {
-        let Some(RollCall { is_in_doubt, .. }) = self.roll_call else { return };
-        let follows = self.this_term.promised_round > 0 && self.commit >= self.heard_commit;
+    /// Ends the vote restriction if this member has all that a leader has committed.
+    pub fn maybe_end_vote_restriction(&mut self, leads: bool) {
+        let Some(VoteRestriction { is_in_doubt, .. }) = self.vote_restriction else { return };
+        let follows = self.term_state.promised_round > 0 && self.commit >= self.heard_commit;
         let has_commit_of_term = self.log.term_at(self.commit) == Some(self.term);
         if (leads || follows) && has_commit_of_term && self.loss().is_none() {
-            self.roll_call = None;
+            self.vote_restriction = None;
             if is_in_doubt {
-                // The next write ends the doubt on disk too.
+                // The next write also clears the flag on disk that marks a dropped torn write.
                 self.mark_dirty();
             }
         }
@@ -39,40 +41,43 @@ impl Core {
     /// must end, or two healthy members would be without a leader for ever.
     pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
         if through.term >= self.term {
-            self.awaited = Some(LostAnnouncement { through, since: now });
+            self.lost_announcement = Some(LostAnnouncement { through, since: now });
         }
     }
 
     /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
     fn awaits_announced(&self, now: Micros, last: Position) -> bool {
-        let Some(LostAnnouncement { through, since }) = self.awaited else { return false };
+        let Some(LostAnnouncement { through, since }) = self.lost_announcement else {
+            return false;
+        };
         let leader_heard_at = since.max(self.heard_at);
         last < through && now < leader_heard_at + self.tuning.election_timeout_min()
     }
 
-    /// Whether the roll call has ended, or `other` has confirmed this member's start.
+    /// Whether the vote restriction has ended, or `other` has confirmed this member's start.
     fn is_accepted_by(&self, other: Member) -> bool {
-        self.roll_call.is_none() || !self.incarnations.silent.contains(other)
+        self.vote_restriction.is_none() || !self.incarnations.unconfirmed.contains(other)
     }
 
-    /// Whether the roll call lets this member help to elect a log that ends at `last`, together
-    /// with the member `other`.
+    /// Whether the vote restriction lets this member help to elect a log that ends at `last`,
+    /// together with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
         if self.awaits_announced(now, last) {
             return false;
         }
 
-        let Some(RollCall { is_in_doubt, longest, progress_at, answered_at }) = self.roll_call
+        let Some(VoteRestriction { is_in_doubt, longest, progress_at, answered_at }) =
+            self.vote_restriction
         else {
             return true;
         };
-        let silent = self.incarnations.silent;
+        let silent = self.incarnations.unconfirmed;
         if !self.is_accepted_by(other) || last.index < self.heard_commit {
             return false;
         }
         let mut max_wait = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
         if is_in_doubt {
-            max_wait = max_wait.max(MAX_WAIT_IN_DOUBT);
+            max_wait = max_wait.max(MAX_WAIT_AFTER_TORN_WRITE);
         }
         let waits_for_longer_log = last < longest && now < progress_at + max_wait;
         // A log that grows after the wait for the absent voters must not begin that wait again.
@@ -84,7 +89,7 @@ impl Core {
 
 /// Learns from `message`. Returns false if it must be ignored, because this member may have
 /// forgotten something that speaks against it.
-pub(crate) fn admits(
+pub(crate) fn accepts_message(
     role: &Role,
     context: &mut Context<'_>,
     from: Member,
@@ -94,15 +99,15 @@ pub(crate) fn admits(
         return true;
     }
     if context.core.incarnations.refused(context.now).contains(from) {
-        // It is about to stop, and may have another history with the same terms.
+        // The sender is about to stop, and may have another history with the same terms.
         return false;
     }
     let own = context.core.log.last();
     if let Message::PreVote(request) = message {
-        note_log(context, from, request.last);
-        if matches!(request.asks(), Some(Question::Started(_))) && request.last < own {
-            // The confirmation that follows has no room for the end of this log.
-            context.send(from, disk_check::question(context.core, from));
+        record_log_end(context, from, request.last);
+        if matches!(request.asks(), Some(PreVoteKind::Started(_))) && request.last < own {
+            // The confirmation that follows has no field for this member's last log position.
+            context.send(from, disk_check::start_announcement(context.core, from));
         }
     }
     let candidate = match message {
@@ -117,9 +122,9 @@ pub(crate) fn admits(
     context.core.may_elect(context.now, from, candidate)
 }
 
-fn note_log(context: &mut Context<'_>, from: Member, last: Position) {
+fn record_log_end(context: &mut Context<'_>, from: Member, last: Position) {
     let is_voter = context.core.others().contains(from);
-    if let Some(call) = &mut context.core.roll_call
+    if let Some(call) = &mut context.core.vote_restriction
         && is_voter
         && last > call.longest
     {

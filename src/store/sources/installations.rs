@@ -5,7 +5,7 @@ use std::path::Path;
 use laconic_common::client::Credentials;
 
 /// Each has a name, a directory, and the stems of the CA's file and of the client's two files.
-const PLACES: [(&str, &str, &str, &str); 4] = [
+const KNOWN_INSTALLATIONS: [(&str, &str, &str, &str); 4] = [
     ("kubeadm", "/etc/kubernetes/pki/etcd", "ca", "healthcheck-client"),
     ("minikube", "/var/lib/minikube/certs/etcd", "ca", "healthcheck-client"),
     ("k3s", "/var/lib/rancher/k3s/server/tls/etcd", "server-ca", "client"),
@@ -25,12 +25,12 @@ pub struct Installation {
 impl Installation {
     /// Where all of them serve clients.
     pub const ENDPOINT: &str = "https://127.0.0.1:2379";
-    /// Where they serve the metrics. The client port of k3s and RKE2 has only gRPC.
+    /// Where the distributions serve the metrics. The client port of k3s and RKE2 has only gRPC.
     pub const METRICS: &str = "http://127.0.0.1:2381";
 
     /// The first one whose certificates this user can see.
     pub fn find() -> Option<Installation> {
-        PLACES.into_iter().find_map(|(name, directory, authority, client)| {
+        KNOWN_INSTALLATIONS.into_iter().find_map(|(name, directory, authority, client)| {
             let file = |stem: &str, ending: &str| {
                 Some(Path::new(directory).join(format!("{stem}.{ending}")))
                     .filter(|it| it.is_file())

@@ -1,5 +1,5 @@
-//! Names a file with values, and a place in it. Each version has a place, so both are packed into
-//! one number. State files store that number, so the packing must never change.
+//! Names a file with values, and a location in it. Each version has a location, so both are packed
+//! into one number. State files store that number, so the packing must never change.
 
 use laconic_wal::names::{Numbered, SEGMENT, VALUES};
 
@@ -42,15 +42,15 @@ impl FileId {
 
 /// Where a value begins: a file in the upper 32 bits, and an offset in the lower ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place(u64);
+pub struct ValueLocation(u64);
 
-impl Place {
-    /// What [`Place::pack`] makes of no place. No file has the number 0.
+impl ValueLocation {
+    /// What [`ValueLocation::pack`] makes of no location. No file has the number 0.
     pub const NONE: u64 = 0;
 
-    pub const fn new(file: FileId, offset: usize) -> Place {
+    pub const fn new(file: FileId, offset: usize) -> ValueLocation {
         assert!(offset <= u32::MAX as usize, "a file with values is smaller than 4 GiB");
-        Place((file.0 as u64) << 32 | offset as u64)
+        ValueLocation((file.0 as u64) << 32 | offset as u64)
     }
 
     pub const fn file(self) -> FileId {
@@ -61,22 +61,22 @@ impl Place {
         self.0 as u32 as u64
     }
 
-    /// The place that is `bytes` further on in the same file.
-    pub const fn advanced(self, bytes: usize) -> Place {
-        Place::new(self.file(), self.offset() as usize + bytes)
+    /// The location that is `bytes` further on in the same file.
+    pub const fn advanced(self, bytes: usize) -> ValueLocation {
+        ValueLocation::new(self.file(), self.offset() as usize + bytes)
     }
 
-    /// An optional place as one number, for an atomic field or a state file.
-    pub const fn pack(place: Option<Place>) -> u64 {
-        match place {
-            Some(place) => place.0,
-            None => Place::NONE,
+    /// An optional location as one number, for an atomic field or a state file.
+    pub const fn pack(location: Option<ValueLocation>) -> u64 {
+        match location {
+            Some(location) => location.0,
+            None => ValueLocation::NONE,
         }
     }
 
-    /// Undoes [`Place::pack`].
-    pub const fn unpack(number: u64) -> Option<Place> {
-        if number == Place::NONE { None } else { Some(Place(number)) }
+    /// Undoes [`ValueLocation::pack`].
+    pub const fn unpack(number: u64) -> Option<ValueLocation> {
+        if number == ValueLocation::NONE { None } else { Some(ValueLocation(number)) }
     }
 }
 

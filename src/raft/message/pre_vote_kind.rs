@@ -16,7 +16,7 @@ const MARKS: u64 = 1 << 30;
 
 /// What the sender of a pre-vote message asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum PreVoteKind {
     /// Would you vote for me?
     Vote,
     /// Are you still the leader? The questions of one inquiry are numbered from 1 (rule R28).
@@ -29,40 +29,40 @@ pub enum Question {
     Started(Incarnation),
 }
 
-impl Question {
+impl PreVoteKind {
     /// The value of the `question` field.
     pub const fn encode(self) -> u64 {
         match self {
-            Question::Vote => 0,
-            Question::Inquiry(number) => number as u64,
-            Question::Join(incarnation) => JOIN + incarnation as u64,
-            Question::Remove(member) => REMOVE + member.0 as u64,
-            Question::Started(incarnation) => {
+            PreVoteKind::Vote => 0,
+            PreVoteKind::Inquiry(number) => number as u64,
+            PreVoteKind::Join(incarnation) => JOIN + incarnation as u64,
+            PreVoteKind::Remove(member) => REMOVE + member.0 as u64,
+            PreVoteKind::Started(incarnation) => {
                 STARTED + incarnation.number as u64 * MARKS + incarnation.mark as u64 % MARKS
             }
         }
     }
 
     /// Decodes the `question` field; `None` for an unknown value.
-    pub fn decode(field: u64) -> Option<Question> {
+    pub fn decode(field: u64) -> Option<PreVoteKind> {
         match field {
-            0 => Some(Question::Vote),
-            1..JOIN => Some(Question::Inquiry(field as u32)),
-            JOIN..REMOVE => Some(Question::Join((field - JOIN) as u32)),
+            0 => Some(PreVoteKind::Vote),
+            1..JOIN => Some(PreVoteKind::Inquiry(field as u32)),
+            JOIN..REMOVE => Some(PreVoteKind::Join((field - JOIN) as u32)),
             REMOVE..STARTED => {
                 let rank = field - REMOVE;
-                (rank < MAX_RANKS as u64).then_some(Question::Remove(Member(rank as u8)))
+                (rank < MAX_RANKS as u64).then_some(PreVoteKind::Remove(Member(rank as u8)))
             }
             STARTED.. => {
                 let number = u32::try_from((field - STARTED) / MARKS).ok()?;
-                Some(Question::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
+                Some(PreVoteKind::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
             }
         }
     }
 }
 
-/// My log has lost entries. Forget what I have acknowledged (rule R67). It is not a [`Question`],
-/// because the library promises that type's variants.
+/// My log has lost entries. Forget what I have acknowledged (rule R67). It is not a
+/// [`PreVoteKind`], because the library promises that type's variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LossReport {
     /// The incarnation in which the sender joined.
@@ -102,14 +102,14 @@ mod tests {
     #[test]
     fn questions_keep_their_released_numbers() {
         for (question, field) in [
-            (Question::Vote, 0),
-            (Question::Inquiry(2), 2),
-            (Question::Join(7), 4_294_967_303),
-            (Question::Remove(Member(3)), 8_589_934_595),
-            (Question::Started(Incarnation { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
+            (PreVoteKind::Vote, 0),
+            (PreVoteKind::Inquiry(2), 2),
+            (PreVoteKind::Join(7), 4_294_967_303),
+            (PreVoteKind::Remove(Member(3)), 8_589_934_595),
+            (PreVoteKind::Started(Incarnation { number: 2, mark: 5 }), 4_611_686_020_574_871_557),
         ] {
-            assert_eq!((question.encode(), Question::decode(field)), (field, Some(question)));
+            assert_eq!((question.encode(), PreVoteKind::decode(field)), (field, Some(question)));
         }
-        assert_eq!([REMOVE + 32, u64::MAX].map(Question::decode), [None, None]);
+        assert_eq!([REMOVE + 32, u64::MAX].map(PreVoteKind::decode), [None, None]);
     }
 }

@@ -3,12 +3,12 @@
 
 use laconic_history::counts::{bytes_of, part};
 use laconic_history::names::is_lease_of_kubernetes;
-use laconic_history::{Operation, PrefixLimit, Slice, Stock, Use};
+use laconic_history::{Operation, PrefixLimit, ResourceKind, Slice, UsageRow};
 use laconic_util::words::{percent, size};
 
 use crate::model::advice::quoted;
 use crate::model::context::Context;
-use crate::model::suspect::{Containment, Suspect};
+use crate::model::suspect::{SuggestedLimit, Suspect};
 use crate::model::thresholds::Percent;
 use crate::model::trend::Growth;
 
@@ -29,9 +29,10 @@ impl<'a> Target<'a> {
     /// checks a key against its whole store, but its history may miss a prefix's quiet writers.
     fn narrowed(self, sum: &'a Slice) -> Target<'a> {
         let Target::Prefix(prefix) = self else { return self };
-        let under = |rows: &'a [Use]| rows.iter().filter(move |row| row.what.starts_with(prefix));
+        let under =
+            |rows: &'a [UsageRow]| rows.iter().filter(move |row| row.what.starts_with(prefix));
         let written = under(&sum.sources).map(|row| row.tally.bytes_written).sum();
-        let is_main = |key: &&Use| NEARLY_ALL.is_reached(key.tally.bytes_written, written);
+        let is_main = |key: &&UsageRow| NEARLY_ALL.is_reached(key.tally.bytes_written, written);
         under(&sum.keys).find(is_main).map_or(self, |key| Target::Key(&key.what))
     }
 }
@@ -44,13 +45,13 @@ fn is_own(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
     let rows = context.past().flat_map(|slice| &slice.sources);
     // A deletion names no controller, and no limit refuses it.
     let mut puts = rows.filter(|row| row.tally.commits > 0 && row.operation != Operation::Delete);
-    let is_of_other = |row: &Use| !suspect.culprit.overlap(&row.who.clone().into());
+    let is_of_other = |row: &UsageRow| !suspect.culprit.overlap(&row.who.clone().into());
     !is_shared && !puts.any(|row| row.what.starts_with(prefix) && is_of_other(row))
 }
 
 /// Whether no other key begins with `key` in `sum`. Members of 0.3 do not look for such keys, so
 /// their history shows only the busiest.
-fn is_lone(key: &str, sum: &Slice) -> bool {
+fn is_leaf_key(key: &str, sum: &Slice) -> bool {
     let mut rows = sum.keys.iter().filter(|row| row.what.starts_with(key));
     rows.all(|row| row.what == key && !row.covers_other_keys)
 }
@@ -64,8 +65,9 @@ fn stored(context: &Context, prefix: &str) -> (u64, u64) {
 
 /// The part of the quota that the other prefixes leave to `prefix`.
 fn room(context: &Context, prefix: &str) -> Option<u64> {
-    let levels =
-        context.members().filter_map(|it| context.so_far(it).last()?.levels.get(&Stock::Quota));
+    let levels = context
+        .members()
+        .filter_map(|it| context.history_until_end(it).last()?.levels.get(&ResourceKind::Quota));
     let quota = levels.min_by_key(|level| level.limit)?;
     let (live, old) = stored(context, prefix);
     Some((quota.limit + live + old).saturating_sub(quota.value).min(quota.limit))
@@ -73,7 +75,7 @@ fn room(context: &Context, prefix: &str) -> Option<u64> {
 
 /// The part of the written bytes in `sum` whose keys begin with `prefix`.
 fn share_under(sum: &Slice, prefix: &str) -> f64 {
-    let written = |rows: &[Use]| -> u64 {
+    let written = |rows: &[UsageRow]| -> u64 {
         let own = rows.iter().filter(|row| row.what.starts_with(prefix));
         own.map(|row| row.tally.bytes_written).sum()
     };
@@ -94,10 +96,10 @@ pub fn command(
     suspect: &Suspect,
     target: Target,
     sum: &Slice,
-) -> Option<Containment> {
+) -> Option<SuggestedLimit> {
     let (prefix, rate) = match target.narrowed(sum) {
         Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
-        Target::Key(key) if !is_lease_of_kubernetes(key) && is_lone(key, sum) => {
+        Target::Key(key) if !is_lease_of_kubernetes(key) && is_leaf_key(key, sum) => {
             (key, Some("--writes=1".to_owned()))
         }
         Target::Prefix(_) | Target::Key(_) => return None,
@@ -120,11 +122,11 @@ pub fn command(
     } else {
         words.extend([prefix].into_iter().chain(flags));
     }
-    Some(Containment { words, share })
+    Some(SuggestedLimit { words, share })
 }
 
 /// The step of the advice that sets this limit.
-pub fn step(Containment { words, share }: &Containment) -> String {
+pub fn step(SuggestedLimit { words, share }: &SuggestedLimit) -> String {
     let command = Vec::from_iter(words.iter().map(|word| quoted(word.as_bytes()))).join(" ");
     format!(
         "Until that writer is corrected, contain it with `{command}`. That limit covers {} of the \
@@ -135,26 +137,26 @@ pub fn step(Containment { words, share }: &Containment) -> String {
 }
 
 fn limits<'a>(context: &Context<'a>) -> &'a [PrefixLimit] {
-    context.evidence.authority().map_or(&[], |member| &member.prefix_limits)
+    context.evidence.authoritative_member().map_or(&[], |member| &member.prefix_limits)
 }
 
 /// The limits that have bytes left, but fewer than the store has `room`. One without any left lets
 /// only its overdraft through, and nothing says how much that will be.
-fn holding<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
+fn effective_limits<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item = &'a PrefixLimit> {
     let holds = move |it: &&PrefixLimit| (1..room).contains(&it.max_bytes.saturating_sub(it.bytes));
     limits(context).iter().filter(holds)
 }
 
 /// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
 pub fn drop_contained(context: &Context, sum: &mut Slice, room: u64) {
-    for limit in holding(context, room) {
+    for limit in effective_limits(context, room) {
         sum.sources.retain(|row| !row.what.starts_with(&limit.prefix));
         sum.keys.retain(|row| !row.what.starts_with(&limit.prefix));
     }
 }
 
 /// A sentence on why a limit has not stopped the writes to `prefix`, if they have one.
-pub fn why_unstopped(context: &Context, prefix: &str) -> String {
+pub fn why_limit_failed(context: &Context, prefix: &str) -> String {
     let overlaps =
         |it: &&PrefixLimit| prefix.starts_with(&it.prefix) || it.prefix.starts_with(prefix);
     let Some(limit) = limits(context).iter().find(overlaps) else { return String::new() };
@@ -177,7 +179,7 @@ pub fn why_unstopped(context: &Context, prefix: &str) -> String {
 /// In how many seconds the store's `growth` reaches the `quota`. That cannot be told if a limit
 /// will stop nearly all of the writes before then.
 pub fn seconds_until_full(context: &Context, growth: &Growth, quota: u64) -> Option<f64> {
-    let mut limits = holding(context, quota.saturating_sub(growth.value)).peekable();
+    let mut limits = effective_limits(context, quota.saturating_sub(growth.value)).peekable();
     if limits.peek().is_some() {
         let sum = context.sum(growth.period);
         let contained: f64 = limits.map(|limit| share_under(&sum, &limit.prefix)).sum();

@@ -1,0 +1,122 @@
+//! Tells what an error's text means.
+//!
+//! These texts come from the kernel, from a TLS library, or from members of any version, so they
+//! have no type. This is the only place that searches them. Hidden evidence keeps these phrases.
+
+/// A cause that the text of an error shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ErrorCause {
+    /// The two ends of a call are in different clusters.
+    Split,
+    /// Several members have lost their terms. The text says what ends their wait.
+    Stalemate,
+    /// A member is too old for a feature that its cluster has used.
+    OldVersion,
+    /// A request had no user.
+    NoUser,
+    /// A transaction had too many operations.
+    TooManyOperations,
+    /// A certificate has expired.
+    ExpiredCertificate,
+    /// A certificate is not valid yet.
+    EarlyCertificate,
+    /// The other end does not trust the CA of this end's certificate.
+    OwnAuthorityRejected,
+    /// The other end rejects this end's certificate for another reason.
+    OwnCertificateRejected,
+    /// The other end's certificate is not meant for its use.
+    WrongKeyUsage,
+    /// The other end's certificate is invalid or missing.
+    BadCertificate,
+    /// Only one end uses TLS.
+    WrongScheme,
+    /// The TLS handshake failed in another way.
+    Handshake,
+    /// A host name does not resolve.
+    Dns,
+    /// A file system has no inode left.
+    NoInode,
+    /// The file system has no space left.
+    NoSpace,
+    /// A member has called another, and reached a third.
+    WrongMember,
+    /// A URL leads to no process, or to the wrong member.
+    Misdirected,
+}
+
+/// The first phrase that a text contains decides. Members of all versions refuse each other with
+/// the phrases of a split, so those must not change.
+const PHRASES: [(&str, ErrorCause); 35] = [
+    ("called one of cluster", ErrorCause::Split),
+    ("has separated these", ErrorCause::Split),
+    ("started from different states", ErrorCause::Split),
+    ("cluster ID mismatch", ErrorCause::Split),
+    ("have lost their terms, and wait for each other", ErrorCause::Stalemate),
+    ("each member must be newer than", ErrorCause::OldVersion),
+    ("every member needs a newer Laconic", ErrorCause::OldVersion),
+    ("user name is empty", ErrorCause::NoUser),
+    ("too many operations", ErrorCause::TooManyOperations),
+    ("certificate expired", ErrorCause::ExpiredCertificate),
+    ("certificate not valid yet", ErrorCause::EarlyCertificate),
+    ("fatal alert: UnknownCA", ErrorCause::OwnAuthorityRejected),
+    ("fatal alert: Certificate", ErrorCause::OwnCertificateRejected),
+    ("fatal alert: BadCertificate", ErrorCause::OwnCertificateRejected),
+    ("fatal alert: UnsupportedCertificate", ErrorCause::OwnCertificateRejected),
+    ("remote error: tls", ErrorCause::OwnCertificateRejected),
+    ("extended key usage", ErrorCause::WrongKeyUsage),
+    ("incompatible key usage", ErrorCause::WrongKeyUsage),
+    ("x509:", ErrorCause::BadCertificate),
+    ("provide a certificate", ErrorCause::BadCertificate),
+    ("not look like a TLS handshake", ErrorCause::WrongScheme),
+    ("invalid peer certificate", ErrorCause::BadCertificate),
+    ("no certificates", ErrorCause::BadCertificate),
+    ("plaintext", ErrorCause::WrongScheme),
+    ("fatal alert", ErrorCause::Handshake),
+    ("certificate", ErrorCause::Handshake),
+    ("failed to lookup", ErrorCause::Dns),
+    ("no such host", ErrorCause::Dns),
+    ("no free inode", ErrorCause::NoInode),
+    ("No space left", ErrorCause::NoSpace),
+    ("no space left", ErrorCause::NoSpace),
+    ("quota exceeded", ErrorCause::NoSpace),
+    ("reached member", ErrorCause::WrongMember),
+    ("refused", ErrorCause::Misdirected),
+    ("another member", ErrorCause::Misdirected),
+];
+
+fn find(text: &str) -> Option<(&'static str, ErrorCause)> {
+    PHRASES.into_iter().find(|(phrase, _)| text.contains(phrase))
+}
+
+impl ErrorCause {
+    /// What `text` shows, if anything.
+    pub fn of(text: &str) -> Option<ErrorCause> {
+        find(text).map(|(_, sign)| sign)
+    }
+
+    /// The part of `text` that has its sign.
+    pub(crate) fn phrase_in(text: &str) -> Option<&'static str> {
+        find(text).map(|(phrase, _)| phrase)
+    }
+
+    /// Whether a certificate or a CA is the likely cause.
+    pub const fn is_about_certificates(self) -> bool {
+        matches!(
+            self,
+            ErrorCause::ExpiredCertificate
+                | ErrorCause::EarlyCertificate
+                | ErrorCause::OwnAuthorityRejected
+                | ErrorCause::OwnCertificateRejected
+                | ErrorCause::WrongKeyUsage
+                | ErrorCause::BadCertificate
+                | ErrorCause::Handshake
+        )
+    }
+}
+
+#[test]
+fn no_phrase_is_hidden_by_an_earlier_one() {
+    for (phrase, sign) in PHRASES {
+        assert_eq!(find(phrase), Some((phrase, sign)));
+    }
+}
