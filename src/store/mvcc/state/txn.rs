@@ -86,8 +86,8 @@ fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
 }
 
 impl<'a> Txn<'a> {
-    /// A request that writes and [`needs_prior_state`] needs a clone of `keys` as `before`. Without a
-    /// `loader`, no response is built.
+    /// A request that writes and [`needs_prior_state`] needs a clone of `keys` as `before`. Without
+    /// a `loader`, no response is built.
     pub fn new(
         keys: &'a mut Keys,
         before: Option<&'a Keys>,
