@@ -31,7 +31,7 @@ fn threshold(kind: Kind) -> String {
         ),
         SlowRequests => {
             let limits = LOGGED_DELAYS.map(|(seconds, delay)| format!("{delay} in {seconds}"));
-            format!("a note; hurt with {} of the seconds of one spell", limits.join(", or "))
+            format!("a note; hurt with {} of the seconds of one episode", limits.join(", or "))
         }
         UnknownMessages => format!("a note; a warning for an error or {UNKNOWN_WARNINGS} warnings"),
         Partition => format!("{LONG_SILENCE}"),
@@ -40,7 +40,7 @@ fn threshold(kind: Kind) -> String {
         LossyLink => format!("{LINK_LOSS} for {LINK_SECONDS} s"),
         SaturatedLink => format!("{LINK_SECONDS} s"),
         DistantMember => format!("{DISTANT_ROUND_TRIP} for {LINK_SECONDS} s"),
-        DistantClient => format!("{CLIENT_LINK_SECONDS} s; a habit"),
+        DistantClient => format!("{CLIENT_LINK_SECONDS} s; while new"),
         LossyClientLink => format!("{CLIENT_LINK_LOSS} for {CLIENT_LINK_SECONDS} s"),
         IdleTimeout => format!("{IDLE_CUTS} times; a note"),
         LaggingMember => format!(
@@ -60,13 +60,13 @@ fn threshold(kind: Kind) -> String {
         }
         MemberRemoved => format!("a note; a warning below {MIN_VOTERS} voters"),
         HugeRange => format!(
-            "{READ_MEGABYTES} MB a second, or the same huge read {REPEATED_READS} times; a habit"
+            "{READ_MEGABYTES} MB a second, or the same huge read {REPEATED_READS} times; while new"
         ),
         HugeWrite => "a note".to_owned(),
         FloodingClient => format!("{FLOOD_REQUESTS} a second; a note"),
         HotKey => format!(
             "{HOT_KEY_REWRITES} times a second, by a controller or with {HOT_KEY_KILOBYTES} \
-             kB; a habit"
+             kB; while new"
         ),
         HeavyWriter => format!(
             "{WRITTEN_MEGABYTES} MB or {OBJECTS} objects a second, or \
@@ -76,9 +76,9 @@ fn threshold(kind: Kind) -> String {
             format!("{CONFLICTS} a second, and {CONFLICT_SHARE} of the writes; a note")
         }
         WatchFanOut => format!("{EVENTS} events a second; a note"),
-        LoginStorm => format!("{LOGINS} a second; a habit"),
-        ConnectionChurn => format!("{CONNECTS} a second; a habit"),
-        WatchChurn => format!("{NEW_WATCHERS} a second; a habit"),
+        LoginStorm => format!("{LOGINS} a second; while new"),
+        ConnectionChurn => format!("{CONNECTS} a second; while new"),
+        WatchChurn => format!("{NEW_WATCHERS} a second; while new"),
         WatcherLeak => format!("{WATCHERS}, or {NEARLY_FULL} of the limit"),
         ConnectionLeak => format!("{CONNECTIONS}, or {NEARLY_FULL} of the limit"),
         ManyWatchers | ManyConnections => {
