@@ -533,8 +533,8 @@ fn retry_after_split_vote(role: &mut Role, context: &mut Context<'_>) {
 /// The only voter leads once its vote is stored. Before that, a power loss would let it vote again
 /// in this term, for a member that it had promoted (rule R35).
 pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
-    let Core { persistence, term, term_state: this_term, .. } = &*context.core;
-    let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, this_term.voted_for));
+    let Core { persistence, term, term_state, .. } = &*context.core;
+    let is_stored = persistence.as_ref().is_none_or(|it| it.has_state(*term, term_state.voted_for));
     if matches!(role, Role::Candidate(_)) && context.core.is_only_voter() && is_stored {
         become_leader(role, context, None);
     }

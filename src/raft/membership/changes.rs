@@ -25,9 +25,9 @@ impl Leader {
         let next = members.taking_in(member, joined_in);
         if members.since(member) < joined_in && context.core.is_viable(&next) {
             context.mark(Mark::LearnerBegun);
-            let counts_from = self.rounds.newest + 1;
+            let first_valid_round = self.rounds.newest + 1;
             let progress = Progress::new(1, context.now);
-            self.progress[member.rank()] = Progress { first_valid_round: counts_from, ..progress };
+            self.progress[member.rank()] = Progress { first_valid_round, ..progress };
             self.append_configuration(context, &next);
         }
     }
@@ -143,11 +143,11 @@ impl Leader {
         let index = *index;
         let is_learner = found.learner == Some(member);
         let progress = &mut self.progress[member.rank()];
-        if let Some(awaiting) = &mut progress.pending_reply {
-            awaiting.attempts = awaiting.attempts.saturating_add(1);
-            awaiting.since = context.now;
-            awaiting.resent = self.rounds.newest + 1;
-            if awaiting.attempts <= MAX_TIMEOUTS {
+        if let Some(pending) = &mut progress.pending_reply {
+            pending.attempts = pending.attempts.saturating_add(1);
+            pending.since = context.now;
+            pending.resend_round = self.rounds.newest + 1;
+            if pending.attempts <= MAX_TIMEOUTS {
                 return self.resend_to(context, &[member]);
             }
             if !is_learner {

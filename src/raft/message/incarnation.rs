@@ -102,7 +102,7 @@ impl Incarnations {
         known: Arc<[Incarnation]>,
         others: MemberSet,
         asked_at: Micros,
-        votes_from: Micros,
+        may_vote_at: Micros,
     ) -> Incarnations {
         let silent = if own.number > 0 { others } else { MemberSet::EMPTY };
         Incarnations {
@@ -111,7 +111,7 @@ impl Incarnations {
             known,
             unconfirmed: silent,
             asked_at,
-            may_vote_at: votes_from,
+            may_vote_at,
             ..Incarnations::default()
         }
     }

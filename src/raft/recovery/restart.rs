@@ -127,9 +127,9 @@ impl Raft {
     pub fn check_disk(&mut self, incarnation: u32, seed: u64, known: Arc<[Incarnation]>) {
         let core = &mut self.core;
         let own = Incarnation { number: incarnation, mark: (seed % (1 << 30)) as u32 };
-        let votes_from = core.silent_until + core.tuning.election_timeout_min();
+        let may_vote_at = core.silent_until + core.tuning.election_timeout_min();
         core.incarnations =
-            Incarnations::begin(own, known, core.peers(), core.silent_until, votes_from);
+            Incarnations::begin(own, known, core.peers(), core.silent_until, may_vote_at);
     }
 
     /// The latest known incarnation of each member, by rank. Store it with each [`Unstored`] (rule

@@ -36,7 +36,7 @@ impl Leader {
         }
 
         let is_needed = if progress.is_healthy() {
-            self.watches(core, member)
+            self.is_heartbeat_receiver(core, member)
         } else {
             self.needs_any_reply(core)
         };
@@ -145,7 +145,9 @@ impl Leader {
         } else if self.removed_member == Some(member) {
             // A removed member must ask again if it misses the notice.
             core.tuning.election_timeout_min()
-        } else if core.tuning.quiet || (!self.watches(core, member) && self.is_watched()) {
+        } else if core.tuning.quiet
+            || (!self.is_heartbeat_receiver(core, member) && self.is_watched())
+        {
             NON_WATCHER_TIMEOUT
         } else if cause == Cause::Replicate {
             core.tuning.election_timeout_under_load()
@@ -195,7 +197,7 @@ impl Leader {
     }
 
     /// Whether `member` gets heartbeats from this leader when it is idle.
-    pub fn watches(&self, core: &Core, member: Member) -> bool {
+    pub fn is_heartbeat_receiver(&self, core: &Core, member: Member) -> bool {
         let everyone = core.tuning.heartbeat_to == HeartbeatTo::Everyone;
         !core.tuning.quiet && (everyone || self.watchers.contains(&member))
     }
@@ -224,7 +226,7 @@ impl Leader {
     pub fn is_watched(&self) -> bool {
         self.watchers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
-            let is_late = progress.pending_reply.is_some_and(|awaiting| awaiting.attempts > 0);
+            let is_late = progress.pending_reply.is_some_and(|pending| pending.attempts > 0);
             progress.is_healthy() && progress.is_confirmed_watcher() && !is_late
         })
     }

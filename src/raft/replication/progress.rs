@@ -22,9 +22,9 @@ pub struct PendingReply {
     /// Karn's rule).
     pub attempts: u8,
     /// How many of these timeouts were in a chain.
-    pub chains: u8,
+    pub chain_timeouts: u8,
     /// The round of the latest resend; 0 before the first.
-    pub resent: Round,
+    pub resend_round: Round,
     /// First entry sent since the last answer. A resend starts there.
     pub first: Index,
 }
@@ -177,14 +177,14 @@ impl Progress {
         }
         self.heard_round = round;
         self.suspect = false;
-        if let Some(awaiting) = &mut self.pending_reply {
-            if round >= awaiting.resent {
-                awaiting.attempts = 0;
-                awaiting.chains = 0;
+        if let Some(pending) = &mut self.pending_reply {
+            if round >= pending.resend_round {
+                pending.attempts = 0;
+                pending.chain_timeouts = 0;
             }
-            awaiting.since = now;
-            awaiting.first = awaiting.first.max(self.matched + 1);
-            if round >= awaiting.round {
+            pending.since = now;
+            pending.first = pending.first.max(self.matched + 1);
+            if round >= pending.round {
                 self.pending_reply = None;
             }
         }
@@ -193,8 +193,7 @@ impl Progress {
     /// The follower owes no answer to `round` or to an earlier one if it holds all up to `through`.
     pub fn clear_pending_if_matched(&mut self, round: Round, through: Index) {
         let is_held = self.matched >= through;
-        self.pending_reply =
-            self.pending_reply.filter(|awaiting| awaiting.round > round || !is_held);
+        self.pending_reply = self.pending_reply.filter(|pending| pending.round > round || !is_held);
     }
 
     /// Notes that an append was sent on `position` of a round. `first` is its first entry.
@@ -205,21 +204,21 @@ impl Progress {
             return;
         }
         match &mut self.pending_reply {
-            Some(awaiting) => {
-                awaiting.round = round;
-                awaiting.hops = hops;
-                awaiting.hop_index = place;
-                awaiting.first = awaiting.first.min(first);
+            Some(pending) => {
+                pending.round = round;
+                pending.hops = hops;
+                pending.hop_index = place;
+                pending.first = pending.first.min(first);
             }
             None => {
-                let awaiting = PendingReply {
+                let pending = PendingReply {
                     round,
                     hops,
                     hop_index: place,
                     since: now,
                     ..PendingReply::default()
                 };
-                self.pending_reply = Some(PendingReply { first, ..awaiting });
+                self.pending_reply = Some(PendingReply { first, ..pending });
             }
         }
     }
@@ -330,8 +329,8 @@ mod tests {
     fn an_answer_to_an_earlier_round_moves_what_is_waited_for_past_what_is_held() {
         let mut progress = awaited(4);
         progress.refuse(6, Some(4), 4, Micros(20));
-        let awaiting = progress.pending_reply.expect("round 7 is not answered");
-        assert_eq!((awaiting.first, awaiting.since), (5, Micros(20)));
+        let pending = progress.pending_reply.expect("round 7 is not answered");
+        assert_eq!((pending.first, pending.since), (5, Micros(20)));
         progress.refuse(7, Some(4), 4, Micros(30));
         assert!(progress.pending_reply.is_none());
     }

@@ -38,16 +38,16 @@ impl Leader {
     /// probe interval. A leader with too few healthy followers, or one on a lossy network, does not
     /// back off at first: a few timeouts suggest loss, and only many suggest a partition.
     pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
-        let awaiting = self.progress[member.rank()].pending_reply?;
-        let timeout = core.resend_timeout(member, awaiting.hops).0;
+        let pending = self.progress[member.rank()].pending_reply?;
+        let timeout = core.resend_timeout(member, pending.hops).0;
         let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
         let steady =
             if needs_any_reply || is_patient { self.timeouts_explained_by_loss(2) } else { 0 };
-        let doublings = awaiting.attempts.saturating_sub(steady);
+        let doublings = pending.attempts.saturating_sub(steady);
         let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
         let most = self.probe_interval(core, member);
         let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
-        Some(awaiting.since + Micros(backoff))
+        Some(pending.since + Micros(backoff))
     }
 
     /// How many consecutive failures of an exchange of `messages` loss can explain. More suggest a
@@ -121,9 +121,9 @@ impl Leader {
                 let waiting = suspects.split_off(lacking.min(suspects.len()));
                 context.mark_if(!waiting.is_empty(), Mark::SuspectsAskedInTurn);
                 for member in waiting {
-                    if let Some(awaiting) = &mut self.progress[member.rank()].pending_reply {
-                        awaiting.attempts = awaiting.attempts.saturating_add(1);
-                        awaiting.since = context.now;
+                    if let Some(pending) = &mut self.progress[member.rank()].pending_reply {
+                        pending.attempts = pending.attempts.saturating_add(1);
+                        pending.since = context.now;
                     }
                 }
                 overdue.extend(suspects);
@@ -137,17 +137,17 @@ impl Leader {
         let needed = self.needs_replies(context.core, context.now);
         let oldest = context.core.commit + 1;
         let progress = &mut self.progress[member.rank()];
-        let Some(awaiting) = &mut progress.pending_reply else {
+        let Some(pending) = &mut progress.pending_reply else {
             return RetryAction::Nothing;
         };
-        awaiting.attempts = awaiting.attempts.saturating_add(1);
-        awaiting.since = context.now;
-        awaiting.resent = self.rounds.newest + 1;
-        let attempt = awaiting.attempts;
-        let place = awaiting.hop_index;
-        let in_chain = awaiting.hops > 1;
-        awaiting.chains = awaiting.chains.saturating_add(in_chain.into());
-        let chains = awaiting.chains;
+        pending.attempts = pending.attempts.saturating_add(1);
+        pending.since = context.now;
+        pending.resend_round = self.rounds.newest + 1;
+        let attempt = pending.attempts;
+        let place = pending.hop_index;
+        let in_chain = pending.hops > 1;
+        pending.chain_timeouts = pending.chain_timeouts.saturating_add(in_chain.into());
+        let chains = pending.chain_timeouts;
         context.mark_if(in_chain, Mark::RelayOverdue);
         let waits = !self.batches.is_empty() && progress.matched < oldest && progress.next > oldest;
         if !progress.suspect {
@@ -197,8 +197,8 @@ impl Leader {
     /// R32).
     fn resend_chains(&mut self, context: &mut Context<'_>, mut broken: Vec<Member>) {
         let position = |leader: &Leader, member: &Member| {
-            let awaiting = leader.progress[member.rank()].pending_reply;
-            awaiting.map_or((0, 0), |awaiting| (awaiting.round, awaiting.hop_index))
+            let pending = leader.progress[member.rank()].pending_reply;
+            pending.map_or((0, 0), |pending| (pending.round, pending.hop_index))
         };
         broken.sort_by_key(|member| Reverse(position(self, member)));
         let mut rest = broken.as_slice();
@@ -215,14 +215,14 @@ impl Leader {
     pub fn resend_to(&mut self, context: &mut Context<'_>, hops: &[Member]) {
         let progress = |hop: &Member| &self.progress[hop.rank()];
         let next = |hop: &Member| progress(hop).next;
-        let unanswered = |hop: &Member| progress(hop).pending_reply.map(|awaiting| awaiting.first);
+        let unanswered = |hop: &Member| progress(hop).pending_reply.map(|pending| pending.first);
         let last = hops.iter().map(next).max().unwrap_or(1) - 1;
         let first = hops.iter().filter_map(unanswered).min().unwrap_or(last + 1);
         let route = Route::through(hops).unwrap_or_default();
         let cause = Cause::Resend;
         for hop in hops {
-            if let Some(awaiting) = &mut self.progress[hop.rank()].pending_reply {
-                awaiting.resent = self.rounds.newest + 1;
+            if let Some(pending) = &mut self.progress[hop.rank()].pending_reply {
+                pending.resend_round = self.rounds.newest + 1;
             }
         }
         self.send_append(

@@ -111,7 +111,7 @@ pub const MAX_REPORTED_LOSS: u64 = 500_000;
 /// them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Loss {
-    parts_per_million: u64,
+    short_term_ppm: u64,
     /// The long-term average.
     long_term_ppm: u64,
     /// The number of observed messages, up to the long window.
@@ -122,7 +122,7 @@ impl Loss {
     /// An estimate inherited from the previous leader.
     pub const fn reported(parts_per_million: u64) -> Loss {
         Loss {
-            parts_per_million,
+            short_term_ppm: parts_per_million,
             long_term_ppm: parts_per_million,
             sample_count: REPORTED_LOSS_WEIGHT,
         }
@@ -131,15 +131,14 @@ impl Loss {
     /// Notes that `messages` messages arrived.
     pub fn arrived(&mut self, messages: usize) {
         for _ in 0..messages {
-            self.parts_per_million -= self.parts_per_million / SHORT_WINDOW;
+            self.short_term_ppm -= self.short_term_ppm / SHORT_WINDOW;
             self.long_term_ppm -= self.next_sample_weight(self.long_term_ppm);
         }
     }
 
     /// Notes that a message was lost.
     pub fn lost(&mut self) {
-        self.parts_per_million +=
-            (1_000_000 - self.parts_per_million.min(1_000_000)) / SHORT_WINDOW;
+        self.short_term_ppm += (1_000_000 - self.short_term_ppm.min(1_000_000)) / SHORT_WINDOW;
         self.long_term_ppm +=
             self.next_sample_weight(1_000_000 - self.long_term_ppm.min(1_000_000));
     }
@@ -162,14 +161,14 @@ impl Loss {
         let known = self.sample_count.max(SHORT_WINDOW);
         let average = self.long_term_ppm.min(1_000_000);
         let careful = average + 2 * deviation(average, known) + 2_000_000 / known;
-        let recent = self.parts_per_million.min(1_000_000);
+        let recent = self.short_term_ppm.min(1_000_000);
         let risen = recent.saturating_sub(2 * deviation(recent, 2 * SHORT_WINDOW));
         per_message_loss(careful.max(risen).min(1_000_000))
     }
 
     /// The probability that all of `messages` arrive, in parts per million.
     pub fn delivery_ppm(&self, messages: usize) -> u64 {
-        delivery_ppm(self.parts_per_million, messages)
+        delivery_ppm(self.short_term_ppm, messages)
     }
 
     /// The probability that all of `messages` arrive, from the long-term estimate.
@@ -186,7 +185,7 @@ impl Loss {
 
     /// The estimated loss, in parts per million.
     pub const fn parts_per_million(&self) -> u64 {
-        self.parts_per_million
+        self.short_term_ppm
     }
 }
 
@@ -338,7 +337,7 @@ mod tests {
         (0..30).for_each(|_| loss.lost());
         assert!(loss.upper_bound_ppm() > 150_000, "{}", loss.upper_bound_ppm());
         // Half of twice 64 messages: a standard deviation is 4.4 %.
-        let half = Loss { parts_per_million: 500_000, long_term_ppm: 0, sample_count: LONG_WINDOW };
+        let half = Loss { short_term_ppm: 500_000, long_term_ppm: 0, sample_count: LONG_WINDOW };
         assert_eq!(half.upper_bound_ppm(), per_message_loss(500_000 - 2 * 44_194));
     }
 

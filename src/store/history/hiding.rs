@@ -79,35 +79,35 @@ impl Aliases {
         *key = hidden;
     }
 
-    fn hide_pair(&mut self, who: &mut String, what: &mut String) {
+    fn hide_client_and_key(&mut self, who: &mut String, what: &mut String) {
         self.hide_client(who);
         self.hide_key(what);
     }
 
     fn hide_slice(&mut self, slice: &mut Slice) {
         for row in slice.tables_mut().into_iter().flatten() {
-            self.hide_pair(&mut row.who, &mut row.what);
+            self.hide_client_and_key(&mut row.who, &mut row.what);
         }
         for row in &mut slice.errors {
-            self.hide_pair(&mut row.who, &mut row.what);
+            self.hide_client_and_key(&mut row.who, &mut row.what);
             // The store's own errors have fixed texts. Any other can contain a name.
             if !row.text.starts_with("etcdserver:") {
                 hide_text(&mut row.text);
             }
         }
         for row in &mut slice.late {
-            self.hide_pair(&mut row.who, &mut row.what);
+            self.hide_client_and_key(&mut row.who, &mut row.what);
         }
         for (mut address, link) in std::mem::take(&mut slice.client_links) {
             self.hide_client(&mut address);
             slice.client_links.insert(address, link);
         }
         for row in &mut slice.locks {
-            self.hide_pair(&mut row.who, &mut row.what);
+            self.hide_client_and_key(&mut row.who, &mut row.what);
             self.hide_key(&mut row.stray_key);
         }
         for holder in slice.levels.values_mut().flat_map(|level| &mut level.holders) {
-            self.hide_pair(&mut holder.who, &mut holder.what);
+            self.hide_client_and_key(&mut holder.who, &mut holder.what);
         }
         slice.links.values_mut().for_each(|link| hide_text(&mut link.error));
         slice.events.iter_mut().for_each(|(_, event)| self.hide_event(event));
@@ -116,7 +116,7 @@ impl Aliases {
     fn hide_etcd(&mut self, etcd: &mut Etcd) {
         if let Some(SnapshotContents { prefixes, keys, controllers, .. }) = &mut etcd.contents {
             for row in prefixes.iter_mut().chain(keys).chain(controllers) {
-                self.hide_pair(&mut row.who, &mut row.what);
+                self.hide_client_and_key(&mut row.who, &mut row.what);
             }
         }
 
@@ -138,7 +138,7 @@ impl Aliases {
             | Event::HugeWrite { words }
             | Event::Slow { words } => hide_text(words),
             Event::Acted { who, .. } | Event::StreamsCut { who, .. } => self.hide_client(who),
-            Event::Deleted { who, what, .. } => self.hide_pair(who, what),
+            Event::Deleted { who, what, .. } => self.hide_client_and_key(who, what),
             Event::Removed { name, .. } => self.hide_member(name),
             Event::Heard { event, .. } => self.hide_event(event),
             Event::Started { .. } | Event::Ready | Event::LeaderChanged { .. } => {}

@@ -147,7 +147,7 @@ impl History {
     /// Moves the runs that a wrong clock has put into the future to just before `now`, and returns
     /// whether there were any. If they do not fit between the earlier slices and `now`, the present
     /// clock is taken to be the wrong one, and nothing changes.
-    pub fn move_back_to(&mut self, now: Micros) -> bool {
+    pub fn correct_future_times(&mut self, now: Micros) -> bool {
         let first = self.slices.partition_point(|slice| slice.period.from < now);
         let (past, future) = self.slices.split_at_mut(first);
         let Some(last) = past.last() else { return false };

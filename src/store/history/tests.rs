@@ -93,7 +93,7 @@ fn r73_a_clock_that_is_ahead_neither_drops_nor_merges_the_past() {
 #[test]
 fn r73_a_right_clock_brings_runs_back_from_the_future() {
     let mut history = runs(&[0, YEAR, 10 * YEAR]);
-    assert!(history.move_back_to(Micros::from_seconds(START + 100)));
+    assert!(history.correct_future_times(Micros::from_seconds(START + 100)));
     history.push(CompressedSlice::of(&slice(100, 101)));
 
     let slices = unpacked(&history);
@@ -108,7 +108,7 @@ fn r73_a_right_clock_brings_runs_back_from_the_future() {
 fn r73_a_clock_that_is_behind_changes_no_slice() {
     for now in [0, START - YEAR, START + 5, START + 15, START + 25] {
         let mut history = runs(&[0, 20]);
-        assert!(!history.move_back_to(Micros::from_seconds(now)), "{now}");
+        assert!(!history.correct_future_times(Micros::from_seconds(now)), "{now}");
         assert_eq!(unpacked(&history), unpacked(&runs(&[0, 20])));
     }
 }

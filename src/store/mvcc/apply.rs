@@ -51,7 +51,7 @@ impl Digests {
 
     /// Whether the origin of `command` had other keys than this member at the same index. That is
     /// unknown, and so false, if the index is too old.
-    fn contradict(&self, command: &Command, me: Option<Origin>) -> bool {
+    fn conflicts_with(&self, command: &Command, me: Option<Origin>) -> bool {
         let is_own_rank = me.is_some_and(|me| command.origin == u32::from(me.member.0));
         if is_own_rank && self.has_lost_value {
             return false;
@@ -254,13 +254,13 @@ impl Applied {
         if !command.is_deep && write.is_deep() {
             return Ok(());
         }
-        if self.digests.contradict(command, self.me) {
+        if self.digests.conflicts_with(command, self.me) {
             self.has_diverged = true;
         }
         let is_own = self.me.is_some_and(|me| command.is_from(me));
         let client = if is_own { ClientLocation::Here } else { ClientLocation::Elsewhere };
         let result = match self.state.permit(command.caller.as_deref(), write.need()) {
-            Ok(()) => self.apply_permitted(write, command, source, client)?,
+            Ok(()) => self.apply_authorized(write, command, source, client)?,
             Err(denial) => Err(denial),
         };
         if is_own {
@@ -271,7 +271,7 @@ impl Applied {
     }
 
     /// Applies a write, and notes what the member must know about it. Returns the client's result.
-    fn apply_permitted(
+    fn apply_authorized(
         &mut self,
         write: Write,
         command: &Command,
@@ -335,6 +335,6 @@ fn r51_a_lost_value_excuses_only_the_members_own_digests() {
         let mut digests = Digests { has_lost_value, ..Digests::default() };
         digests.push(&state);
         let command = Command { origin, seen_digest: !state.keys.digest(), ..Command::default() };
-        assert_eq!(digests.contradict(&command, me), contradicts);
+        assert_eq!(digests.conflicts_with(&command, me), contradicts);
     }
 }

@@ -21,7 +21,7 @@ use crate::watch_index::{FiredTrigger, Listener};
 pub use crate::watch_index::{Subscription, WatchIndex, WatchInterest};
 pub use crate::watch_response::{NO_WATCH, refusal};
 use crate::watch_response::{fragments, response};
-pub use crate::watcher::{HasRoom, PollError};
+pub use crate::watcher::{HasMemory, PollError};
 use crate::watcher::{PollContext, RESPONSE_BYTES, RevisionRange, WaitPolicy, Watcher};
 
 /// What a response costs towards the size of a poll, besides its events.
@@ -207,10 +207,10 @@ impl Watchers {
     pub fn poll_within(
         &mut self,
         keys: &Keys,
-        has_room: HasRoom,
+        has_memory: HasMemory,
     ) -> Result<Vec<WatchResponse>, PollError> {
         let through = self.collect_hits(keys);
-        self.respond(keys, through, WaitPolicy::WaitForDisk, has_room)
+        self.respond(keys, through, WaitPolicy::WaitForDisk, has_memory)
     }
 
     /// [`Watchers::poll_within`] for a caller that has no bound on its memory.
@@ -222,7 +222,11 @@ impl Watchers {
     }
 
     /// The result of [`Watchers::poll_within`], if it takes little time and memory (rule R62).
-    pub fn poll_if_quick(&mut self, keys: &Keys, has_room: HasRoom) -> Option<Vec<WatchResponse>> {
+    pub fn poll_if_quick(
+        &mut self,
+        keys: &Keys,
+        has_memory: HasMemory,
+    ) -> Option<Vec<WatchResponse>> {
         let through = self.collect_hits(keys);
 
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
@@ -237,7 +241,7 @@ impl Watchers {
             return None;
         }
 
-        self.respond(keys, through, WaitPolicy::None, has_room).ok()
+        self.respond(keys, through, WaitPolicy::None, has_memory).ok()
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
@@ -253,7 +257,7 @@ impl Watchers {
         keys: &Keys,
         through: Revision,
         wait_policy: WaitPolicy,
-        has_room: HasRoom,
+        has_memory: HasMemory,
     ) -> Result<Vec<WatchResponse>, PollError> {
         self.schedule();
 
@@ -264,9 +268,9 @@ impl Watchers {
             let Some((id, span)) = self.next_due() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
             let cache = self.index.event_cache();
-            let has_room = &|more| has_room(bytes + more);
+            let has_memory = &|more| has_memory(bytes + more);
             let reading =
-                PollContext { keys, through, wait_policy, steps: &self.steps, cache, has_room };
+                PollContext { keys, through, wait_policy, steps: &self.steps, cache, has_memory };
             let response = match watcher.poll(reading, span) {
                 Ok(response) => response,
                 // The other watchers of the stream go on.

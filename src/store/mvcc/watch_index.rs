@@ -160,7 +160,7 @@ impl WatchIndex {
             return false;
         }
         let Some(first) = self.claim(&mut triggers, keys) else { return true };
-        let Some(found) = triggers.find_few(keys, first) else { return false };
+        let Some(found) = triggers.find_if_quick(keys, first) else { return false };
         for (range, revision) in found {
             triggers.fire(&range, revision);
         }
@@ -330,7 +330,11 @@ impl Triggers {
 
     /// The ranges that [`Triggers::fire_for`] would fire, each with its revision. `None` if there
     /// are many changes or many triggers.
-    fn find_few(&self, keys: &Keys, first: Revision) -> Option<Vec<(Arc<KeyRange>, Revision)>> {
+    fn find_if_quick(
+        &self,
+        keys: &Keys,
+        first: Revision,
+    ) -> Option<Vec<(Arc<KeyRange>, Revision)>> {
         let mut found = Vec::<(Arc<KeyRange>, Revision)>::new();
         if self.ranges.is_empty() {
             return Some(found);

@@ -22,13 +22,13 @@ pub const RESPONSE_BYTES: u64 = 256 << 10;
 const RESPONSE_REVISIONS: usize = 1_000;
 
 /// Says whether the member has memory for responses with this many bytes (rule R87).
-pub type HasRoom<'a> = &'a dyn Fn(u64) -> bool;
+pub type HasMemory<'a> = &'a dyn Fn(u64) -> bool;
 
 /// Why a poll has not returned the next events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PollError {
     /// The events need room for this many bytes. None of their values was loaded.
-    NeedsRoom(u64),
+    NeedsMemory(u64),
     /// A value could not be read.
     Failed(Error),
 }
@@ -77,7 +77,7 @@ pub struct PollContext<'a> {
     pub wait_policy: WaitPolicy,
     pub steps: &'a Cell<u64>,
     pub cache: &'a EventCache,
-    pub has_room: HasRoom<'a>,
+    pub has_memory: HasMemory<'a>,
 }
 
 /// Whether a poll may wait for values.
@@ -149,7 +149,7 @@ impl<'a> ResponsePlan<'a> {
 
 impl PollContext<'_> {
     fn reserve(&self, bytes: u64) -> Result<(), PollError> {
-        if (self.has_room)(bytes) { Ok(()) } else { Err(PollError::NeedsRoom(bytes)) }
+        if (self.has_memory)(bytes) { Ok(()) } else { Err(PollError::NeedsMemory(bytes)) }
     }
 
     fn event(&self, planned: &PlannedEvent) -> Result<SharedEvent, Error> {

@@ -70,8 +70,8 @@ fn r26_an_answer_to_what_was_sent_before_the_latest_resend_ends_no_row_of_timeou
         let again = again.iter().find(|append| append.route.first() == Some(member)).unwrap();
         assert_eq!(again.round, second.round + 1, "nothing was sent between the two");
         leading.answer(second);
-        let awaiting = leading.leader().progress[member.rank()].pending_reply;
-        assert_eq!(awaiting.map(|awaiting| awaiting.attempts), Some(1), "{is_suspect}");
+        let pending = leading.leader().progress[member.rank()].pending_reply;
+        assert_eq!(pending.map(|pending| pending.attempts), Some(1), "{is_suspect}");
         leading.answer(again);
         assert!(leading.leader().progress[member.rank()].pending_reply.is_none());
     }

@@ -172,7 +172,7 @@ fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_wa
         let again = appends(&leading.overdue(OTHER));
         let again = again.iter().find(|append| append.route.first() == Some(OTHER)).unwrap();
         assert_eq!((again.cause, again.previous.index, again.entries.len()), (cause, 1, sent));
-        let pending_ack = leading.leader().progress[1].pending_reply.map(|awaiting| awaiting.round);
+        let pending_ack = leading.leader().progress[1].pending_reply.map(|pending| pending.round);
         assert_eq!(
             pending_ack,
             Some(again.round),

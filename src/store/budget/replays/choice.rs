@@ -376,7 +376,7 @@ impl Search<'_> {
         let unexplained = observed.since(present.latency(0.99)).max(self.measure.handling);
         // The server would raise its goal to make room for a longer wait.
         let meets_goal = |trial: &&Trial| {
-            let least_goal = Goals::least_latency_goal(trial.goals().batch_wait);
+            let least_goal = Goals::min_latency_goal(trial.goals().batch_wait);
             least_goal <= goal && trial.write_p99() + unexplained <= goal
         };
 
@@ -428,7 +428,7 @@ impl Search<'_> {
         let (wait, stated) = (present.goals().batch_wait, self.basis.settings.latency_goal);
         // The server raises its goal for a long wait, but the clients keep their deadlines.
         let is_failing = self.basis.timeout_share >= FAILING_SHARE;
-        let is_raised = stated == Goals::least_latency_goal(wait);
+        let is_raised = stated == Goals::min_latency_goal(wait);
         let goal = if is_failing && is_raised { stated.min(Goals::LATENCY) } else { stated };
         if present.write_p99() <= goal {
             return None;

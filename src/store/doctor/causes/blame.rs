@@ -167,7 +167,7 @@ pub fn assign(suspects: &mut [Suspect], symptoms: Vec<Symptom>) -> Vec<Symptom> 
 }
 
 /// Whether `suspect` can still have hurt clients in `period`.
-pub fn reaches(suspect: &Suspect, period: Period) -> bool {
+pub fn can_affect(suspect: &Suspect, period: Period) -> bool {
     suspect.resource != Resource::None
         && suspect.occurrences.iter().any(|it| impact_period(it).overlaps(period))
 }

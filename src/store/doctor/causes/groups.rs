@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use laconic_history::{Event, Period, Wait, error_without_times};
 use laconic_raft::Micros;
 
-use super::blame::{assign, reaches};
+use super::blame::{assign, can_affect};
 use crate::etcd::delays;
 use crate::model::advice::Advice;
 use crate::model::baseline::is_present;
@@ -169,7 +169,7 @@ fn simultaneous(context: &Context, suspects: Vec<Suspect>, expected: &[Expected]
 /// of the `slight` suspects or another, the one that fits the most takes the blame.
 fn main_cause(context: &Context, slight: &[Suspect], incident: Vec<Symptom>) -> Suspect {
     let period = span(incident.iter().map(Symptom::window));
-    let mut near = Vec::from_iter(slight.iter().filter(|it| reaches(it, period)).cloned());
+    let mut near = Vec::from_iter(slight.iter().filter(|it| can_affect(it, period)).cloned());
     let is_explained = 2 * assign(&mut near, incident.clone()).len() < incident.len();
     let main = near.into_iter().max_by_key(|it| it.symptoms.len()).filter(|_| is_explained);
     let main = main.unwrap_or_else(|| unexplained(context, &incident));
@@ -210,7 +210,7 @@ pub fn groups(
     // An incident has stragglers that fit no path, such as the requests behind its backlog.
     for Group { suspects, symptoms, .. } in groups.iter_mut().filter(|group| group.has_hurt) {
         let is_near = |symptom: &mut Symptom| {
-            suspects.iter().any(|it| reaches(it, symptom.window().widened(Micros(0), DETECTION)))
+            suspects.iter().any(|it| can_affect(it, symptom.window().widened(Micros(0), DETECTION)))
         };
         symptoms.extend(left.extract_if(.., is_near));
     }

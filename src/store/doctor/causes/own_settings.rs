@@ -104,7 +104,7 @@ impl LimitDifference {
     }
 
     /// Whether the highest quota has room for the store, so that nothing else must change.
-    fn has_room(&self, context: &Context) -> bool {
+    fn fits_highest_quota(&self, context: &Context) -> bool {
         let slices =
             context.members().filter_map(|member| context.history_until_end(member).last());
         let mut levels = slices.filter_map(|slice| slice.levels.get(&ResourceKind::Quota));
@@ -114,7 +114,7 @@ impl LimitDifference {
     /// Puts this difference first in the words and the advice of `suspect`.
     fn blame(&self, context: &Context, suspect: &mut Suspect) {
         suspect.words = format!("{} {}", self.words(context), suspect.words);
-        if self.flag == QUOTA && !self.has_room(context) {
+        if self.flag == QUOTA && !self.fits_highest_quota(context) {
             return suspect.advice.first(self.step(context));
         }
 

@@ -110,7 +110,7 @@ fn seconds_with(run: &[LinkSample], shows: impl Fn(&Link) -> bool) -> f64 {
 }
 
 /// The fault of a link that has kept delivering, if its figures fit one.
-fn degradation(context: &Context, run: &[LinkSample]) -> Option<Fault> {
+fn degraded_link_fault(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let is_losing = |link: &Link| link.tcp_retransmissions > 0 && link.tcp_delivered_bytes > 0;
     let mut all = Link::default();
     let period = span(run.iter().map(|one| one.slice.period));
@@ -148,7 +148,7 @@ fn outage(context: &Context, run: &[LinkSample]) -> Option<Fault> {
     let has_clean_tcp = all.tcp_segments > 0 && all.tcp_retransmissions == 0;
     // A machine without free CPU acknowledges late, so TCP repeats a segment without any loss.
     let is_starved = |one: &LinkSample| {
-        [one.from, one.to].iter().any(|rank| context.was_held_back(*rank, one.slice.period))
+        [one.from, one.to].iter().any(|rank| context.was_throttled(*rank, one.slice.period))
     };
     let is_doubtful = has_clean_tcp || (all.tcp_segments > 0 && run.iter().any(is_starved));
     let is_long =
@@ -215,7 +215,7 @@ fn faults(context: &Context, run: Vec<LinkSample>) -> Vec<FaultyLink> {
             || one.link.longest_probe_us >= context.us(LONG_SILENCE)
     };
     let (stopped, slow): (Vec<_>, Vec<_>) = run.into_iter().partition(is_stopped);
-    let Some(fault) = degradation(context, &slow) else {
+    let Some(fault) = degraded_link_fault(context, &slow) else {
         let all = Vec::from_iter(stopped.into_iter().chain(slow));
         return Vec::from_iter(outage(context, &all).map(|fault| faulty(context, fault, &all)));
     };

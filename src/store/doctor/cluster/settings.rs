@@ -100,7 +100,7 @@ fn shared_url(context: &Context, suspects: &mut Vec<Suspect>) -> Option<Suspect>
 }
 
 /// A follower that gets one snapshot after the other, although nothing else is wrong with it.
-fn endless_snapshots(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Option<Suspect> {
+fn snapshot_loop(context: &Context, rank: u8, suspects: &mut [Suspect]) -> Option<Suspect> {
     let slices = context.members().flat_map(|member| member.during(context.period));
     let sent = Vec::from_iter(slices.flat_map(|slice| {
         slice.events.iter().filter_map(move |(_, event)| match event {
@@ -141,7 +141,6 @@ pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     }
     found.extend(context.members().filter(|it| it.is_only_local).map(|it| only_local(context, it)));
     found.extend(shared_url(context, suspects));
-    found
-        .extend(context.peers().filter_map(|(rank, _)| endless_snapshots(context, rank, suspects)));
+    found.extend(context.peers().filter_map(|(rank, _)| snapshot_loop(context, rank, suspects)));
     suspects.extend(found);
 }

@@ -49,7 +49,7 @@ fn main_step(etcd: &Etcd, rank: u8, period: Period) -> Option<(Step, f64)> {
 }
 
 /// What happens in `step`, and why that can be slow.
-const fn meaning(step: Step, is_single: bool) -> (&'static str, &'static str) {
+const fn step_explanation(step: Step, is_single: bool) -> (&'static str, &'static str) {
     let of_consensus = if is_single {
         "The cluster has one member, so its disk is slow, or it lacks CPU."
     } else {
@@ -86,7 +86,8 @@ pub fn suspect(context: &Context, etcd: &Etcd, run: Vec<Symptom>) -> Suspect {
     suspect.advice = Procedure::Measure.advice(context, rank);
 
     let step = main_step(etcd, rank, period.widened(SECOND, SECOND));
-    let (place, causes) = meaning(step.map_or(Step::Commit, |(step, _)| step), etcd.is_single);
+    let (place, causes) =
+        step_explanation(step.map_or(Step::Commit, |(step, _)| step), etcd.is_single);
     suspect.words = match step {
         Some((_, share)) => {
             format!("Of the traced time, {} went into {place}. {causes}", percent(share))

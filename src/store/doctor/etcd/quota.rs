@@ -174,7 +174,12 @@ fn add_lasting_steps(context: &Context, etcd: &Etcd, suspect: &mut Suspect, quot
 }
 
 /// Adds what fills the quota of `member`, and the advice that fits.
-pub fn add_holders(context: &Context, etcd: &Etcd, member: &MemberHistory, suspect: &mut Suspect) {
+pub fn add_quota_breakdown(
+    context: &Context,
+    etcd: &Etcd,
+    member: &MemberHistory,
+    suspect: &mut Suspect,
+) {
     suspect.culprit = Culprits::default();
     if !suspect.was_seen_in(context.end()) && context.is_now() {
         suspect.advice = "Nothing now. The doctor warns if the quota fills up again.".into();

@@ -54,7 +54,7 @@ pub fn quotation(context: &Context, remark: &LoggedMessage) -> String {
     }
 }
 
-fn plain_suspect(context: &Context, kind: Kind, remark: &LoggedMessage) -> Suspect {
+fn base_suspect(context: &Context, kind: Kind, remark: &LoggedMessage) -> Suspect {
     let culprit = remark.peer.unwrap_or(remark.rank);
     let mut suspect = Suspect::warning(kind, context.name(culprit), period_of(context, remark));
     suspect.members = vec![culprit];
@@ -63,7 +63,7 @@ fn plain_suspect(context: &Context, kind: Kind, remark: &LoggedMessage) -> Suspe
 
 fn known(context: &Context, remark: &LoggedMessage, row: &Row) -> Option<Suspect> {
     let filled = |text: &String| fill_for(context, remark.rank, remark.peer, text);
-    let mut suspect = plain_suspect(context, row.trouble?, remark);
+    let mut suspect = base_suspect(context, row.trouble?, remark);
     suspect.subject.clone_from(&row.name);
     suspect.is_shared = remark.level < LogLevel::Fatal;
     suspect.words = filled(&row.cause);
@@ -88,7 +88,7 @@ fn known(context: &Context, remark: &LoggedMessage, row: &Row) -> Option<Suspect
 
 fn unknown_ending(context: &Context, remark: &LoggedMessage) -> Suspect {
     let name = context.name(remark.rank);
-    let mut suspect = plain_suspect(context, Kind::Crash, remark);
+    let mut suspect = base_suspect(context, Kind::Crash, remark);
     suspect.subject.clone_from(&remark.quote);
     suspect.words = format!("{name} has ended with an error that the doctor does not know.");
     suspect.add(&quotation(context, remark));
@@ -181,7 +181,7 @@ pub fn add_causes(context: &Context, etcd: &Etcd, suspects: &mut Vec<Suspect>) {
 }
 
 fn unknown(context: &Context, remark: &LoggedMessage) -> Suspect {
-    let mut suspect = plain_suspect(context, Kind::UnknownMessages, remark);
+    let mut suspect = base_suspect(context, Kind::UnknownMessages, remark);
     suspect.subject.clone_from(&remark.quote);
     suspect.words = quotation(context, remark);
     suspect.advice = "Read the log around these lines, and search etcd's issues for them.".into();

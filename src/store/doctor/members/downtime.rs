@@ -44,7 +44,7 @@ fn silences(context: &Context, rank: u8) -> Vec<Silence> {
     let seen = slices.filter_map(|(witness, slice)| {
         let link = slice.links.get(&rank).filter(|link| is_silent(context, link))?;
         let is_known = was_running(context, rank, slice.period)
-            || context.has_left(witness, slice.period.until);
+            || context.was_removed(witness, slice.period.until);
         let began = slice.period.until.since(Micros(link.longest_probe_us));
         (!is_known).then_some((Period::new(slice.period.from.min(began), slice.period.until), link))
     });
@@ -162,7 +162,7 @@ fn add_cause(context: &Context, suspect: &mut Suspect, link: Option<&Link>) {
 
 /// Whether a member sends to the others while their `link` to it stays closed, as after a move to
 /// another address.
-const fn only_calls_out(link: &Link) -> bool {
+const fn is_outbound_only(link: &Link) -> bool {
     link.received_bytes > 0 && link.opens == 0 && link.refusals + link.timeouts > link.rejections
 }
 
@@ -258,7 +258,7 @@ fn missing(context: &Context, rank: u8, reason: &str, silence: Option<Silence>) 
         suspect.advice = "Renew the files of its --cert-file and --key-file.".into();
     } else if link.is_none() && (is_heard || (is_misdirected && has_open_link)) {
         blame_client_url(&mut suspect, &name, reason);
-    } else if period.length() > CONNECTION_TIMEOUT && only_calls_out(&latest) {
+    } else if period.length() > CONNECTION_TIMEOUT && is_outbound_only(&latest) {
         let (why, advice) = rejection(&latest.error, &name, Some(&name));
         suspect.kind = Kind::PeerUnreachable;
         suspect.words = format!(

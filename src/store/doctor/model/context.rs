@@ -152,7 +152,7 @@ impl<'a> Context<'a> {
 
     /// Whether the member with this `rank` has its own removal in its history, before about `time`.
     /// Its links then say nothing about the others.
-    pub fn has_left(&self, rank: u8, time: Micros) -> bool {
+    pub fn was_removed(&self, rank: u8, time: Micros) -> bool {
         let is_own =
             |event: &Event| matches!(event, Event::Removed { rank: it, .. } if *it == rank);
         let slices = self.during(rank, Period::new(time.since(GAP), time + GAP));
@@ -178,7 +178,7 @@ impl<'a> Context<'a> {
     }
 
     /// Whether the threads of `rank` have waited for a CPU for a notable part of `period`.
-    pub fn was_held_back(&self, rank: u8, period: Period) -> bool {
+    pub fn was_throttled(&self, rank: u8, period: Period) -> bool {
         self.during(rank, period).iter().any(|Slice { processor, period, .. }| {
             let waited = processor.run_queue_us.max(processor.throttled_us);
             4 * waited >= period.length().0

@@ -164,9 +164,13 @@ fn compaction_step(context: &Context, has_stopped: bool) -> String {
 }
 
 /// Adds what fills the quota of `member`, who has written it, and the advice that fits.
-pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect: &mut Suspect) {
+pub fn add_quota_breakdown<'a>(
+    context: &Context<'a>,
+    member: &'a MemberHistory,
+    suspect: &mut Suspect,
+) {
     if let Some(sources) = context.etcd() {
-        return etcd::quota::add_holders(context, sources, member, suspect);
+        return etcd::quota::add_quota_breakdown(context, sources, member, suspect);
     }
     let is_full = suspect.kind == Kind::QuotaFull;
     let growing = while_growing(context, member, is_full);
@@ -193,7 +197,7 @@ pub fn add_holders<'a>(context: &Context<'a>, member: &'a MemberHistory, suspect
     // A steady writer is not at fault for old versions that nobody has compacted.
     let has_history = storage.is_none_or(|it| is_history(it, context.largest_quota()));
     let mut written = accepted_writes(context, period);
-    suggested_limits::drop_contained(
+    suggested_limits::drop_limited_writes(
         context,
         &mut written,
         level.limit.saturating_sub(level.value),

@@ -7,7 +7,7 @@ use laconic_history::counts::part;
 use laconic_history::{ErrorKind, Etcd, Event, Level, MemberHistory, Period, ResourceKind, Slice};
 use laconic_util::words::{counted, percent, size};
 
-use super::quota::add_holders;
+use super::quota::add_quota_breakdown;
 use crate::etcd;
 use crate::model::advice::DISARM;
 use crate::model::baseline::is_ongoing;
@@ -139,7 +139,7 @@ fn no_space(context: &Context) -> Option<Suspect> {
             0 => format!("The quota {state}."),
             limit => format!("The quota of {} {state}.", size(limit)),
         };
-        add_holders(context, member, &mut suspect);
+        add_quota_breakdown(context, member, &mut suspect);
     }
     Some(suspect)
 }
@@ -187,7 +187,7 @@ fn filling_quota(context: &Context, suspects: &mut [Suspect]) -> Option<Suspect>
             about(seconds)
         ));
     }
-    add_holders(context, member, &mut suspect);
+    add_quota_breakdown(context, member, &mut suspect);
     // A compaction may be on its way, and nothing shows yet how much that frees.
     let is_compacted =
         context.etcd().is_some_and(|it| etcd::quota::is_compacted_regularly(context, it));

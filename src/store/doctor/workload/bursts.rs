@@ -72,7 +72,7 @@ fn floods(context: &Context) -> Vec<Suspect> {
 
 /// Raises the `suspect` of the huge reads in these `slices`, if one client keeps repeating the same
 /// read and did not do so before. If its other work has stopped, it never gets past that read.
-fn judge_repeats(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
+fn escalate_repeated_reads(context: &Context, slices: &[&Slice], suspect: &mut Suspect) {
     let reader = |slice: &Slice| {
         let row = largest(&slice.sources, |tally| tally.bytes_returned)?;
         Some((row.who.clone(), row.what.clone()))
@@ -148,7 +148,7 @@ fn huge_requests(context: &Context) -> Vec<Suspect> {
             // etcd's logs do not show whether the client's other work goes on.
             if kind == Kind::HugeRange && context.etcd().is_none() {
                 let slices = Vec::from_iter(all.iter().map(|(slice, _)| *slice));
-                judge_repeats(context, &slices, &mut suspect);
+                escalate_repeated_reads(context, &slices, &mut suspect);
             }
             found.push(suspect);
         }

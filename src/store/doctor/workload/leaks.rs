@@ -270,7 +270,7 @@ impl LeakKind {
     /// The most things that the clients of `member` can have wanted at once. A client that is
     /// refused tries again within its longest backoff, so each has a refusal in a time of that
     /// length.
-    fn demand(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> u64 {
+    fn peak_demand(&self, context: &Context, member: &MemberHistory, peak: &Peak) -> u64 {
         let refusals = |slice: &Slice| -> u64 {
             let errors = slice.errors.iter().filter(|it| self.errors.contains(&it.kind));
             errors.map(|failures| failures.count).sum()
@@ -309,7 +309,7 @@ impl LeakKind {
             return Some(suspect);
         };
         suspect.limited_member = Some(member.state.rank);
-        let enough = 2 * self.demand(context, member, &peak);
+        let enough = 2 * self.peak_demand(context, member, &peak);
         if let Some(files) =
             member.open_files.filter(|_| self.resource_kind == ResourceKind::Connections)
         {

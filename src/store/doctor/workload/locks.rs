@@ -19,7 +19,7 @@ pub fn holder_step(prefix: &str) -> String {
 }
 
 /// A lock that is held by a key of some other program.
-fn stray(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
+fn stray_key_suspect(occurrence: Occurrence, lock: &HeldLock) -> Suspect {
     let HeldLock { what, lease, stray_key, waiters, waited_us, .. } = lock;
     let fate = if *lease == 0 { "It has no lease, so it never expires." } else { "" };
     let mut suspect = Suspect {
@@ -49,7 +49,7 @@ pub fn waiting(waiters: u64, waited_us: u64) -> String {
 
 fn suspect(occurrence: Occurrence, lock: &HeldLock, holder: Option<&str>) -> Suspect {
     if !lock.stray_key.is_empty() {
-        return stray(occurrence, lock);
+        return stray_key_suspect(occurrence, lock);
     }
     let HeldLock { what, lease, waiters, waited_us, .. } = lock;
     let who = holder.unwrap_or("An unknown client");

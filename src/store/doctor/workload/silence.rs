@@ -118,7 +118,7 @@ fn of_kubernetes(context: &Context) -> Vec<Suspect> {
 }
 
 /// A present silence that is far longer than any before.
-fn unusual(context: &Context) -> Option<Suspect> {
+fn unusual_silence(context: &Context) -> Option<Suspect> {
     let all = pauses(context, |slice| work(slice) > 0);
     let (last, earlier) = all.split_last().filter(|(last, _)| last.overlaps(context.end()))?;
     let longest = earlier.iter().map(|pause| ready_time(context, *pause).0).max().unwrap_or(0);
@@ -136,7 +136,7 @@ fn unusual(context: &Context) -> Option<Suspect> {
 
 /// Whether the cluster had worked with at most this many `leases`, before it got more until `time`.
 /// The clients that are gone were then only a surplus, as in a scale-in.
-fn has_worked_with(context: &Context, leases: u64, time: Micros) -> bool {
+fn has_run_with_leases(context: &Context, leases: u64, time: Micros) -> bool {
     let earlier = Period::new(time.since(DAY), time);
     let slices =
         context.evidence.authoritative_member().map_or(&[][..], |member| member.during(earlier));
@@ -175,7 +175,7 @@ fn is_mass_lapse(context: &Context, time: Micros) -> bool {
     let is_many = lost >= MANY_LAPSED_LEASES && LAPSED_SHARE.is_reached(lost, before);
     // A worker that ends closes its connection. A worker that is shut out cannot do that.
     let have_ended = 2 * closed_connections(context, time) >= lost;
-    is_many && !have_ended && !has_worked_with(context, after, time)
+    is_many && !have_ended && !has_run_with_leases(context, after, time)
 }
 
 /// Leases whose clients have stopped to renew them.
@@ -245,7 +245,7 @@ fn explains(cause: &Suspect, silence: &Suspect) -> bool {
 
 pub fn add_suspects(context: &Context, suspects: &mut Vec<Suspect>) {
     let mut silences = with_lapsed_leases(context);
-    for other in of_kubernetes(context).into_iter().chain(unusual(context)) {
+    for other in of_kubernetes(context).into_iter().chain(unusual_silence(context)) {
         if !silences.iter().any(|known| known.was_seen_in(other.span())) {
             silences.push(other);
         }

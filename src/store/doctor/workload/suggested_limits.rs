@@ -27,7 +27,7 @@ pub enum Target<'a> {
 impl<'a> Target<'a> {
     /// The key that has nearly all writes to a prefix in `sum`, or else the same target. A member
     /// checks a key against its whole store, but its history may miss a prefix's quiet writers.
-    fn narrowed(self, sum: &'a Slice) -> Target<'a> {
+    fn narrowed_to_key(self, sum: &'a Slice) -> Target<'a> {
         let Target::Prefix(prefix) = self else { return self };
         let under =
             |rows: &'a [UsageRow]| rows.iter().filter(move |row| row.what.starts_with(prefix));
@@ -39,7 +39,7 @@ impl<'a> Target<'a> {
 
 /// Whether only the culprits of `suspect` have written keys that begin with `prefix`, as far back
 /// as the members remember.
-fn is_own(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
+fn is_only_written_by(context: &Context, suspect: &Suspect, prefix: &str) -> bool {
     // The store of Kubernetes, and its leases, serve all controllers.
     let is_shared = "/registry/".starts_with(prefix) || is_lease_of_kubernetes(prefix);
     let rows = context.past().flat_map(|slice| &slice.sources);
@@ -97,8 +97,8 @@ pub fn command(
     target: Target,
     sum: &Slice,
 ) -> Option<SuggestedLimit> {
-    let (prefix, rate) = match target.narrowed(sum) {
-        Target::Prefix(prefix) if is_own(context, suspect, prefix) => (prefix, None),
+    let (prefix, rate) = match target.narrowed_to_key(sum) {
+        Target::Prefix(prefix) if is_only_written_by(context, suspect, prefix) => (prefix, None),
         Target::Key(key) if !is_lease_of_kubernetes(key) && is_leaf_key(key, sum) => {
             (key, Some("--writes=1".to_owned()))
         }
@@ -148,7 +148,7 @@ fn effective_limits<'a>(context: &Context<'a>, room: u64) -> impl Iterator<Item 
 }
 
 /// Removes the writes from `sum` that a limit will stop before they have filled this much `room`.
-pub fn drop_contained(context: &Context, sum: &mut Slice, room: u64) {
+pub fn drop_limited_writes(context: &Context, sum: &mut Slice, room: u64) {
     for limit in effective_limits(context, room) {
         sum.sources.retain(|row| !row.what.starts_with(&limit.prefix));
         sum.keys.retain(|row| !row.what.starts_with(&limit.prefix));

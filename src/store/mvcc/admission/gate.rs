@@ -40,7 +40,7 @@ impl<T> Gate<T> {
     /// Admits a request of this `cost`, unless it must wait.
     pub fn try_admit(&mut self, cost: u64) -> bool {
         assert!(cost > 0, "a request costs nothing");
-        let is_admitted = self.has_room() && self.waiting() == 0;
+        let is_admitted = self.has_capacity() && self.waiting() == 0;
         if is_admitted {
             self.in_progress += cost;
         }
@@ -77,7 +77,7 @@ impl<T> Gate<T> {
     /// Frees the `cost` of an admitted request, and calls `admit` for those that fit now.
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
         self.in_progress -= cost;
-        while self.has_room()
+        while self.has_capacity()
             && let Some(WaitingRequest { cost, bytes, request }) = self.queue.pop()
         {
             self.in_progress += cost;
@@ -86,7 +86,7 @@ impl<T> Gate<T> {
         }
     }
 
-    const fn has_room(&self) -> bool {
+    const fn has_capacity(&self) -> bool {
         self.in_progress < self.window.size()
     }
 

@@ -52,7 +52,7 @@ impl RateLimiter {
         request: &Request,
     ) -> Result<Vec<Bytes>, &'a LimitUse> {
         let mut prefixes = Vec::new();
-        for used in limits.concerning(request).filter(|used| used.limit.writes_per_second > 0) {
+        for used in limits.limits_for(request).filter(|used| used.limit.writes_per_second > 0) {
             let tokens = used.limit.writes_per_second as f64;
             let full = TokenBucket { tokens, filled_at: now, counted: used.writes, in_progress: 0 };
             let bucket = self.by_prefix.entry(used.limit.prefix.clone()).or_insert(full);

@@ -165,7 +165,7 @@ impl BudgetController {
         }
 
         self.pacer.rate.longest_wait = bounds.longest_wait;
-        let writers = self.judge_writers(now, &load);
+        let writers = self.classify_writers(now, &load);
         let waited = self.pacer.take_waited();
         let forecast =
             Forecast::new(&load, self.pacer.rate, waited, writers == WriterConcurrency::Several);
@@ -185,7 +185,7 @@ impl BudgetController {
     }
 
     /// Finds out who has written, and sets how long writes may wait in vain.
-    fn judge_writers(&mut self, now: Micros, load: &Load) -> WriterConcurrency {
+    fn classify_writers(&mut self, now: Micros, load: &Load) -> WriterConcurrency {
         let is_exceeded = |(resource, allowed)| load.cost(resource).total > allowed;
         let should_save = self.budget.is_empty() || self.budget.limits().any(is_exceeded);
         let writers = self.sharing.judge(now, load, should_save);

@@ -35,7 +35,7 @@ pub struct Load {
     /// Per second.
     pub heartbeat_messages: f64,
     /// What has caused most of the messages that do not belong to a batch.
-    pub most_messages: Obstacle,
+    pub main_message_source: Obstacle,
     /// By [`Resource`].
     pub costs: [Cost; 3],
 }
@@ -105,7 +105,7 @@ impl Forecast<'_> {
         let Cost { total, for_batches } = self.load.cost(resource);
         if self.load.writes == 0.0 || total - for_batches > self.least(resource) / 2.0 {
             if resource == Resource::Messages {
-                self.load.most_messages
+                self.load.main_message_source
             } else {
                 Obstacle::FixedCosts
             }

@@ -33,7 +33,7 @@ impl Goals {
     }
 
     /// The shortest goal for the time of a request at which a `batch_wait` is not called slow.
-    pub const fn least_latency_goal(batch_wait: Micros) -> Micros {
+    pub const fn min_latency_goal(batch_wait: Micros) -> Micros {
         Micros(batch_wait.0.saturating_mul(3))
     }
 }

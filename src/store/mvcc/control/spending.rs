@@ -191,7 +191,7 @@ impl SpendingMeter {
         ];
         let largest = causes.into_iter().max_by_key(|(messages, _)| *messages);
         Load {
-            most_messages: largest.map_or(Obstacle::FixedCosts, |(_, cause)| cause),
+            main_message_source: largest.map_or(Obstacle::FixedCosts, |(_, cause)| cause),
             seconds,
             writes: window.writes as f64,
             overlaps: window.overlaps as f64,

@@ -165,7 +165,7 @@ pub fn write_marker(files: &mut dyn Files, name: &str, text: &str) -> io::Result
 
 /// Whether an earlier version may have left a file or directory of this `name`, with keys or values
 /// in it. No content proves whose such a file is, so a conversion neither moves nor deletes it.
-pub fn may_be_leftover(name: &str) -> bool {
+pub fn may_be_old_data_file(name: &str) -> bool {
     let has_values = |name: &str| {
         let number = SEGMENT.number(name).or(VALUES.number(name));
         number.is_some_and(|number| number < MIN_DATE)

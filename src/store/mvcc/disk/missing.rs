@@ -176,14 +176,14 @@ fn scan_files(files: &ValueFiles) -> Option<Vec<FaultyFile>> {
 
     let finding = |name: String| {
         let is_present = names.binary_search(&name).is_ok();
-        let fault = if is_present { change_of(files, &name)? } else { FileFault::Deleted };
+        let fault = if is_present { fault_of(files, &name)? } else { FileFault::Deleted };
         Some(FaultyFile { name, fault, last_segment })
     };
     Some(needed.into_iter().filter_map(finding).collect())
 }
 
 /// How the file `name` differs from the file that the member has opened under that name.
-fn change_of(files: &ValueFiles, name: &str) -> Option<FileFault> {
+fn fault_of(files: &ValueFiles, name: &str) -> Option<FileFault> {
     let opened = open_file(files, name)?.stamp?;
     let found = files.volume().stamp(name)?;
     if found.inode != opened.inode {

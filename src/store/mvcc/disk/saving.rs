@@ -33,7 +33,7 @@ pub enum SaveResult {
     /// The snapshot is saved, and another will free more.
     MoreToFree,
     /// The disk has too little room to empty any file, or even for the snapshot.
-    NoRoom,
+    NoSpace,
     /// The earlier snapshot and the log remain in use.
     Failed,
 }
@@ -43,7 +43,7 @@ impl SaveResult {
     pub fn of_error(error: &StoreError) -> SaveResult {
         match error {
             StoreError::System { source, .. } if source.kind() == ErrorKind::StorageFull => {
-                SaveResult::NoRoom
+                SaveResult::NoSpace
             }
             _ => SaveResult::Failed,
         }
@@ -155,7 +155,7 @@ fn copy_values(
     let result = match (plan.is_partial, has_freed) {
         (false, _) => SaveResult::Done,
         (true, true) => SaveResult::MoreToFree,
-        (true, false) => SaveResult::NoRoom,
+        (true, false) => SaveResult::NoSpace,
     };
 
     let is_rescued = |file: &FileId| plan.files.contains(file) || !usage.contains_key(file);

@@ -263,7 +263,7 @@ impl<F: Files> Disk<F> {
         self.installs.begin();
         let saved = save(snapshot)?;
         self.log.replace_log(snapshot.base.last().term, snapshot.rows())?;
-        self.give_up_replaced_files(snapshot, &saved)?;
+        self.release_replaced_files(snapshot, &saved)?;
 
         // The entries that follow will be applied to the snapshot's state.
         self.positions = storage(snapshot).positions().clone();
@@ -317,7 +317,7 @@ impl<F: Files> Disk<F> {
     ) -> Result<SaveResult, StoreError> {
         // An earlier save may have failed to remove its file.
         self.remove(state_file::is_unfinished)?;
-        self.give_up_replaced_files(snapshot, saved)
+        self.release_replaced_files(snapshot, saved)
     }
 
     /// Gets the log ready for the `saved` snapshot, and returns the log snapshot that shortens it.
@@ -330,7 +330,7 @@ impl<F: Files> Disk<F> {
         snapshot: &Snapshot,
         saved: &mut SavedSnapshot,
     ) -> Result<Option<LogSnapshot>, StoreError> {
-        self.leave_bad_segment(saved)?;
+        self.close_bad_segment(saved)?;
         let is_newest = snapshot.state.index >= self.saved_index;
         let log_snapshot = self.log.snapshot(snapshot.rows()).filter(|_| is_newest);
         Ok(log_snapshot.map(|log_snapshot| self.installs.plan(log_snapshot)))
@@ -339,7 +339,7 @@ impl<F: Files> Disk<F> {
     /// Ends the log's last segment, so that the next snapshot can replace it. That is necessary if
     /// the `saved` snapshot has found it damaged, or if a clean-up meets one that a single large
     /// write has stretched. A clean-up also frees a segment that was made in advance.
-    fn leave_bad_segment(&mut self, saved: &mut SavedSnapshot) -> Result<(), StoreError> {
+    fn close_bad_segment(&mut self, saved: &mut SavedSnapshot) -> Result<(), StoreError> {
         if saved.purpose != SnapshotPurpose::ShortenLog {
             self.log.remove_prepared()?;
             self.prepared_bytes = 0;
@@ -365,7 +365,7 @@ impl<F: Files> Disk<F> {
         Ok(())
     }
 
-    fn give_up_replaced_files(
+    fn release_replaced_files(
         &mut self,
         snapshot: &Snapshot,
         saved: &SavedSnapshot,

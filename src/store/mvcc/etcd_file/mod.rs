@@ -195,8 +195,8 @@ impl<R: Read + Seek> Database<R> {
     ///
     /// # Errors
     /// If the input fails, or has no meta page.
-    pub fn open_rest(input: R) -> io::Result<(Database<R>, u64)> {
-        Reader::open_rest(input).map(|(reader, missing)| (Database(reader), missing))
+    pub fn open_truncated(input: R) -> io::Result<(Database<R>, u64)> {
+        Reader::open_truncated(input).map(|(reader, missing)| (Database(reader), missing))
     }
 
     /// The size of the database, as etcd's quota counts it.

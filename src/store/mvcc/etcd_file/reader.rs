@@ -37,14 +37,14 @@ fn read_at(input: &mut (impl Read + Seek), at: u64, bytes: &mut [u8]) -> io::Res
 
 impl<R: Read + Seek> Reader<R> {
     pub fn open(input: R) -> io::Result<Reader<R>> {
-        match Reader::open_rest(input)? {
+        match Reader::open_truncated(input)? {
             (reader, 0) => Ok(reader),
             _ => Err(damaged("it is truncated")),
         }
     }
 
     /// Opens a file that may be truncated. Also returns how many bytes it lacks.
-    pub fn open_rest(mut input: R) -> io::Result<(Reader<R>, u64)> {
+    pub fn open_truncated(mut input: R) -> io::Result<(Reader<R>, u64)> {
         let length = input.seek(SeekFrom::End(0))?;
         let mut meta_at = |at: u64| {
             let mut bytes = [0; META_BYTES];

@@ -96,10 +96,10 @@ impl<'a> Writer<'a> {
         let Some(count) = level.full_node() else { return Ok(()) };
         let full = Vec::from_iter(level.pairs.drain(..count));
         level.bytes = level.pairs.iter().map(size_of).sum();
-        self.pass_up(height, full)
+        self.push_to_parent(height, full)
     }
 
-    fn pass_up(&mut self, height: usize, mut pairs: Vec<Pair>) -> io::Result<()> {
+    fn push_to_parent(&mut self, height: usize, mut pairs: Vec<Pair>) -> io::Result<()> {
         let page = self.node(height, &pairs)?;
         self.push(height + 1, (pairs.swap_remove(0).0, page.to_le_bytes().into()))
     }
@@ -109,7 +109,7 @@ impl<'a> Writer<'a> {
         let mut height = 0;
         while height + 1 < self.levels.len() {
             let pairs = std::mem::take(&mut self.levels[height].pairs);
-            self.pass_up(height, pairs)?;
+            self.push_to_parent(height, pairs)?;
             height += 1;
         }
         let root = std::mem::take(&mut self.levels).pop().unwrap_or_default();

@@ -30,7 +30,7 @@ impl Node {
         }
 
         self.subscription.on_progress_request(now, self.raft.commit());
-        self.subscription.gets_all(self.raft.term())
+        self.subscription.is_subscribed_to_all(self.raft.term())
     }
 
     /// Sends a follower's topics to its leader, unless the leader knows them.

@@ -147,7 +147,10 @@ impl Node {
         let leases = &mut self.leadership.leases;
         if !leases.is_started() && has_applied_own_term {
             // Clients could not renew without a leader, and need time to find this one (rule R50).
-            leases.start_more(&self.state.leases, self.now + self.settings.leader_check_delay());
+            leases.start_next_timers(
+                &self.state.leases,
+                self.now + self.settings.leader_check_delay(),
+            );
         }
         if self.now >= leases.deadline() {
             leases.begin_expiry();

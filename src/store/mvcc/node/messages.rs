@@ -84,7 +84,7 @@ impl Node {
             (Body::Fetch(fetch), _) => self.repairs.on_fetch(from, fetch),
             (Body::Copies(copies), _) => self.on_copies(from, copies),
             (Body::WantState(index), _) => self.send_state(from, index),
-            (Body::State, Some(snapshot)) => self.take_state(from, term, snapshot),
+            (Body::State, Some(snapshot)) => self.install_repair_state(from, term, snapshot),
             (Body::Paused(length), _) => self.timers.on_pause(now, length),
             (Body::Watching(topics), _) if is_leader && is_same_term => {
                 self.leadership.notices.on_topics(sender, topics, self.state.index);
@@ -154,7 +154,7 @@ impl Node {
         self.liveness.on_connected(member);
         self.timers.forget_rounds(MemberSet::only(member));
         self.leadership.spares.forget_round(member);
-        self.ask_again(member);
+        self.resend_fetch(member);
         if self.raft.leader() == Some(member) {
             self.subscription.repeat();
         }

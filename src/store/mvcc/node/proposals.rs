@@ -72,11 +72,11 @@ impl Node {
     fn can_append(&self) -> bool {
         // A successor needs the whole log, so that must stop growing.
         let is_handing_over = self.leadership.handover.is_some();
-        !is_handing_over && self.raft.accepts_proposals(self.now) && self.has_room()
+        !is_handing_over && self.raft.accepts_proposals(self.now) && self.has_backlog_space()
     }
 
     /// Whether the entries that are not yet synced and applied leave room for another (rule R54).
-    fn has_room(&self) -> bool {
+    fn has_backlog_space(&self) -> bool {
         let log = self.raft.log();
         let applied = self.state.index;
         let done = self.raft.synced_through().map_or(applied, |synced| synced.min(applied));

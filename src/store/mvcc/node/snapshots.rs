@@ -154,7 +154,7 @@ impl Node {
     }
 
     /// Handles the state that `from` has sent in `term`, because of damage here.
-    pub(super) fn take_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
+    pub(super) fn install_repair_state(&mut self, from: Member, term: Term, snapshot: Snapshot) {
         // A log that lacks only announced entries is not damaged (rule R93).
         let is_repair = self.raft.loss().is_none() || self.log_repair.is_reported();
 

@@ -155,7 +155,7 @@ impl Node {
     }
 
     /// `member` can be reached again. It may have missed the last question.
-    pub(super) fn ask_again(&mut self, member: Member) {
+    pub(super) fn resend_fetch(&mut self, member: Member) {
         self.repairs.expedite_retry(self.now);
         if let Some(fetch) = self.repairs.unanswered_fetch(member) {
             self.send(member, Body::Fetch(fetch));

@@ -101,7 +101,7 @@ impl CachedRevision {
         };
         for CachedValue { version, value } in &self.values {
             if let Some(offset) = self.source.offset_of(value) {
-                version.settle_at(command_at.advanced(offset));
+                version.set_first_location(command_at.advanced(offset));
             }
         }
         true
@@ -169,7 +169,7 @@ impl Values {
         // A repaired value still has its damaged location.
         let storage = self.storage.as_ref().filter(|storage| !storage.damage().is_repaired(old));
         match storage.and_then(|storage| storage.files().share_location(old, version.revision())) {
-            Some(location) => version.settle_at(location),
+            Some(location) => version.set_first_location(location),
             None => self.add(version, value),
         }
     }

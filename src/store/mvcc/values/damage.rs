@@ -130,7 +130,7 @@ impl Damage {
     }
 
     /// `version` was read and is sound, so an earlier failure has passed.
-    pub(super) fn on_sound(&self, version: &Version) {
+    pub(super) fn on_verified(&self, version: &Version) {
         let name = name_of(version);
         let mut cases = locked(&self.0);
         cases.take_unrepaired(&name);

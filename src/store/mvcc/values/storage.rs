@@ -141,7 +141,7 @@ impl Storage {
         let mut rest = &versions[..];
         while let Some(first) = rest.first() {
             let sound = self.read_run_with(rest, ValueFiles::read_device).len();
-            rest[..sound].iter().for_each(|version| self.damage.on_sound(version));
+            rest[..sound].iter().for_each(|version| self.damage.on_verified(version));
             if sound == 0 {
                 self.check(first);
             }
@@ -154,7 +154,7 @@ impl Storage {
             return;
         }
         match self.read_checked(version, ValueFiles::read_device) {
-            Ok(_) => self.damage.on_sound(version),
+            Ok(_) => self.damage.on_verified(version),
             Err(finding) => self.report(version, finding),
         }
     }

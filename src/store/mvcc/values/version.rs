@@ -183,7 +183,7 @@ impl Version {
     }
 
     /// Sets its first location. A value that was copied meanwhile stays there.
-    pub(crate) fn settle_at(&self, location: ValueLocation) {
+    pub(crate) fn set_first_location(&self, location: ValueLocation) {
         let packed = ValueLocation::pack(Some(location));
         let own = &self.header().location;
         let _ =

@@ -112,7 +112,7 @@ pub fn reject(reason: Rejection, from: IpAddr, detail: impl Display) {
 }
 
 /// Disables Nagle's delay, and lets the kernel detect a machine that has vanished.
-pub fn tune(stream: &TcpStream) -> io::Result<()> {
+pub fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, Duration::from_secs(30))?;
@@ -303,20 +303,20 @@ async fn run(stream: TcpStream, address: IpAddr, config: PortConfig, serve: Serv
     let is_tls = config.tls.is_some();
     let streams = OpenStreams::default();
     let secured =
-        timeout(HANDSHAKE_TIMEOUT, secure(stream, config, address, streams.clone())).await;
+        timeout(HANDSHAKE_TIMEOUT, tls_handshake(stream, config, address, streams.clone())).await;
     if let Ok(Some((connection, certificate))) = secured {
         serve(connection, ConnectionInfo { address, is_tls, certificate, streams }).await;
     }
 }
 
 /// Does the TLS handshake if the port has TLS. `None`: the connection is rejected or has closed.
-async fn secure(
+async fn tls_handshake(
     stream: TcpStream,
     PortConfig { tls, is_for_clients, is_measured }: PortConfig,
     from: IpAddr,
     streams: OpenStreams,
 ) -> Option<(Connection, Option<CertificateDer<'static>>)> {
-    tune(&stream).ok()?;
+    set_socket_options(&stream).ok()?;
     if is_for_clients {
         #[cfg(target_os = "linux")]
         limit_unsent_bytes(&stream);

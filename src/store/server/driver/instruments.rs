@@ -141,7 +141,7 @@ impl Instruments {
     }
 
     /// Makes room for the series of new members.
-    fn cover(&mut self, ranks: usize, node: &Node) {
+    fn add_member_series(&mut self, ranks: usize, node: &Node) {
         if ranks <= self.ranks.count() {
             return;
         }
@@ -165,7 +165,7 @@ impl Instruments {
         let began = self.cost.begin();
         match record.fact {
             Fact::Sent { to: To::Member(peer), .. } | Fact::Received { from: peer, .. } => {
-                self.cover(peer.rank() + 1, node)
+                self.add_member_series(peer.rank() + 1, node)
             }
             Fact::Asked { operation, .. } => {
                 let requests = match (operation, node.raft().is_leader()) {
@@ -206,7 +206,7 @@ impl Instruments {
     pub fn publish(&mut self, now: Micros, node: &Node, pending_writes: usize) -> Status {
         let raft = node.raft();
         let state = node.state();
-        self.cover(raft.log().members().map_or(0, |members| members.ranks()), node);
+        self.add_member_series(raft.log().members().map_or(0, |members| members.ranks()), node);
         let sink = &mut self.sinks.metrics;
         publish_costs(sink, node.costs());
         sink.publish_core(now, raft, state.index);

@@ -246,7 +246,7 @@ fn save(
     let (done, retired) = channel();
     let _ = log.send(LogJob::Retire(job.clone(), saved, done));
     let result = retired.recv().unwrap_or(Ok(SaveResult::Failed))?;
-    if result == SaveResult::NoRoom {
+    if result == SaveResult::NoSpace {
         tracing::warn!("the disk is too full to clean up: remove other files from it");
     }
     Ok(result)
@@ -324,7 +324,7 @@ fn check_directory(directory: &OwnDirectory, handle: &Handle) {
 
 /// Keeps the stored identity whole and up to date. Call this before each save, which may remove the
 /// segment that shows that the directory was not emptied.
-fn keep_identity(directory: &OwnDirectory, handle: &Handle) {
+fn update_identity(directory: &OwnDirectory, handle: &Handle) {
     if is_lost(directory, handle) || !restore_identity(directory, handle) {
         return;
     }
@@ -355,7 +355,7 @@ fn run_snapshot_writer(
         DiskFigures::set_measured(values.space().room().ok(), lost_values);
 
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
-        keep_identity(directory, handle);
+        update_identity(directory, handle);
         let job = match next {
             // A save would leave new files in a directory that was emptied.
             Ok(_) if is_lost(directory, handle) => {

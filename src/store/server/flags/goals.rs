@@ -50,8 +50,7 @@ impl Flags {
         let profile = self.profile();
         let batch_wait = goal(self.batch_wait, profile.batch_wait_ms).unwrap_or_default();
         let of_profile = goal(None, profile.latency_goal_ms).unwrap_or(DEFAULT_LATENCY_GOAL);
-        goal(self.latency_goal, None)
-            .unwrap_or(of_profile.max(Goals::least_latency_goal(batch_wait)))
+        goal(self.latency_goal, None).unwrap_or(of_profile.max(Goals::min_latency_goal(batch_wait)))
     }
 
     /// The failover goal in the profile, whether or not a flag overrides it.

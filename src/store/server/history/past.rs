@@ -44,7 +44,8 @@ impl LoadedHistory {
             telemetry.meters.set_last_backup(at);
         }
         let mut history = History::new(if is_own { stored.slices } else { Vec::new() });
-        let was_ahead = history.move_back_to(unix_now().since(telemetry.profiler.clock.now()));
+        let was_ahead =
+            history.correct_future_times(unix_now().since(telemetry.profiler.clock.now()));
 
         // A move or a restore opens the directory before this start. That is no earlier run.
         let was_only_restored = !is_own && has_never_served(node, handle.identity.member_id);

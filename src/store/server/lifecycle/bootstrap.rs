@@ -15,7 +15,7 @@ use laconic_wal::names::{IDENTITY, SEGMENT};
 use laconic_wal::{Directory, Files};
 
 use super::data_directory::{self, DataDirectory};
-use super::etcd_data::{self, keep_etcd_out};
+use super::etcd_data::{self, write_etcd_blocker};
 use super::founding::{founder, new_identity};
 use super::{marker, rebuild, restore};
 use crate::flags::Flags;
@@ -52,12 +52,12 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Fail
     let Some(mut identity) = known else {
         let backup = restore::first_state(flags, Some(&values))?;
         let identity = new_identity(flags, tls, origin_of(backup.as_ref())).await?;
-        return store_first(flags, lock, directory, &values, identity, backup);
+        return store_initial_state(flags, lock, directory, &values, identity, backup);
     };
 
     check_owner(flags, &identity)?;
     check_restored_before(flags, &identity)?;
-    keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
+    write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
     let rebuild::ReopenedFiles { mut disk, mut recovered, has_own_term } =
         rebuild::open(flags, tls, &identity, &directory, &values).await?;
     if let Some((file, at)) = &recovered.torn {
@@ -124,7 +124,7 @@ pub fn restore_only(flags: &Flags) -> Result<State, Failure> {
     let values = ValueFiles::open(directory.beside()?, SEGMENT_BYTES).map_err(failed)?;
     let backup = restore::first_state(flags, Some(&values))?;
     let identity = founder(flags, origin_of(backup.as_ref()))?;
-    Ok(store_first(flags, lock, directory, &values, identity, backup)?.recovered.state)
+    Ok(store_initial_state(flags, lock, directory, &values, identity, backup)?.recovered.state)
 }
 
 /// The state of the stopped member with the data directory `path`, after all entries of its log.
@@ -145,7 +145,7 @@ pub fn stopped_state(path: &Path) -> Result<State, Failure> {
 
 /// Stores a new member's first state and its identity. A directory with a used log is refused,
 /// because nothing shows which cluster that belongs to.
-fn store_first(
+fn store_initial_state(
     flags: &Flags,
     mut lock: DataDirectory,
     mut directory: Directory,
@@ -156,7 +156,7 @@ fn store_first(
     let path = flags.directory();
     let failed = |error| Failure::environment(path.display(), error);
     let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
-    keep_etcd_out(&mut lock.outer, &path).map_err(failed)?;
+    write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
         disk::save(&recovery::restored(state, &identity.initial))?;
     }

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use laconic_common::Failure;
-use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_leftover};
+use laconic_mvcc::disk::conversion::{Layout, MARKER, is_identity, may_be_old_data_file};
 use laconic_wal::names::{
     ETCD_DATA, IDENTITY, IDENTITY_COPY, RESERVE, SUBDIRECTORY, UNFINISHED_MARKER,
 };
@@ -128,7 +128,7 @@ impl DataDirectory {
         }
 
         let converted = layout.convert(&self.outer);
-        self.give_to_owner();
+        self.chown_to_owner();
         let doubtful = converted.map_err(|error| self.upgrade_failed(&error))?;
         tracing::info!(
             "moved the member's files into {}; versions up to 0.3 cannot start here any more",
@@ -170,7 +170,7 @@ impl DataDirectory {
     fn report_leftovers(&self, reported: &[String]) {
         let entries = fs::read_dir(&self.path).into_iter().flatten().flatten();
         let mut names = Vec::from_iter(entries.filter_map(|it| it.file_name().into_string().ok()));
-        names.retain(|name| may_be_leftover(name) && !reported.contains(name));
+        names.retain(|name| may_be_old_data_file(name) && !reported.contains(name));
         if names.is_empty() {
             return;
         }
@@ -184,7 +184,7 @@ impl DataDirectory {
     }
 
     /// An operator may try the new version as root, and the service's user must start it next.
-    fn give_to_owner(&self) {
+    fn chown_to_owner(&self) {
         let Ok(directory) = self.path.metadata() else { return };
         for name in [SUBDIRECTORY, IDENTITY] {
             // Only root can do this, and only root needs to.

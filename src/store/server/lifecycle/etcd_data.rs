@@ -11,7 +11,7 @@ use laconic_wal::{Directory, Files};
 
 use crate::flags::{ClusterState, Flags};
 
-const ETCD_STOPPER: &str = "This is a data folder of Laconic. etcd would serve an empty store \
+const ETCD_BLOCKER: &str = "This is a data folder of Laconic. etcd would serve an empty store \
     here, and this file stops it.\n";
 /// Debian has etcd's data one level below `/var/lib/etcd`, and a move keeps it two levels below.
 const SEARCHED_LEVELS: u32 = 2;
@@ -27,7 +27,7 @@ pub fn check_first_start(flags: &Flags) -> Result<(), Failure> {
     }
     // An operator has blocked the directory for etcd, because the store has moved out of it.
     let stopper = path.join(ETCD_DATA);
-    if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_STOPPER.as_bytes()) {
+    if starts_empty && fs::read(&stopper).is_ok_and(|text| text != ETCD_BLOCKER.as_bytes()) {
         let cause = "shows that the data is in another directory: name that in --data-dir";
         return Err(Failure::input(stopper.display(), cause));
     }
@@ -56,7 +56,7 @@ fn find(path: &Path, levels: u32) -> Option<PathBuf> {
 }
 
 /// An upgrade of Kubernetes or a rollback may start etcd on this directory.
-pub fn keep_etcd_out(directory: &mut Directory, path: &Path) -> io::Result<()> {
+pub fn write_etcd_blocker(directory: &mut Directory, path: &Path) -> io::Result<()> {
     if path.join(ETCD_DATA).is_dir() {
         let aside = directory.make_folder("etcd")?;
         directory.rename(ETCD_DATA, &format!("{aside}/{ETCD_DATA}"))?;
@@ -66,7 +66,7 @@ pub fn keep_etcd_out(directory: &mut Directory, path: &Path) -> io::Result<()> {
         );
     }
     if !path.join(ETCD_DATA).exists() {
-        write_marker(directory, ETCD_DATA, ETCD_STOPPER)?;
+        write_marker(directory, ETCD_DATA, ETCD_BLOCKER)?;
     }
     Ok(())
 }

@@ -133,7 +133,7 @@ impl Contact {
             self.is_declared_survivor = false;
         }
 
-        let is_survivor = self.is_declared_survivor || lacks_only_partner(node, connected);
+        let is_survivor = self.is_declared_survivor || is_alone_of_two(node, connected);
         if is_survivor && leader.is_none() {
             // When the others return, they get the full time for an election.
             self.good_at = now;
@@ -197,7 +197,7 @@ fn majority_heard_at(now: Micros, node: &Node, links: &impl Links) -> Micros {
 /// Whether this member is one of two voters, and lacks the other, which can do nothing alone. With
 /// more voters, neither silence nor refusals show that the others have no leader: they may be
 /// serving behind a broken link or a firewall.
-fn lacks_only_partner(node: &Node, connected: MemberSet) -> bool {
+fn is_alone_of_two(node: &Node, connected: MemberSet) -> bool {
     let voters = node.raft().configuration().voters;
     let is_one_of_two = voters.len() == 2 && voters.contains(node.raft().member());
     is_one_of_two && !voters.without(connected).is_empty()

@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::time::timeout;
 
 use super::stalemate::{LogEnd, PeerStatus};
-use crate::connections::listen::{Connection, tune};
+use crate::connections::listen::{Connection, set_socket_options};
 use crate::member::identity::Origin;
 use crate::security::tls::Tls;
 use crate::telemetry::metrics::{self, families};
@@ -217,7 +217,7 @@ async fn greet(
     tls: Option<&Tls>,
     hello: &Hello,
 ) -> io::Result<Dialled> {
-    tune(&stream)?;
+    set_socket_options(&stream)?;
     // After a partition, a new connection works sooner than TCP's next retransmission.
     #[cfg(target_os = "linux")]
     rustix::net::sockopt::set_tcp_user_timeout(&stream, 5_000)?;

@@ -252,7 +252,7 @@ impl Peers {
                 let is_silent = error.kind() == ErrorKind::TimedOut;
                 if is_silent { CloseReason::Silent } else { CloseReason::Closed }
             }
-            Err(_) = pump(output, version, queued, finish, &id, meter) => CloseReason::Closed,
+            Err(_) = send_queue(output, version, queued, finish, &id, meter) => CloseReason::Closed,
             () = self.until_too_old(version) => CloseReason::Closed,
         }
     }
@@ -264,7 +264,7 @@ impl Peers {
 
 /// Writes queued frames until `finish` is cancelled, and then ends its direction of the connection.
 /// No frame is ever sent twice (rule R49).
-async fn pump(
+async fn send_queue(
     mut stream: impl AsyncWrite + Unpin,
     version: u32,
     queued: &mut mpsc::Receiver<QueuedFrame>,

@@ -202,7 +202,7 @@ impl Profiler {
     fn sample(&self, caller: Option<Parent>) -> Option<Parent> {
         const MILLION: u64 = 1_000_000;
         let count = self.requests.fetch_add(1, Ordering::Relaxed) + 1;
-        let is_drawn = |rate| scramble(count) % MILLION < rate;
+        let is_drawn = |rate| hash_count(count) % MILLION < rate;
         match caller {
             Some(caller) if caller.is_exported() => Some(caller),
             None if self.exported_per_million.is_some_and(is_drawn) => Some(Parent::Root),
@@ -222,7 +222,7 @@ impl Profiler {
         served.tally.busy_us = took.0;
         let state = &mut *locked(&self.state);
         state.usage.add(served);
-        if let Some(huge) = as_huge(served) {
+        if let Some(huge) = huge_request_event(served) {
             state.usage.note(now, huge);
         }
 
@@ -253,7 +253,7 @@ impl Profiler {
 }
 
 /// The event for a request that is large enough to delay others.
-fn as_huge(served: &ServedRequest) -> Option<NotableEvent> {
+fn huge_request_event(served: &ServedRequest) -> Option<NotableEvent> {
     let has_many_keys = served.keys >= HUGE_KEYS;
     let reads_much = served.tally.bytes_returned >= HUGE_READ_BYTES;
     let writes_much = served.tally.bytes_written >= HUGE_WRITE_BYTES;
@@ -468,7 +468,7 @@ impl Drop for Account {
 }
 
 /// A number that looks random, and is always the same for this `count`.
-fn scramble(count: u64) -> u64 {
+fn hash_count(count: u64) -> u64 {
     let mut hasher = DefaultHasher::new();
     count.hash(&mut hasher);
     hasher.finish()

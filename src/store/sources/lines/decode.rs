@@ -165,7 +165,7 @@ fn text_of_raft(text: &str) -> Option<DecodedLine<'_>> {
 }
 
 /// A line without a time or a level: from Go's runtime, from etcd 3.4 under systemd, or not etcd's.
-fn bare(text: &str) -> DecodedLine<'_> {
+fn bare_line(text: &str) -> DecodedLine<'_> {
     let (prefix, message) = Prefix::split(text);
     let is_of_etcd = prefix.program().is_some_and(|it| it.contains("etcd") && !it.contains("ctl"));
 
@@ -195,5 +195,5 @@ fn bare(text: &str) -> DecodedLine<'_> {
 /// The line in `text`, whichever format it has.
 pub fn decode(text: &str) -> DecodedLine<'_> {
     let formats = [json, text_of_server, text_of_raft, console];
-    formats.iter().find_map(|format| format(text)).unwrap_or_else(|| bare(text))
+    formats.iter().find_map(|format| format(text)).unwrap_or_else(|| bare_line(text))
 }

@@ -22,14 +22,14 @@ impl LineFragments {
         }
 
         self.0.extend([line.trim_end_matches(['\r', '\n']), "\n"]);
-        if may_end && let Some(whole) = self.whole() {
+        if may_end && let Some(whole) = self.joined_json() {
             visit(&whole);
             self.0.clear();
         }
     }
 
     /// A pager cuts lines off for good, so pieces belong together only if they make valid JSON.
-    fn whole(&self) -> Option<String> {
+    fn joined_json(&self) -> Option<String> {
         let joined = self.0.replace('\n', "");
         serde_json::from_str::<IgnoredAny>(&joined[joined.find(START)?..]).ok()?;
         Some(joined)

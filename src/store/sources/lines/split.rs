@@ -31,7 +31,10 @@ impl<'de> Visitor<'de> for Elements<'_> {
     }
 }
 
-fn each_unfolded(mut text: &mut dyn BufRead, visit: &mut impl FnMut(&str)) -> io::Result<()> {
+fn for_each_unfolded_line(
+    mut text: &mut dyn BufRead,
+    visit: &mut impl FnMut(&str),
+) -> io::Result<()> {
     let (mut bytes, mut pieces) = (Vec::new(), LineFragments::default());
     loop {
         let has_line = read_line(&mut text, &mut bytes, MAX_LINE_BYTES);
@@ -69,7 +72,7 @@ pub fn each_line(mut text: &mut dyn BufRead, visit: &mut dyn FnMut(&str)) -> io:
     }
 
     let mut object = String::new();
-    each_unfolded(text, &mut |line| {
+    for_each_unfolded_line(text, &mut |line| {
         // A paste can have the marks of Markdown.
         let line = line.trim_start_matches(['\0', '\u{feff}', '*', '>', '`']).trim();
         let line = without_echo(line);

@@ -11,7 +11,7 @@ use super::entry::Entry;
 use super::journal::{Journal, Record};
 use super::members::Members;
 use super::naming::names;
-use super::overview::{HealthEvidence, undo_clock_step};
+use super::overview::{HealthEvidence, correct_clock_step};
 use super::replay::Replay;
 use super::stream::Stream;
 use crate::registry::parse_id;
@@ -34,7 +34,7 @@ fn update(setup: &mut MemberSetup, other: &MemberSetup) {
 
 impl Log {
     fn new(label: String, Journal { id, mut records }: Journal, members: &Members) -> Log {
-        undo_clock_step(&mut records);
+        correct_clock_step(&mut records);
 
         let mut setup = MemberSetup::default();
         for record in &records {

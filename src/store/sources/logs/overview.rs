@@ -52,7 +52,7 @@ pub fn first_leader(records: &[Record], own: u64) -> Option<u64> {
 
 /// Keeps `records` in the order of their file, if their member's clock was set back. Sorted by
 /// their times, the faults of that clock would come first, and seem to be over.
-pub fn undo_clock_step(records: &mut Vec<Record>) {
+pub fn correct_clock_step(records: &mut Vec<Record>) {
     let is_step = |place: &usize| records[*place].at + MIN_CLOCK_STEP < records[place - 1].at;
     let [step] = Vec::from_iter((1..records.len()).filter(is_step))[..] else { return };
     let stepped_at = records[step - 1].at;
@@ -95,7 +95,7 @@ fn take_preamble(records: &mut Vec<Record>, start: Micros) -> Vec<Record> {
 }
 
 /// `records` without the preambles of starts. Of the fatal lines of one ending, the best stays.
-pub fn without_noise(records: Vec<Record>) -> Vec<Record> {
+pub fn without_preambles(records: Vec<Record>) -> Vec<Record> {
     let mut kept = Vec::<Record>::with_capacity(records.len());
     let mut ending = None::<usize>;
     for record in records {

@@ -16,7 +16,7 @@ use super::entry::Entry;
 use super::journal::{Journal, Record, SECOND};
 use super::members::Members;
 use super::message::Message;
-use super::overview::{HealthEvidence, first_leader, without_noise};
+use super::overview::{HealthEvidence, first_leader, without_preambles};
 use super::plans::{PlannedOperations, TIME_TO_START};
 use super::remarks::MessageRuns;
 use super::request::{Request, add_requests};
@@ -128,8 +128,8 @@ impl Replay<'_> {
         };
         replay.etcd.hides_recovery |= !replay.has_information;
         replay.etcd.has_plain_lines |= records.iter().any(|it| matches!(it.entry, Entry::Other));
-        for record in without_noise(records) {
-            if replay.enter(&record) {
+        for record in without_preambles(records) {
+            if replay.enter_slice(&record) {
                 replay.last = record.at;
                 replay.apply(record);
             }
@@ -164,7 +164,7 @@ impl Replay<'_> {
     }
 
     /// Makes a slice for `record`, unless its line is of a process that has stopped.
-    fn enter(&mut self, record: &Record) -> bool {
+    fn enter_slice(&mut self, record: &Record) -> bool {
         let at = record.at;
         let is_new_process = match &record.entry {
             Entry::Start { .. } => true,

@@ -55,13 +55,13 @@ impl Store {
                 self.is_corrupt = true
             }
             Entry::Corrupt(_) => self.is_corrupt = true,
-            Entry::NoSpaceDisarmed => self.on_room(),
+            Entry::NoSpaceDisarmed => self.on_space_freed(),
             Entry::CorruptDisarmed => self.is_corrupt = false,
             // Either alarm refuses puts.
             Entry::Slow(ref request)
                 if request.is_served && request.operation == Operation::Put =>
             {
-                self.on_room();
+                self.on_space_freed();
                 self.is_corrupt = false;
             }
             _ => {}
@@ -110,7 +110,7 @@ impl Store {
         }
     }
 
-    fn on_room(&mut self) {
+    fn on_space_freed(&mut self) {
         if std::mem::take(&mut self.space) == Space::Full {
             self.levels.clear();
         }

@@ -101,7 +101,7 @@ impl Snapshot {
     /// Reads as much of `file` as is intact. Messages call it `name`.
     pub(super) fn read(name: &str, file: File) -> Result<Snapshot, Failure> {
         let wrong = |error| Failure::input(name, error);
-        let (mut database, missing) = Database::open_rest(&file).map_err(wrong)?;
+        let (mut database, missing) = Database::open_truncated(&file).map_err(wrong)?;
         let mut damage =
             (missing > 0).then(|| format!("it is cut off, and lacks {}", size(missing)));
         let mut note = |error: io::Error| {

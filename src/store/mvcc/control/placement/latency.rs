@@ -98,7 +98,7 @@ impl LatencyEstimates {
     }
 
     /// Lowers each time to that in `other`.
-    pub fn keep_best(&mut self, other: &LatencyEstimates) {
+    pub fn keep_minimum(&mut self, other: &LatencyEstimates) {
         for (group, time) in &mut self.0 {
             *time = other.of(*group).min(*time);
         }

@@ -108,7 +108,7 @@ impl SurveySeries {
 
         let mut present = LatencyEstimates::under(leader, reports, protocol)?;
         if let Some(earlier) = &self.leaders_best {
-            present.keep_best(earlier);
+            present.keep_minimum(earlier);
         }
         let best = self.leaders_best.insert(present);
 

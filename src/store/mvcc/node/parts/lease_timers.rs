@@ -53,7 +53,7 @@ impl LeaseTimers {
     }
 
     /// Gives the next of `leases` their full time, counted from `start`.
-    pub fn start_more(&mut self, leases: &Leases, start: Micros) {
+    pub fn start_next_timers(&mut self, leases: &Leases, start: Micros) {
         let first = match self.start {
             TimerStartup::NotBegun => i64::MIN,
             TimerStartup::From(id) => id,
@@ -176,7 +176,7 @@ mod tests {
         let mut timers = LeaseTimers::default();
         for _ in 0..3 {
             assert!(!timers.is_started());
-            timers.start_more(&leases, Micros(0));
+            timers.start_next_timers(&leases, Micros(0));
         }
         assert!(timers.is_started() && ids.into_iter().all(|id| timers.get(id).is_some()));
     }

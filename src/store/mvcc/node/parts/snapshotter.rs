@@ -66,7 +66,7 @@ pub struct Snapshotter {
     /// Whether a repair waits for the end of a clean-up.
     is_storing_repair: bool,
     /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
-    cleaned: Option<StateFingerprint>,
+    last_cleaned_state: Option<StateFingerprint>,
     /// No requested snapshot is taken before this time.
     paused_until: Micros,
     /// The pause after the next failure.
@@ -84,7 +84,7 @@ fn is_swept(keys: &Keys, revision: Revision) -> bool {
 }
 
 /// Whether the directory and `kept_bytes` exceed the slack plus this `percent` of the store's size.
-fn exceeds(state: &State, percent: u64, kept_bytes: u64) -> bool {
+fn exceeds_size_bound(state: &State, percent: u64, kept_bytes: u64) -> bool {
     let Some(files) = state.keys.files() else { return false };
     let limit = state.size() * percent / 100 + SLACK_SEGMENTS * files.segment_bytes() as u64;
     files.space().directory_bytes() + kept_bytes > limit
@@ -100,7 +100,7 @@ impl Snapshotter {
             memory_only_bytes: 0,
             request: None,
             is_storing_repair: false,
-            cleaned: None,
+            last_cleaned_state: None,
             paused_until: Micros(0),
             next_pause: SHORTEST_PAUSE + SHORTEST_PAUSE,
             defragmented: Ok(()),
@@ -155,7 +155,9 @@ impl Snapshotter {
     /// Asks for a clean-up if the directory has outgrown `state`. The size is measured, so it does
     /// not matter how the garbage came about.
     pub fn check_directory(&mut self, state: &State) {
-        if self.cleaned != Some(fingerprint_of(state)) && exceeds(state, 200, 0) {
+        if self.last_cleaned_state != Some(fingerprint_of(state))
+            && exceeds_size_bound(state, 200, 0)
+        {
             self.request_clean_up(&state.keys);
         }
     }
@@ -163,7 +165,7 @@ impl Snapshotter {
     /// The directory has new files that the state may never use. So another clean-up can free
     /// space, even if the state stays the same.
     pub const fn on_files_added(&mut self) {
-        self.cleaned = None;
+        self.last_cleaned_state = None;
     }
 
     /// How the last defragmentation has ended; `None` while one is requested or in progress.
@@ -236,7 +238,7 @@ impl Snapshotter {
         self.count_from(&snapshot.state.keys);
         if purpose != SnapshotPurpose::ShortenLog {
             self.request = None;
-            self.cleaned = Some(fingerprint_of(&snapshot.state));
+            self.last_cleaned_state = Some(fingerprint_of(&snapshot.state));
         }
         self.stage = SaveState::WaitingForSync(Box::new(SaveJob { snapshot, purpose }));
     }
@@ -282,7 +284,7 @@ impl Snapshotter {
             self.next_pause = SHORTEST_PAUSE + SHORTEST_PAUSE;
             SHORTEST_PAUSE
         } else {
-            self.cleaned = None;
+            self.last_cleaned_state = None;
             let pause = self.next_pause;
             self.next_pause = (pause + pause).min(LONGEST_PAUSE);
             pause
@@ -340,8 +342,10 @@ fn defragmentation_result(
     match (result, removal) {
         (SaveResult::Failed, _) => Err(Error::CleanUpFailed),
         (_, Removal::HeldBack) => Err(Error::FilesInUse),
-        (_, Removal::Pinned { bytes }) if exceeds(state, 120, bytes) => Err(Error::FilesInUse),
-        (SaveResult::NoRoom, _) => Err(Error::NoRoomToCleanUp),
+        (_, Removal::Pinned { bytes }) if exceeds_size_bound(state, 120, bytes) => {
+            Err(Error::FilesInUse)
+        }
+        (SaveResult::NoSpace, _) => Err(Error::NoRoomToCleanUp),
         (SaveResult::Done | SaveResult::MoreToFree, _) => Ok(()),
     }
 }

@@ -49,7 +49,7 @@ impl Subscription {
     }
 
     /// Whether the leader of `term` was asked to send every change at once.
-    pub fn gets_all(&self, term: Term) -> bool {
+    pub fn is_subscribed_to_all(&self, term: Term) -> bool {
         self.sent_in(term).is_some_and(|topics| topics.has_everything())
     }
 

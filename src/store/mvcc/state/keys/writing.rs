@@ -64,7 +64,7 @@ impl Keys {
         let old = self.update_live(slot, &new, numbers.is_deletion());
         let mut kept = None;
         if let Some(old) = &old {
-            self.unlist(old);
+            self.remove_from_indexes(old);
             kept = self.keep_or_drop(old, &new);
         }
         if !numbers.is_deletion() {
@@ -110,7 +110,7 @@ impl Keys {
     }
 
     /// Takes a version that is no longer current out of the digest and off its lease.
-    fn unlist(&mut self, old: &Version) {
+    fn remove_from_indexes(&mut self, old: &Version) {
         self.live_digest = self.live_digest.wrapping_sub(old.digest());
         if old.lease() != 0 {
             let LeasedVersion(removed) = self.leased.remove(self.position_in_leased(old));

@@ -107,7 +107,7 @@ impl Limits {
     }
 
     /// The limits under which any branch of `request` puts a key.
-    pub fn concerning<'a>(&'a self, request: &Request) -> impl Iterator<Item = &'a LimitUse> {
+    pub fn limits_for<'a>(&'a self, request: &Request) -> impl Iterator<Item = &'a LimitUse> {
         self.all.iter().filter(|used| {
             request.any(
                 |it| matches!(it, Request::Put(put) if put.key.starts_with(&used.limit.prefix)),

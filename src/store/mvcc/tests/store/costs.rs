@@ -132,7 +132,7 @@ fn r87_a_watcher_without_room_names_its_size_and_loses_no_event() {
     let all = WatchCreateRequest { range_end: "\0".into(), start_revision: 1, ..<_>::default() };
     stream.create(&state.keys, all);
 
-    let Err(PollError::NeedsRoom(needed)) = stream.poll_within(&state.keys, &|_| false) else {
+    let Err(PollError::NeedsMemory(needed)) = stream.poll_within(&state.keys, &|_| false) else {
         panic!("the events were loaded without room")
     };
     let response = stream.poll_within(&state.keys, &|bytes| bytes <= needed).unwrap().remove(0);

@@ -80,7 +80,7 @@ impl Call {
         headers: &HeaderMap,
     ) -> Call {
         let timing =
-            if method.duration == CallDuration::Briefly { Timing::Timed } else { Timing::Untimed };
+            if method.duration == CallDuration::Short { Timing::Timed } else { Timing::Untimed };
         let caller = api.profiler.caller(headers);
         let account = Account::open(&api.profiler, &client.name, method.operation, timing, caller);
         if let Some(name) = method.path.strip_prefix('/') {
@@ -298,7 +298,7 @@ impl Call {
     /// Go client resumes a watch by itself, so that one need not require a leader.
     pub async fn until_leaderless(&self) -> Error {
         let is_resumed =
-            self.is_go_client && self.method.without_quorum == WithoutQuorum::HandsOver;
+            self.is_go_client && self.method.without_quorum == WithoutQuorum::RedirectsGoClient;
         if !self.requires_leader && !is_resumed {
             return std::future::pending().await;
         }

@@ -30,7 +30,7 @@ fn members(api: &Api) -> MembersResponse {
 }
 
 /// The peer URLs of a request, as the member list stores them.
-fn checked(urls: &[String]) -> Result<Vec<String>, Error> {
+fn checked_peer_urls(urls: &[String]) -> Result<Vec<String>, Error> {
     if urls.is_empty() || urls.iter().map(String::len).sum::<usize>() > MAX_URL_BYTES {
         return Err(Error::BadUrls);
     }
@@ -43,7 +43,7 @@ pub async fn add(api: Arc<Api>, request: MemberAddRequest) -> Result<MemberAddRe
     let member = MemberInfo {
         // 0 stands for no member in etcd's API.
         id: random().max(1),
-        peer_urls: checked(&request.peer_urls)?,
+        peer_urls: checked_peer_urls(&request.peer_urls)?,
         is_learner: request.is_learner,
         ..MemberInfo::default()
     };
@@ -75,7 +75,7 @@ pub async fn remove(api: Arc<Api>, request: MemberId) -> Result<MembersResponse,
 pub async fn update(api: Arc<Api>, request: MemberUpdateRequest) -> Result<MembersResponse, Error> {
     let member = MemberInfo {
         id: request.id,
-        peer_urls: checked(&request.peer_urls)?,
+        peer_urls: checked_peer_urls(&request.peer_urls)?,
         ..MemberInfo::default()
     };
     access::write(&api, Write::UpdateMember(member)).await?;

@@ -270,7 +270,7 @@ async fn join_queue(
 }
 
 /// Waits until the key of `rival` is gone. A member that cannot serve would never see that.
-async fn until_gone(api: &Api, rival: &Version) -> Result<(), Error> {
+async fn until_rival_deleted(api: &Api, rival: &Version) -> Result<(), Error> {
     let key = Bytes::copy_from_slice(rival.key());
     let mut changes = RangeWatcher::of(api, &key, &Bytes::new());
     let mut rare_changes = api.subscribers.subscribe_to_rare_changes();
@@ -299,7 +299,7 @@ pub async fn campaign(api: Arc<Api>, request: CampaignRequest) -> Result<Campaig
         else {
             break;
         };
-        until_gone(&api, &other).await?;
+        until_rival_deleted(&api, &other).await?;
     }
     let keys = &api.admission.linearizable().await?.state.keys;
     withdrawal.cancel();

@@ -14,14 +14,14 @@ const NOT_SERVING: u32 = 2;
 const SERVICE_UNKNOWN: u32 = 3;
 
 /// A member without a leader still serves during an election, because requests wait for its end.
-fn verdict(api: &Api) -> u32 {
+fn serving_status(api: &Api) -> u32 {
     let view = api.node.view();
     let is_in_contact = view.is_ready && view.availability == Availability::Available;
     if is_in_contact && !DiskFigures::get().lacks_directory { SERVING } else { NOT_SERVING }
 }
 
 pub async fn check(api: Arc<Api>, service: String) -> Result<u32, Error> {
-    if service.is_empty() { Ok(verdict(&api)) } else { Err(Error::UnknownService) }
+    if service.is_empty() { Ok(serving_status(&api)) } else { Err(Error::UnknownService) }
 }
 
 pub async fn watch(
@@ -35,7 +35,7 @@ pub async fn watch(
     let mut changes = api.subscribers.subscribe_to_rare_changes();
     let mut sent = None;
     loop {
-        let current = if service.is_empty() { verdict(&api) } else { SERVICE_UNKNOWN };
+        let current = if service.is_empty() { serving_status(&api) } else { SERVICE_UNKNOWN };
         if sent.replace(current) != Some(current) {
             responses.send(current).await?;
         }

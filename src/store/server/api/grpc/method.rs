@@ -33,7 +33,7 @@ pub enum WithoutQuorum {
     /// The member starts the handler, which fails if it needs the leader.
     Tries,
     /// The member sends only etcd's Go client away, because that client resumes the call elsewhere.
-    HandsOver,
+    RedirectsGoClient,
     /// The member sends the client away before it reads the request.
     Refuses,
 }
@@ -42,7 +42,7 @@ pub enum WithoutQuorum {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum CallDuration {
     /// The client waits for the call's end, so the time of the call is a latency.
-    Briefly,
+    Short,
     /// The call sends the whole store, at the client's pace.
     Long,
     /// The call may never end by itself, so a stopping member interrupts it.

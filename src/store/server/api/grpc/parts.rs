@@ -14,7 +14,7 @@ const NESTED: u32 = 4;
 
 /// The number and the content of each field of `message` that has a length. It ends at anything
 /// malformed, which the decoder reports.
-fn embedded(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+fn length_delimited_fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     std::iter::from_fn(move || {
         loop {
             let (number, wire_type) = decode_key(&mut message).ok()?;
@@ -30,10 +30,10 @@ fn embedded(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
 /// The comparisons and operations of `txn`, in this many `levels`.
 fn count_in_txn(txn: &[u8], levels: usize) -> usize {
     let mut count = 0;
-    for (number, part) in embedded(txn) {
+    for (number, part) in length_delimited_fields(txn) {
         count += 1;
         if BRANCHES.contains(&number) && levels > 1 {
-            let nested = embedded(part).filter(|(number, _)| *number == NESTED);
+            let nested = length_delimited_fields(part).filter(|(number, _)| *number == NESTED);
             count += nested.map(|(_, inner)| count_in_txn(inner, levels - 1)).sum::<usize>();
         }
     }

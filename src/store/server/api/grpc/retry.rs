@@ -46,7 +46,7 @@ pub fn not_started() -> Status {
 pub fn is_redirected(method: &Method, headers: &HeaderMap) -> bool {
     match method.without_quorum {
         WithoutQuorum::Refuses => true,
-        WithoutQuorum::HandsOver => is_go_client(headers),
+        WithoutQuorum::RedirectsGoClient => is_go_client(headers),
         WithoutQuorum::Answers
         | WithoutQuorum::Reports
         | WithoutQuorum::ReadsLocally

@@ -76,7 +76,7 @@ impl Input<'_> {
     /// Passes the request to a `handler` that only reads, and that does not know the size of its
     /// response in advance. A response without a memory permit is dropped, and built again when it
     /// has one.
-    pub fn repeat_until_it_fits<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
+    pub fn retry_with_memory_permit<Q, R, F>(self, handler: fn(Arc<Api>, Q) -> F) -> Started
     where
         Q: Message + Default + Clone + 'static,
         R: Message + 'static,

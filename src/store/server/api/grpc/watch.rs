@@ -145,7 +145,7 @@ impl<'a> StreamWatchers<'a> {
         if self.permits.len() > self.watchers.count() {
             self.permits.truncate(self.watchers.count());
             self.resource_guard.reduce_to(self.watchers.count());
-            self.show_latest_start();
+            self.report_future_start();
         }
         if self.watchers.behind() == 0 && ready.as_ref().is_ok_and(Vec::is_empty) {
             self.resource_guard.set_up_to_date();
@@ -154,7 +154,7 @@ impl<'a> StreamWatchers<'a> {
     }
 
     /// Shows the history a watcher that waits for a revision in the future.
-    fn show_latest_start(&self) {
+    fn report_future_start(&self) {
         let revision = self.api.node.view().state.keys.revision();
         let now = self.api.profiler.clock.now();
         self.resource_guard.set_skipped(now, self.watchers.before_latest_start(), revision);
@@ -203,9 +203,9 @@ impl<'a> StreamWatchers<'a> {
     async fn poll_until_readable(&mut self) -> Result<Vec<WatchResponse>, Error> {
         let mut repair_wait = RepairWait::new(&self.api.node);
         loop {
-            match tasks::block_in_place_for_disk(|| self.poll_slowly()).await {
+            match tasks::block_in_place_for_disk(|| self.poll_blocking()).await {
                 Ok(ready) => return Ok(ready),
-                Err(PollError::NeedsRoom(bytes)) => {
+                Err(PollError::NeedsMemory(bytes)) => {
                     self.responses.reservation().reserve(bytes).await?;
                 }
                 Err(PollError::Failed(error)) => {
@@ -227,7 +227,7 @@ impl<'a> StreamWatchers<'a> {
         self.watchers.poll_if_quick(&state.keys, &|bytes| reservation.try_reserve(bytes))
     }
 
-    fn poll_slowly(&mut self) -> Result<Vec<WatchResponse>, PollError> {
+    fn poll_blocking(&mut self) -> Result<Vec<WatchResponse>, PollError> {
         let state = &self.api.node.view().state;
         // Permissions come first, so that no event is read from a state that forbids it.
         let mut revoked = Vec::new();
@@ -284,7 +284,7 @@ impl<'a> StreamWatchers<'a> {
         let lock = waits_for_lock(&request, keys).then(|| request.key.clone());
         let response = self.watchers.create(keys, request);
         self.api.node.on_new_watcher();
-        self.show_latest_start();
+        self.report_future_start();
         if let Some(key) = lock.filter(|_| !response.canceled) {
             let open = || (HashSet::new(), self.api.resource_guard(ResourceKind::Waiters));
             let (ids, resource_guard) = self.waiters.get_or_insert_with(open);

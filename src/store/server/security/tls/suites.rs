@@ -27,7 +27,7 @@ const WEAK: [&str; 16] = [
 ];
 
 /// Whether Go calls our suite `name` so. It also knows ChaCha20 without the name of its hash.
-fn is_called(name: Option<&str>, listed: &str) -> bool {
+fn has_go_name(name: Option<&str>, listed: &str) -> bool {
     let name = name.unwrap_or_default().replace("TLS13_", "TLS_");
     name == listed || (listed.ends_with("POLY1305") && name.strip_suffix("_SHA256") == Some(listed))
 }
@@ -38,7 +38,7 @@ pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
     let listed = &flags.cipher_suites;
     // Hardening guides list weak suites too. They are accepted here, and never offered.
     let is_known = |listed: &&String| {
-        provider.cipher_suites.iter().any(|suite| is_called(suite.suite().as_str(), listed))
+        provider.cipher_suites.iter().any(|suite| has_go_name(suite.suite().as_str(), listed))
             || listed.strip_prefix("TLS_").is_some_and(|rest| WEAK.contains(&rest))
     };
     if let Some(name) = listed.iter().find(|name| !is_known(name)) {
@@ -52,7 +52,7 @@ pub fn allowed(flags: &Flags) -> Result<CryptoProvider, Failure> {
         if suite.tls13().is_some() {
             return flags.tls_max_version == TlsVersion::Tls13;
         }
-        let is_listed = listed.iter().any(|listed| is_called(suite.suite().as_str(), listed));
+        let is_listed = listed.iter().any(|listed| has_go_name(suite.suite().as_str(), listed));
         flags.tls_min_version == TlsVersion::Tls12 && (is_listed || listed.is_empty())
     });
     if provider.cipher_suites.is_empty() {
