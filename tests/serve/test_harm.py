@@ -14,7 +14,7 @@ from users import enable
 PLACEMENT = "--leader-placement=true"
 PLACEMENTS = "laconic_leader_placements_total"
 SEARCH_SECONDS = 50
-"""Long enough for the surveys and the rehearsal that lead to a move."""
+"""Long enough for the surveys and the bandwidth test that lead to a move."""
 
 
 def office(lab: Lab, *flags: str) -> list[Member]:
