@@ -18,7 +18,8 @@ from rpc import Watch
 from steady import steady_load
 
 SECONDS = 30
-WARM_UP_SECONDS = 8
+WARM_UP_SECONDS = 22
+"""A new leader that meets a slow follower asks a spare one for up to this long (rule R90)."""
 BASE = {"members": "3", "load": "1", "round-trip": "10ms", "sync": "5ms", "leader": "m1"}
 FLAGS = "batch-wait", "failover-goal", "election-timeout", "heartbeat-interval"
 CHANGES = [
