@@ -141,12 +141,14 @@ def measure(condition: Condition) -> tuple[str, bool]:
         advice = trial.advice()
         timeout_ms = advice["advised"]["election_timeout_us"] // 1_000
 
-        after = with_half = None
+        after: int | None = None
+        with_half: float | None = None
         if timeout_ms > DEFAULT_TIMEOUT_MS:
             # If half the timeout does not suffice, the advised one is less than twice too long.
             if timeout_ms // 2 > DEFAULT_TIMEOUT_MS:
                 trial.restart(timeout_ms // 2)
-                with_half = trial.needless_elections()
+                # Half can be just too short, and chance then decides a small count.
+                with_half = statistics.mean(trial.needless_elections() for _ in range(2))
             trial.restart(timeout_ms)
             after = trial.needless_elections()
         failover = statistics.mean(trial.failover_seconds() for _ in range(DEATHS))
@@ -162,7 +164,7 @@ def measure(condition: Condition) -> tuple[str, bool]:
         if condition.stall_seconds
         else "none"
     )
-    counts = ["-" if count is None else count for count in (before, after, with_half)]
+    counts = ["-" if count is None else f"{count:g}" for count in (before, after, with_half)]
     cells = [condition.round_trip_ms, f"{condition.jitter_share * 50:.0f} %", stall]
     cells += [timeout_ms if helps else "none helps", *counts, f"{predicted:.2f}", f"{failover:.2f}"]
     return "| " + " | ".join(map(str, cells)) + " |", is_right

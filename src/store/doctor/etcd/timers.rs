@@ -15,9 +15,9 @@ const FIRST_BOUND_US: u64 = 1_000;
 const LAST_BOUND_US: u64 = 8_192_000;
 /// Shorter syncs are no stalls under any usual timeout.
 const MIN_STALL_US: u64 = 16_000;
-/// etcd smooths its round trips, and the first one includes a handshake. That has faded after this
-/// many samples, which take two and a half minutes.
-const SETTLED_SAMPLES: u64 = 10;
+/// etcd smooths its round trips, and the first one includes a handshake. That hardly shows in the
+/// mean of this many samples, which take a quarter of an hour.
+const SETTLED_SAMPLES: u64 = 60;
 /// The troubles that a longer timeout may relieve.
 const OF_TIMERS: [Kind; 8] = [
     Kind::Unknown,
