@@ -80,6 +80,11 @@ fn a_rare_long_stall_does_not_pay_for_a_timeout_that_outlasts_it() {
     assert_eq!(with(vec![long(1.0 / 6.0)]), (Verdict::Keep, 1_000));
     assert_eq!(with(vec![long(1.0 / 6.0), stalls(2_048, 100.0)]), (Verdict::Lengthen, 2_300));
     assert!(with(vec![long(20.0)]).1 > 8_000);
+
+    // The elections that remain have another remedy.
+    let action = |stalls| TimerAdvice::of(Conditions { stalls, ..calm(1) }).unwrap().action();
+    assert!(action(vec![long(1.0)]).ends_with("so fix the disk of m2."));
+    assert!(!action(vec![stalls(2_048, 100.0)]).contains("fix the disk"));
 }
 
 #[test]

@@ -53,30 +53,43 @@ impl TimerAdvice {
         all
     }
 
-    /// What to do, in one sentence.
+    /// What to do, in one or two sentences.
     pub fn action(&self) -> String {
         let flags = self.advised.timers.flags();
-        match self.verdict {
+        let step = match self.verdict {
             Verdict::Keep if self.present.timers == Timers::DEFAULT => {
                 format!("Keep etcd's default timers, {flags}.")
             }
             Verdict::Keep => format!("Keep the present timers, {flags}."),
             Verdict::Lengthen => {
-                // The doctor quotes only this sentence, which must not shorten an unseen timeout.
+                // The doctor quotes only these words, which must not shorten an unseen timeout.
                 let is_known = self.measured.origin == Origin::Known;
                 let condition = if is_known { "" } else { " if their timeout is shorter" };
                 format!("Restart the members one at a time with {flags}{condition}.")
             }
             Verdict::NoTimeoutHelps => {
-                let longest = shown(LONGEST_USEFUL);
-                let remedy = match self.harmful_stalls().last() {
-                    Some(stalls) if !stalls.member.is_empty() => {
-                        format!("fix the disk of {}", stalls.member)
-                    }
-                    _ => "fix the disks, the CPUs or the network".to_owned(),
-                };
-                format!("No --election-timeout up to {longest} helps, so {remedy}.")
+                let (longest, remedy) = (shown(LONGEST_USEFUL), self.remedy());
+                return format!("No --election-timeout up to {longest} helps, so {remedy}.");
             }
+        };
+
+        if self.advised.elections_per_day <= TOLERATED_PER_DAY {
+            return step;
+        }
+        format!(
+            "{step} No timeout helps against the longest stalls without a much slower failover, \
+             so {}.",
+            self.remedy()
+        )
+    }
+
+    /// What would end the longest stalls.
+    fn remedy(&self) -> String {
+        match self.harmful_stalls().last() {
+            Some(stalls) if !stalls.member.is_empty() => {
+                format!("fix the disk of {}", stalls.member)
+            }
+            _ => "fix the disks, the CPUs or the network".to_owned(),
         }
     }
 
@@ -141,9 +154,6 @@ impl TimerAdvice {
             _ => format!("The leader changed {changes}."),
         });
         sentences.extend(self.hidden_stall_words());
-        if self.verdict == Verdict::Keep && self.present.elections_per_day > TOLERATED_PER_DAY {
-            sentences.push("So few elections are not worth a much slower failover.".to_owned());
-        }
         sentences.extend(self.shorter_words());
         sentences.join(" ")
     }

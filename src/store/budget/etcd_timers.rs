@@ -11,7 +11,7 @@ use crate::curve::{Curve, Marks, Series};
 const STATE_THEM: &str =
     "If the timers are others, give this command --heartbeat-interval and --election-timeout.";
 const NO_ADVICE: &str = "There is no advice, because no metrics here show a second voter. A single \
-                         member needs none. For a cluster, give the metrics of all members.";
+                         member needs none. For a cluster, give the metrics of all voters.";
 
 fn row(name: &str, prediction: &Prediction) -> Vec<String> {
     vec![

@@ -105,7 +105,9 @@ impl Replays {
         };
 
         let before = &self.unchanged;
-        let medians = before.p50_us.zip(advised.p50_us).unwrap_or_default();
+        // The lower end of an unsteady median neither overstates a gain nor understates a price.
+        let median = self.accuracy.unsteady_median_us.map(|(low, _)| low).or(before.p50_us);
+        let medians = median.zip(advised.p50_us).unwrap_or_default();
         let costs = [
             (before.messages_per_second, advised.messages_per_second, "the messages"),
             (before.syncs_per_second, advised.syncs_per_second, "the syncs"),
