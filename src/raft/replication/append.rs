@@ -257,7 +257,7 @@ impl Leader {
         core.promise(*now, promise);
 
         // Only the leader can measure the network, so it advises its followers (rule R29).
-        let loss_ppm = self.loss_to_report(core);
+        let loss_ppm = self.reported_loss_ppm(core);
         core.reported_loss_ppm = Some(loss_ppm);
         let round_trip = self.round_trip_to_report(core);
         core.adopt_round_trip(round_trip);
@@ -286,7 +286,7 @@ impl Leader {
 
     /// The loss that appends report, in parts per million. It is zero unless the network is lossy
     /// (rule R29).
-    pub fn loss_to_report(&self, core: &Core) -> u64 {
+    pub fn reported_loss_ppm(&self, core: &Core) -> u64 {
         if self.is_lossy(core) { self.loss.long_term_ppm().min(MAX_REPORTED_LOSS) } else { 0 }
     }
 

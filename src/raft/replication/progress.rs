@@ -231,7 +231,7 @@ pub struct SentRound {
     pub number: Round,
     /// When the round began, by the leader's clock (rule R9).
     pub at: Micros,
-    /// How long the promise that it asks for serves as a lease (rule R31).
+    /// The length of the read lease that a quorum's answers to it grant (rule R31).
     pub lease: Micros,
     /// The members that the round was sent to (rule R13).
     pub members: MemberSet,

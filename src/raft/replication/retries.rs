@@ -328,8 +328,8 @@ impl Leader {
         }
     }
 
-    /// If a batch's quorum has shrunk, sends the batch to other healthy followers, so that it does
-    /// not wait for the silent ones.
+    /// If too few of a batch's receivers still answer, sends the batch to other followers too, so
+    /// that its commit does not wait for the silent ones.
     pub fn maybe_add_receivers(&mut self, context: &mut Context<'_>) {
         let core = &context.core;
         let oldest = core.commit + 1;

@@ -93,7 +93,7 @@ impl RoundTrip {
 const SHORT_WINDOW: u64 = 64;
 
 /// The window of the long-term loss estimate, in messages.
-const LONG_WINDOW: u64 = 1_024;
+const LONG_WINDOW_MESSAGES: u64 = 1_024;
 
 /// The weight of the previous leader's loss estimate, in messages.
 const REPORTED_LOSS_WEIGHT: u64 = 200;
@@ -145,12 +145,12 @@ impl Loss {
 
     /// Notes one more message, and returns its share of `all`.
     const fn next_sample_weight(&mut self, all: u64) -> u64 {
-        if self.sample_count < LONG_WINDOW {
+        if self.sample_count < LONG_WINDOW_MESSAGES {
             self.sample_count += 1;
             all / self.sample_count
         } else {
             // Division by a constant is much faster.
-            all / LONG_WINDOW
+            all / LONG_WINDOW_MESSAGES
         }
     }
 
@@ -331,13 +331,14 @@ mod tests {
     /// A rise of the loss shows first in the short memory.
     #[test]
     fn the_upper_loss_estimate_rises_soon_but_not_with_each_message() {
-        let mut loss = Loss { sample_count: LONG_WINDOW, ..Loss::default() };
+        let mut loss = Loss { sample_count: LONG_WINDOW_MESSAGES, ..Loss::default() };
         (0..2).for_each(|_| loss.lost());
         assert!(loss.upper_bound_ppm() < 10_000, "{}", loss.upper_bound_ppm());
         (0..30).for_each(|_| loss.lost());
         assert!(loss.upper_bound_ppm() > 150_000, "{}", loss.upper_bound_ppm());
         // Half of twice 64 messages: a standard deviation is 4.4 %.
-        let half = Loss { short_term_ppm: 500_000, long_term_ppm: 0, sample_count: LONG_WINDOW };
+        let half =
+            Loss { short_term_ppm: 500_000, long_term_ppm: 0, sample_count: LONG_WINDOW_MESSAGES };
         assert_eq!(half.upper_bound_ppm(), per_message_loss(500_000 - 2 * 44_194));
     }
 
@@ -395,15 +396,19 @@ mod tests {
 
     #[test]
     fn the_long_memory_of_loss_holds_so_many_messages_and_no_more() {
-        let full = Loss { sample_count: LONG_WINDOW, long_term_ppm: 1_000_000, ..Loss::default() };
+        let full = Loss {
+            sample_count: LONG_WINDOW_MESSAGES,
+            long_term_ppm: 1_000_000,
+            ..Loss::default()
+        };
         let mut loss = full;
         loss.arrived(1);
-        assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_WINDOW);
-        let mut loss = Loss { sample_count: LONG_WINDOW - 1, ..full };
+        assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES);
+        let mut loss = Loss { sample_count: LONG_WINDOW_MESSAGES - 1, ..full };
         loss.arrived(1);
         assert_eq!(
             (loss.sample_count, loss.long_term_ppm),
-            (LONG_WINDOW, 1_000_000 - 1_000_000 / LONG_WINDOW)
+            (LONG_WINDOW_MESSAGES, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES)
         );
     }
 }

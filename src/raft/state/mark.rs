@@ -220,7 +220,7 @@ pub enum Mark {
     WatchersBeat,
     /// A watcher that fell silent was replaced (rule R30).
     WatcherReplaced,
-    /// A watcher was rotated out (rule R30).
+    /// The idle heartbeats moved on to another follower (rule R30).
     WatcherRelieved,
     // Reads and leases.
     /// A read was answered under the lease.

@@ -47,7 +47,7 @@ pub fn inquiries_take(timeout: Micros, inquiries: u64) -> Micros {
     (1..inquiries).fold(timeout, |sum, asked| sum + inquiry_gap(timeout, inquiries, asked))
 }
 
-/// How the settings are set while a replica runs.
+/// Whether the settings adapt while a replica runs.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, VariantNames,
 )]
@@ -137,7 +137,7 @@ pub enum ResendFrom {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tuning {
-    /// How the settings are set while a replica runs.
+    /// Whether the settings adapt while a replica runs.
     #[serde(default)]
     pub control: Control,
     /// The price of a message, in microseconds of client latency. Only the controller uses it.

@@ -20,7 +20,7 @@ use super::shares::Share;
 use super::totals::{Totals, leader_of};
 
 /// The controller aims at a limit itself, so spending up to this multiple of it counts as kept.
-const KEPT: f64 = 1.1;
+const TOLERATED_OVERSPEND: f64 = 1.1;
 /// The table over time has at most this many rows, of at least this length.
 const MAX_STEPS: u64 = 12;
 const SHORTEST_STEP: Micros = Micros::from_seconds(5);
@@ -312,7 +312,7 @@ impl Compliance {
             stated_by: "profile",
             allowed,
             spent: Some(spent),
-            exceeded: spent > KEPT * allowed,
+            exceeded: spent > TOLERATED_OVERSPEND * allowed,
         })
     }
 

@@ -57,27 +57,29 @@ pub fn unpack(path: &Path, scratch: &Path) -> Result<File, Failure> {
 /// Does the same, but fails before a copy leaves less than `reserve` bytes free in `scratch`.
 pub fn unpack_leaving(path: &Path, scratch: &Path, reserve: u64) -> Result<File, Failure> {
     let source = Source { path, scratch, reserve };
-    let mut file = File::open(path).map_err(|error| source.wrong(error))?;
-    let kind = file.metadata().map_err(|error| source.wrong(error))?;
+    let mut file = File::open(path).map_err(|error| source.input_error(error))?;
+    let kind = file.metadata().map_err(|error| source.input_error(error))?;
     if kind.is_dir() {
-        return Err(source.wrong("is a directory: name a file from `etcdctl snapshot save`"));
+        return Err(source.input_error("is a directory: name a file from `etcdctl snapshot save`"));
     }
     if !kind.is_file() {
         file = source.copy(file)?;
     }
     for _ in 0..=MAX_LAYERS {
-        let start = start_of(&mut file).map_err(|error| source.wrong(error))?;
+        let start = start_of(&mut file).map_err(|error| source.input_error(error))?;
         if start.starts_with(GZIP) {
             file = source.copy(MultiGzDecoder::new(BufReader::new(file)))?;
         } else if start.starts_with(ZIP) {
             file = source.unzip(file)?;
         } else if let Some(name) = other_format(&start) {
-            return Err(source.wrong(format!("is packed with {name}: unpack it, also into a pipe")));
+            return Err(
+                source.input_error(format!("is packed with {name}: unpack it, also into a pipe"))
+            );
         } else {
             return Ok(file);
         }
     }
-    Err(source.wrong(format!("is packed more than {MAX_LAYERS} times: unpack it")))
+    Err(source.input_error(format!("is packed more than {MAX_LAYERS} times: unpack it")))
 }
 
 struct Source<'a> {
@@ -87,12 +89,12 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
-    fn wrong(&self, cause: impl Display) -> Failure {
+    fn input_error(&self, cause: impl Display) -> Failure {
         Failure::input(self.path.display(), cause)
     }
 
     fn cannot_unpack(&self, cause: impl Display) -> Failure {
-        self.wrong(format!("cannot be unpacked, so it is truncated or damaged: {cause}"))
+        self.input_error(format!("cannot be unpacked, so it is truncated or damaged: {cause}"))
     }
 
     /// A failure to read is the snapshot's, and a failure to write is the disk's.
@@ -124,9 +126,9 @@ impl Source<'_> {
             }
         }
         let [only] = files[..] else {
-            return Err(self.wrong(format!("is a zip of {} files: unpack one", files.len())));
+            return Err(self.input_error(format!("is a zip of {} files: unpack one", files.len())));
         };
         let entry = archive.by_index(only);
-        self.copy(entry.map_err(|error| self.wrong(format!("{error}: unpack it")))?)
+        self.copy(entry.map_err(|error| self.input_error(format!("{error}: unpack it")))?)
     }
 }

@@ -162,7 +162,7 @@ pub struct Divergence {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StorageUsage {
-    /// The prefix or the key; empty for all.
+    /// The prefix or the key that was measured; empty for the whole store.
     pub what: String,
     /// The controller of Kubernetes. For a key, it is the last one that has written it.
     pub who: String,

@@ -51,7 +51,7 @@ pub enum Step {
     Commit,
     /// A read waits for the leader and for earlier writes.
     Agreement,
-    /// A request waits for the store's lock, and looks up keys in memory.
+    /// The lookup in etcd's in-memory key index, including the wait for its lock.
     Index,
     /// A read fetches, sorts and encodes values.
     Read,

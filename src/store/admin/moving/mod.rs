@@ -183,7 +183,7 @@ impl Move {
         Ok(alarms(&mut self.client()?)?.contains(&AlarmMember::CLOSED))
     }
 
-    /// Closes the store, or opens it.
+    /// Raises or clears the alarm `CLOSED`.
     ///
     /// # Errors
     /// If it does not answer. The change may still have happened.

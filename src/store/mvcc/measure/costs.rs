@@ -79,7 +79,7 @@ pub struct Costs {
     /// The messages for writes and confirmations that the member has caused as the leader, by
     /// asking more followers than a quorum needs (rule R90). They include those followers' answers.
     pub spare_messages: u64,
-    /// Those that it has caused by sending each batch to both followers on long links (rule R93).
+    /// The extra messages from sending each batch to both followers on long links (rule R93).
     pub third_copy_messages: u64,
     /// The syncs of the log.
     pub syncs: u64,

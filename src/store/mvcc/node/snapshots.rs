@@ -59,7 +59,9 @@ impl Node {
         if self.applier.is_busy() {
             return;
         }
-        if let Some(purpose) = self.snapshotter.due_for(self.now, &self.state, &self.settings) {
+        if let Some(purpose) =
+            self.snapshotter.snapshot_reason(self.now, &self.state, &self.settings)
+        {
             self.snapshotter.on_taken(self.snapshot(), purpose);
         }
     }

@@ -26,7 +26,7 @@ use crate::telemetry::sensors::meters::Meters;
 /// a free lock.
 const OPEN_ENDED_GRACE: Duration = Duration::from_millis(500);
 
-/// What all calls of clients share. The public parts never change, or guard themselves.
+/// The state that all client calls share. The public fields are immutable or have their own locks.
 pub struct Api {
     pub node: Arc<Handle>,
     pub flags: Arc<Flags>,

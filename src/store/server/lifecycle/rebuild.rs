@@ -75,7 +75,7 @@ pub async fn open(
             Some(TermBound::ALONE)
         }
         RecoveryStep::AskOthers => {
-            log_question(&cause, &directory.name());
+            log_term_recovery(&cause, &directory.name());
             terms::ask_all(flags, tls, identity, readable_end(values, restart)?.into()).await
         }
     };
@@ -86,7 +86,7 @@ pub async fn open(
 }
 
 /// Says why the member with this `directory` asks the others for their terms.
-fn log_question(cause: &StartupFailure, directory: &str) {
+fn log_term_recovery(cause: &StartupFailure, directory: &str) {
     if let StartupFailure::TermLost(cause) = cause {
         tracing::warn!(
             "{cause}, and so is this member's term: asking all other members for theirs"

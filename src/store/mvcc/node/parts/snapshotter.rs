@@ -195,7 +195,7 @@ impl Snapshotter {
 
     /// Why a snapshot of `state` is due, if one is. An idle member with a tidy directory takes
     /// none.
-    pub fn due_for(
+    pub fn snapshot_reason(
         &self,
         now: Micros,
         state: &State,
@@ -359,5 +359,5 @@ fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
     let now = Micros::from_seconds(5);
     snapshotter.end_save(now, &state, SaveResult::Done, Removal::Done);
     let settings = Settings::new(crate::control::Goals::FAILOVER);
-    assert_eq!(snapshotter.due_for(now, &state, &settings), Some(SnapshotPurpose::CleanUp));
+    assert_eq!(snapshotter.snapshot_reason(now, &state, &settings), Some(SnapshotPurpose::CleanUp));
 }

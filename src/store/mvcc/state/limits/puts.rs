@@ -3,7 +3,7 @@
 use crate::api::{PutRequest, Request, RequestOp};
 use crate::state::keys::{Keys, QUOTA_OVERHEAD_BYTES, quota_bytes};
 
-/// What `put` adds.
+/// The bytes of the quota that `put` takes.
 pub fn cost_of(keys: &Keys, put: &PutRequest) -> u64 {
     if put.ignore_value {
         return keys.get(&put.key).map_or(0, quota_bytes);

@@ -188,7 +188,7 @@ impl ResourceGuard {
         }
     }
 
-    /// The prefix that most of it has.
+    /// The prefix that most of the counted keys have.
     pub fn prefix(&self) -> Box<[u8]> {
         locked(&self.entry.state).prefix.clone()
     }
