@@ -369,3 +369,56 @@ fn r88_a_file_that_cannot_be_opened_stops_a_conversion_only_if_the_log_may_need_
         assert_eq!(claims::of_log(store.files(), &names).is_err(), may_be_needed);
     }
 }
+
+/// A torn write may be dropped, but this batch was synced, and may have been acknowledged.
+#[test]
+fn r79_a_segment_that_was_cut_off_does_not_pass_for_a_torn_write() {
+    let (directory, mut store, _) = filled();
+    let command = Arc::from([7; 3 * PAGE_BYTES]);
+    let entries = Arc::from([Entry { term: TERM, command }]);
+    fill(&mut store, [Unstored { entries, ..entry(ENTRIES + 1, TERM) }]);
+
+    let (segment, at) = store.last_batch();
+    let file = fs::File::options().write(true).open(segment_path(directory.path(), segment));
+    file.unwrap().set_len(at as u64).unwrap();
+
+    assert_eq!(repair_from_parity(store.files(), &owner(1)).unwrap().torn, None);
+    drop(store);
+    assert!(open(directory.path()).unwrap_err().is_loss());
+}
+
+/// A crash during the replacement would leave the member without a record of its term.
+#[test]
+fn r67_the_term_file_is_not_replaced_after_an_error_that_is_no_damage() {
+    let (directory, store, _) = filled();
+    drop(store);
+    let mut files = Directory::take(directory.path()).unwrap();
+    let term_file = TermFile::read(&mut files).unwrap();
+
+    // Not even root can open a link to itself.
+    let path = directory.path().join(names::TERM);
+    fs::remove_file(&path).unwrap();
+    std::os::unix::fs::symlink(&path, &path).unwrap();
+
+    assert!(term_file.write(&mut files).is_err());
+    assert!(path.is_symlink());
+}
+
+#[test]
+fn r61_a_stamp_shows_that_an_open_file_was_cut_off_or_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("values");
+    fs::write(&path, [7; 100]).unwrap();
+    let volume = Directory::take(directory.path()).unwrap();
+    let reader = Volume::open(&volume, "values").unwrap();
+    let opened = reader.stamp().unwrap();
+    assert_eq!((volume.stamp("values").unwrap().inode, opened.bytes), (opened.inode, 100));
+
+    fs::write(&path, [7; 40]).unwrap();
+    assert_eq!(reader.stamp().unwrap().bytes, 40);
+
+    fs::remove_file(&path).unwrap();
+    assert!(volume.stamp("values").is_none());
+    fs::write(&path, [7; 100]).unwrap();
+    assert_ne!(volume.stamp("values").unwrap().inode, opened.inode);
+}

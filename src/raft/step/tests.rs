@@ -7,6 +7,7 @@ mod driven;
 mod early_commits;
 mod electing;
 mod leader;
+mod recovery;
 mod sending;
 mod waking;
 mod watching;

@@ -19,6 +19,8 @@ mod scrub;
 mod snapshotter;
 mod stats;
 mod subscription;
+#[cfg(test)]
+mod tests;
 mod transfers;
 
 pub use applier::Applier;

@@ -241,3 +241,26 @@ fn keys_only_leaves_out_the_lease_unless_it_sorts_by_value() {
     assert_eq!(lease(true, sort_target::KEY), 0);
     assert_eq!(lease(true, sort_target::VALUE), 7);
 }
+
+#[test]
+fn a_snapshot_that_states_a_value_of_an_impossible_size_is_refused() {
+    // A version of the key `k` at revision 2, whose value is left out (field 14).
+    let stored = KeyValue { key: "k".into(), mod_revision: 2, ..KeyValue::default() };
+    let mut version = prost::Message::encode_to_vec(&stored);
+    prost::encoding::uint64::encode(14, &(1 << 32), &mut version);
+    let mut versions = Vec::new();
+    prost::encoding::bytes::encode(1, &version, &mut versions);
+
+    // The chunks are a head without members (field 2), the version, and the end.
+    let mut stream = b"laconic state 1\n".to_vec();
+    let mut checksum = 0;
+    for body in [&[0x12, 0][..], &versions, &[]] {
+        checksum = xxhash_rust::xxh3::xxh3_64_with_seed(body, checksum);
+        stream.extend((body.len() as u32).to_le_bytes());
+        stream.extend(checksum.to_le_bytes());
+        stream.extend(body);
+    }
+
+    let error = Snapshot::decode(&*stream, None).unwrap_err();
+    assert_eq!(error.to_string(), "the snapshot has a value of an impossible size");
+}
