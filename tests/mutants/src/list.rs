@@ -5,8 +5,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde::Deserialize;
+use xxhash_rust::xxh3::Xxh3;
 
-use crate::problem::{Problem, output_of};
+use crate::problem::{Problem, output_of, read, write};
+use crate::subject::{EXCLUDED_FILES, EXCLUDED_NAMES, mutated_crates};
+use crate::tree::project_files;
 
 /// A line and a column, both from 1; columns count characters.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -26,7 +29,6 @@ pub struct Span {
 struct ListedFunction {
     function_name: String,
     return_type: String,
-    span: Span,
 }
 
 /// A mutant as cargo-mutants lists it.
@@ -67,27 +69,37 @@ pub struct Mutant {
     /// What is replaced.
     pub bytes: Bytes,
     pub replacement: String,
-    /// The function that it is in, if any.
-    pub function: Option<(String, Bytes)>,
+    /// The name of the function that it is in, if any.
+    pub function: Option<String>,
     /// Whether it makes a function return another type: one that is only said to implement a trait.
     pub other_type: bool,
 }
 
 impl Mutant {
-    /// The crate's directory: `src/raft` of `src/raft/log/mod.rs`.
-    pub fn directory(&self) -> &str {
-        let is_nested = ["src/course/", "src/profiler/", "src/store/"]
-            .iter()
-            .any(|at| self.file.starts_with(at));
-        let depth = 1 + usize::from(is_nested);
-        let end = self.file.match_indices('/').nth(depth).map_or(self.file.len(), |(at, _)| at);
-        &self.file[..end]
+    /// Whether its file is below `directory`.
+    pub fn is_in(&self, directory: &str) -> bool {
+        Path::new(&self.file).starts_with(directory)
     }
 
     /// Its file and its function: tests that catch one mutant there often catch others.
     pub fn places(&self) -> [String; 2] {
-        let function = self.function.as_ref().map_or("", |(name, _)| name);
+        let function = self.function.as_deref().unwrap_or_default();
         [self.file.clone(), format!("{} {function}", self.file)]
+    }
+
+    /// A mutant for tests that look only at its key.
+    #[cfg(test)]
+    pub fn with_key(key: &str) -> Self {
+        Self {
+            name: key.to_owned(),
+            key: key.to_owned(),
+            file: "src/a.rs".to_owned(),
+            genre: Genre::FnValue,
+            bytes: 0..0,
+            replacement: String::new(),
+            function: None,
+            other_type: false,
+        }
     }
 }
 
@@ -102,34 +114,59 @@ fn bytes_of(text: &str, span: Span) -> Option<Bytes> {
     Some(byte(span.start)?..byte(span.end)?)
 }
 
-/// All mutants of the project at `project`, with what `.cargo/mutants.toml` leaves out left out,
-/// and the text of each file that has some.
+/// The JSON in which cargo-mutants lists the mutants. Listing is slow, so the result is kept in
+/// `place` until the mutated code changes.
+fn listing(project: &Path, place: &Path) -> Result<String, Problem> {
+    let mut arguments = vec!["mutants".to_owned()];
+    arguments.extend(["--workspace", "--list", "--json"].map(str::to_owned));
+    arguments.extend(mutated_crates().map(|directory| format!("--file={directory}/**")));
+    arguments.extend(EXCLUDED_FILES.map(|file| format!("--exclude={file}")));
+    arguments.extend(EXCLUDED_NAMES.map(|name| format!("--exclude-re={name}")));
+
+    let mut inputs = Xxh3::new();
+    inputs.update(arguments.concat().as_bytes());
+    for file in project_files(project)? {
+        if file.ends_with(".rs") && mutated_crates().any(|directory| file.starts_with(directory)) {
+            inputs.update(file.as_bytes());
+            inputs.update(read(&project.join(file))?.as_bytes());
+        }
+    }
+
+    let kept = place.join(format!("list-{:016x}.json", inputs.digest()));
+    if !kept.exists() {
+        let lister = project.join("target/tools/cargo-mutants/bin/cargo-mutants");
+        if !lister.exists() {
+            let advice = "install it with `tests/tools cargo-mutants`";
+            return Err(Problem(format!("{} is missing: {advice}", lister.display())));
+        }
+        write(&kept, &output_of(Command::new(lister).args(arguments).current_dir(project))?)?;
+    }
+    read(&kept)
+}
+
+/// The mutants of all subjects, and the text of each file that has some.
 ///
 /// # Errors
 /// cargo-mutants is not there, fails, or names a place that a file does not have.
-pub fn list(project: &Path) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
-    let mut command = Command::new("cargo");
-    command.args(["mutants", "--workspace", "--list", "--json"]).current_dir(project);
-    let listed: Vec<Listed> = serde_json::from_slice(&output_of(&mut command)?)
+pub fn list(
+    project: &Path,
+    place: &Path,
+) -> Result<(Vec<Mutant>, HashMap<String, String>), Problem> {
+    let listed: Vec<Listed> = serde_json::from_str(&listing(project, place)?)
         .map_err(|error| Problem(format!("cargo mutants --list --json: {error}")))?;
     let mut texts = HashMap::new();
     let mut seen: HashMap<String, u32> = HashMap::new();
     let mut mutants = Vec::new();
     for Listed { file, function, genre, name, replacement, span } in listed {
         if !texts.contains_key(&file) {
-            texts.insert(file.clone(), crate::problem::read(&project.join(&file))?);
+            texts.insert(file.clone(), read(&project.join(&file))?);
         }
         let text = &texts[&file];
-        let outside = || Problem(format!("{name}: {file} has no such place"));
-        let bytes = bytes_of(text, span).ok_or_else(outside)?;
+        let bytes = bytes_of(text, span)
+            .ok_or_else(|| Problem(format!("{name}: {file} has no such place")))?;
         let hidden = |function: &ListedFunction| function.return_type.contains("impl ");
         let other_type = genre == Genre::FnValue && function.as_ref().is_some_and(hidden);
-        let function = match function {
-            Some(ListedFunction { function_name, span, .. }) => {
-                Some((function_name, bytes_of(text, span).ok_or_else(outside)?))
-            }
-            None => None,
-        };
+        let function = function.map(|function| function.function_name);
         let change = name.splitn(4, ':').nth(3).unwrap_or(&name);
         let count = seen.entry(format!("{file}:{change}")).or_default();
         *count += 1;

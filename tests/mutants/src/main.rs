@@ -1,11 +1,12 @@
-//! Mutation tests of the whole: every mutant that cargo-mutants lists is written into one copy of
-//! the project, each behind a switch; the tests are built once; and each mutant is tried against
-//! the tests that reach it (tests/README.md).
+//! Mutation tests. This draws a sample of the mutants that cargo-mutants lists, writes them into
+//! one copy of the project behind switches, and builds the tests once. It then tries each mutant
+//! against the tests that reach it (tests/README.md).
 
 mod list;
 mod problem;
 mod reach;
 mod results;
+mod sample;
 mod schemata;
 mod subject;
 mod tree;
@@ -17,50 +18,58 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
 use clap::Parser;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-use list::{Bytes, Mutant};
+use list::Mutant;
 use problem::Problem;
 use reach::Reach;
-use results::{Results, Verdict};
-use tree::Tree;
+use results::{Results, Score, Verdict};
+use subject::{CORE, STORE, SUBJECTS};
+use tree::{Check, Tree};
 use trials::{Kills, Outcome, Test, try_mutant};
 
 /// The memory that a test may take.
 const MEMORY_BYTES: u64 = 4 << 30;
 
-/// Tries mutants, and prints a table of what became of them. What was tried before is kept.
+/// How many mutants are drawn for each one of a sample, because many do not compile.
+const DRAWN_PER_SAMPLED: usize = 2;
+
+/// Tries a sample of mutants, and prints the survivors and the score. A stopped run resumes from
+/// its results in target/mutants; delete that directory to measure again.
 #[derive(Parser)]
 struct Arguments {
-    /// Only mutants whose names contain one of these.
+    /// Try only the sample's mutants whose names contain one of these.
     only: Vec<String>,
-    /// Mutate the log and the store's state machine, in place of the core and the budget.
+    /// Try the sample of the log and the store, in place of that of the Raft core.
     #[arg(long)]
     store: bool,
-    /// Take only every Nth mutant, as a sample.
-    #[arg(long, value_name = "N", default_value = "1")]
-    every: NonZeroUsize,
-    /// Try again those that survived or were not reached.
+    /// Selects the sample.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// The number of mutants in the sample.
+    #[arg(long, default_value = "150")]
+    size: NonZeroUsize,
+    /// Exit with status 1 if the score is lower than this.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0)]
+    floor: u8,
+    /// Try the survivors again, for example after you have added tests.
     #[arg(long)]
     again: bool,
-    /// Only print what became of all, and the names of those that were not caught.
-    #[arg(long)]
-    show: bool,
-    /// The most seconds of tests for one mutant, by the time that they take without: those that
-    /// promise least are left out, and the mutant counts as survived.
-    #[arg(long, default_value_t = 60)]
-    seconds: u64,
-    /// Tests that run at a time.
-    #[arg(long, default_value_t = 1)]
-    jobs: usize,
+    /// The number of tests that run at a time.
+    #[arg(long, default_value = "1")]
+    jobs: NonZeroUsize,
 }
 
 fn main() -> ExitCode {
-    match run(&Arguments::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
+    let arguments = Arguments::parse();
+    match run(&arguments) {
+        Ok(score) if score.percent() < f64::from(arguments.floor) => {
+            eprintln!("mutants: the score is below the floor of {} %", arguments.floor);
+            ExitCode::FAILURE
+        }
+        Ok(_) => ExitCode::SUCCESS,
         Err(problem) => {
             eprintln!("mutants: {problem}");
             ExitCode::from(4)
@@ -68,118 +77,103 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: &Arguments) -> Result<(), Problem> {
+fn run(arguments: &Arguments) -> Result<Score, Problem> {
     let project = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let project = project
         .canonicalize()
         .map_err(|error| Problem(format!("{}: {error}", project.display())))?;
-    let subject = if arguments.store { &subject::STORE } else { &subject::CORE };
-    let place = project.join("target").join(subject.name);
-    std::fs::create_dir_all(&place)
-        .map_err(|error| Problem(format!("{}: {error}", place.display())))?;
-    let (listed, mut texts) = list::list(&project)?;
-    let listed = listed.into_iter().filter(|mutant| subject.crates.contains(&mutant.directory()));
-    let mut mutants: Vec<Mutant> = listed.step_by(arguments.every.get()).collect();
-    texts.retain(|file, _| mutants.iter().any(|mutant| mutant.file == *file));
-    let mut idle = HashMap::new();
-    for (file, text) in &texts {
-        idle.insert(file.clone(), schemata::idle(file, text)?);
-    }
-    let all = mutants.len();
-    mutants.retain(|mutant| {
-        let within = |idle: &Bytes| idle.contains(&mutant.bytes.start);
-        !idle[&mutant.file].iter().any(within)
-    });
-    eprintln!(
-        "{all} mutants are listed; {} only change notes of rare branches",
-        all - mutants.len()
-    );
+    let place = project.join("target/mutants");
+
+    let (listed, texts) = list::list(&project, &place)?;
+    let mutants = draw_candidates(arguments, listed, &texts)?;
     let mut results = Results::open(&place.join("results.jsonl"))?;
-    if !arguments.show {
-        let tree = Tree::copy(&project, subject, place.join("tree"), place.join("build"), texts)?;
-        try_all(arguments, tree, &place, &mutants, &mut results)?;
+    let mut tree = Tree::copy(&project, &place, texts)?;
+    let compiling = settle(&mut tree, &mutants, &mut results)?;
+
+    let subject = if arguments.store { STORE } else { CORE };
+    let size = arguments.size.get();
+    let of_subject = (0..mutants.len()).filter(|number| subject.contains(&mutants[*number]));
+    let sample: Vec<usize> =
+        of_subject.filter(|number| compiling.contains(number)).take(size).collect();
+    if sample.len() < size {
+        let found = sample.len();
+        return Err(Problem(format!("only {found} of the drawn mutants compile, not {size}")));
     }
-    for mutant in &mutants {
-        let outcome = results.of(mutant);
-        if !matches!(outcome, Some(Outcome::Caught | Outcome::TimedOut | Outcome::Unviable)) {
+
+    let (tests, reaches) = reach::reach_all(&tree, &place)?;
+    let is_open = |number: &usize| is_open(arguments, &mutants[*number], &results);
+    let queue = sample.iter().copied().filter(is_open).collect();
+    let trial = Trial { root: &tree.root, mutants: &mutants, tests, reaches, queue };
+    trial.run(arguments.jobs.get(), &mut results)?;
+
+    let sample = || sample.iter().map(|number| &mutants[*number]);
+    for mutant in sample() {
+        if let Some(outcome @ (Outcome::Survived | Outcome::Unreached)) = results.of(mutant) {
             println!("{outcome:?}: {}", mutant.name);
         }
     }
-    print!("{}", results.table(&mutants));
-    Ok(())
+    let score = Score::of(sample().map(|mutant| results.of(mutant)));
+    println!("{}, {size} mutants of seed {}: {score}", subject.name, arguments.seed);
+    Ok(score)
 }
 
-/// Builds, and tries all that are asked for.
-fn try_all(
+/// The mutants from which the samples of all subjects are taken. A mutant's index in this list is
+/// the number of its switch.
+fn draw_candidates(
     arguments: &Arguments,
-    mut tree: Tree,
-    place: &Path,
-    mutants: &[Mutant],
-    results: &mut Results,
-) -> Result<(), Problem> {
-    let expressible = settle(&mut tree, mutants, results)?;
-    let (tests, reaches) = reach::reach_all(&tree, place)?;
-    let asked = |number: &usize| {
-        let mutant = &mutants[*number];
-        let named = arguments.only.iter().any(|only| mutant.name.contains(only.as_str()));
-        let open = match results.of(mutant) {
-            None | Some(Outcome::Inexpressible | Outcome::Unviable) => true,
-            Some(Outcome::Survived | Outcome::Unreached) => arguments.again,
-            Some(Outcome::Caught | Outcome::TimedOut) => false,
-        };
-        open && (named || arguments.only.is_empty())
-    };
-    let mut queue: Vec<usize> = expressible.into_iter().filter(asked).collect();
-    queue.sort_unstable();
-    // A mutant that takes all the memory harms no one else.
-    let most = Rlimit { current: Some(MEMORY_BYTES), maximum: Some(MEMORY_BYTES) };
-    setrlimit(Resource::As, most).map_err(|error| Problem(format!("setrlimit: {error}")))?;
-    let most_ms = arguments.seconds * 1_000;
-    let trial = Trial { root: &tree.root, mutants, tests, reaches, queue, most_ms };
-    trial.run(arguments.jobs.max(1), results)
+    mut listed: Vec<Mutant>,
+    texts: &HashMap<String, String>,
+) -> Result<Vec<Mutant>, Problem> {
+    let mut idle = HashMap::new();
+    for (file, text) in texts {
+        idle.insert(file, schemata::idle(file, text)?);
+    }
+    listed.retain(|mutant| {
+        let is_idle = idle[&mutant.file].iter().any(|bytes| bytes.contains(&mutant.bytes.start));
+        !is_idle && !mutant.other_type
+    });
+
+    let count = arguments.size.get().saturating_mul(DRAWN_PER_SAMPLED);
+    let mut candidates = Vec::new();
+    for subject in SUBJECTS {
+        let of_subject = || listed.iter().filter(|mutant| subject.contains(mutant));
+        eprintln!("{} has {} mutants", subject.name, of_subject().count());
+        candidates.extend(sample::draw(of_subject(), arguments.seed, count));
+    }
+    Ok(candidates)
 }
 
-/// Finds which mutants compile: the numbers of those that are built behind switches.
+/// Writes the mutants that compile into the copy, and returns their numbers.
 fn settle(
     tree: &mut Tree,
     mutants: &[Mutant],
     results: &mut Results,
 ) -> Result<HashSet<usize>, Problem> {
-    let known = |number: &usize| {
-        matches!(results.of(&mutants[*number]), Some(Outcome::Unviable | Outcome::Inexpressible))
-    };
-    let (known, mut taken): (HashSet<usize>, HashSet<usize>) = (0..mutants.len()).partition(known);
-    let all = taken.clone();
-    taken.retain(|number| !mutants[*number].other_type);
-    tree.settle(mutants, &mut taken, true)?;
-    let mut doubtful: Vec<usize> = all.difference(&taken).copied().collect();
-    doubtful.sort_unstable();
-    eprintln!(
-        "{} mutants compile behind switches; {} do not, {} are known not to",
-        taken.len(),
-        doubtful.len(),
-        known.len()
-    );
-    // Those in one function cannot be in it together.
-    while !doubtful.is_empty() {
-        let mut functions = HashSet::new();
-        let (now, later): (Vec<usize>, Vec<usize>) = doubtful.into_iter().partition(|number| {
-            let mutant = &mutants[*number];
-            let function = mutant.function.as_ref().map_or(&mutant.bytes, |(_, bytes)| bytes);
-            functions.insert((&mutant.file, function.start))
-        });
-        let mut compile = now.iter().copied().collect();
-        tree.settle(mutants, &mut compile, false)?;
-        for number in now {
-            let outcome =
-                if compile.contains(&number) { Outcome::Inexpressible } else { Outcome::Unviable };
+    let may_compile = |number: &usize| results.of(&mutants[*number]) != Some(Outcome::Unviable);
+    let mut compiling: HashSet<usize> = (0..mutants.len()).filter(may_compile).collect();
+
+    while let Check::Fails { culprits } = tree.check(mutants, &compiling)? {
+        eprintln!("the copy does not compile yet; {} mutants are left out", culprits.len());
+        for number in culprits {
+            compiling.remove(&number);
             let key = mutants[number].key.clone();
-            results.add(Verdict { key, outcome, test: None })?;
+            results.add(Verdict { key, outcome: Outcome::Unviable, test: None })?;
         }
-        doubtful = later;
     }
-    tree.settle(mutants, &mut taken, true)?;
-    Ok(taken)
+
+    eprintln!("{} of {} drawn mutants compile", compiling.len(), mutants.len());
+    Ok(compiling)
+}
+
+/// Whether this run should try a mutant of the sample.
+fn is_open(arguments: &Arguments, mutant: &Mutant, results: &Results) -> bool {
+    let is_named = arguments.only.iter().any(|only| mutant.name.contains(only.as_str()));
+    let needs_trial = match results.of(mutant) {
+        None => true,
+        Some(Outcome::Survived | Outcome::Unreached) => arguments.again,
+        Some(Outcome::Caught | Outcome::TimedOut | Outcome::Unviable) => false,
+    };
+    needs_trial && (is_named || arguments.only.is_empty())
 }
 
 /// What mutants are tried with.
@@ -189,8 +183,6 @@ struct Trial<'a> {
     tests: Vec<Test>,
     reaches: Vec<Reach>,
     queue: Vec<usize>,
-    /// The most time of tests for one mutant, in milliseconds.
-    most_ms: u64,
 }
 
 impl Trial<'_> {
@@ -210,16 +202,20 @@ impl Trial<'_> {
 
     /// Tries the queued mutants in parallel.
     fn run(&self, jobs: usize, results: &mut Results) -> Result<(), Problem> {
+        // The tests inherit this limit, so a mutant cannot take all of the machine's memory.
+        let most = Rlimit { current: Some(MEMORY_BYTES), maximum: Some(MEMORY_BYTES) };
+        setrlimit(Resource::As, most).map_err(|error| Problem(format!("setrlimit: {error}")))?;
+
         let mut reaching: HashMap<usize, Vec<usize>> = HashMap::new();
         for (test, reach) in self.reaches.iter().enumerate() {
             for number in &reach.mutants {
                 reaching.entry(*number as usize).or_default().push(test);
             }
         }
-        let began = Instant::now();
+
         let next = AtomicUsize::new(0);
         let kills = self.known_kills(results);
-        let common = Mutex::new((results, kills, HashMap::<Outcome, usize>::new()));
+        let common = Mutex::new((results, kills));
         let work = || -> Result<(), Problem> {
             while let Some(number) = self.queue.get(next.fetch_add(1, Relaxed)) {
                 let mutant = &self.mutants[*number];
@@ -227,25 +223,18 @@ impl Trial<'_> {
                 let mut order = reaching.get(number).cloned().unwrap_or_default();
                 let time_ms = |test: usize| self.reaches[test].time_ms;
                 common.lock().expect("no worker panics").1.sort(&mut order, &places, time_ms);
-                let mut spent_ms = 0;
-                let afforded = order.iter().take_while(|test| {
-                    spent_ms += time_ms(**test);
-                    spent_ms <= self.most_ms
-                });
-                let tests = afforded.map(|at| (*at, &self.tests[*at], &self.reaches[*at]));
+
+                let tests = order.iter().map(|at| (*at, &self.tests[*at], &self.reaches[*at]));
                 let (outcome, test) = try_mutant(*number, self.root, tests)?;
+                eprintln!("tried {}: {outcome:?}", mutant.name);
+
                 let mut common = common.lock().expect("no worker panics");
-                let (results, kills, counts) = &mut *common;
+                let (results, kills) = &mut *common;
                 if let Some(test) = test {
                     kills.add(test, &places);
                 }
                 let test = test.map(|test| self.tests[test].full_name.clone());
                 results.add(Verdict { key: mutant.key.clone(), outcome, test })?;
-                *counts.entry(outcome).or_default() += 1;
-                let done: usize = counts.values().sum();
-                if done.is_multiple_of(50) || done == self.queue.len() {
-                    tell(done, self.queue.len(), counts, began.elapsed());
-                }
             }
             Ok(())
         };
@@ -254,17 +243,4 @@ impl Trial<'_> {
             workers.into_iter().try_for_each(|worker| worker.join().expect("no worker panics"))
         })
     }
-}
-
-/// How far it is.
-fn tell(done: usize, all: usize, counts: &HashMap<Outcome, usize>, took: Duration) {
-    let count = |outcome| counts.get(&outcome).unwrap_or(&0);
-    eprintln!(
-        "{done} of {all} in {} s: {} caught, {} timed out, {} survived, {} unreached",
-        took.as_secs(),
-        count(Outcome::Caught),
-        count(Outcome::TimedOut),
-        count(Outcome::Survived),
-        count(Outcome::Unreached)
-    );
 }

@@ -5,19 +5,13 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use serde::{Deserialize, Serialize};
 
 use crate::problem::{Problem, output_of, read};
 use crate::tree::Tree;
-use crate::trials::{End, Test};
-
-/// What the names of left out tests contain: sockets, processes and the machine's clock.
-const LEFT_OUT: [&str; 3] = ["real::", "service::", "_real_"];
-
-/// A test that takes longer is left out: a mutant that survives is tried with all that reach it.
-const SLOWEST: Duration = Duration::from_secs(4);
+use crate::trials::Test;
 
 /// What a test does without mutants.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,7 +26,7 @@ pub struct Reach {
     pub mutants: BTreeSet<u32>,
 }
 
-/// All tests of a program that are neither ignored nor left out.
+/// All tests of a program that are not ignored.
 fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>, Problem> {
     let names = |ignored: &[&str]| -> Result<Vec<String>, Problem> {
         let mut command = Command::new(program);
@@ -46,37 +40,21 @@ fn tests_of(target: &str, program: &Path) -> Result<Vec<Test>, Problem> {
         let full_name = format!("{target} {name}");
         Test { program: program.to_owned(), full_name, name }
     });
-    let kept = |test: &Test| {
-        let is_virtual = target != "program"
-            || ["tune::", "virtual_runs::", "spans::"]
-                .iter()
-                .any(|part| test.name.starts_with(part));
-        is_virtual
-            && !ignored.contains(&test.name)
-            && !LEFT_OUT.iter().any(|word| test.full_name.contains(word))
-    };
-    Ok(tests.filter(kept).collect())
+    Ok(tests.filter(|test| !ignored.contains(&test.name)).collect())
 }
 
 /// Runs a test without mutants; `file` is for what it reaches.
 fn reach(test: &Test, built_ns: u128, root: &Path, file: &Path) -> Result<Reach, Problem> {
     let _ = std::fs::remove_file(file);
-    let began = Instant::now();
-    let variable = ("MUTANTS_REACHED", &*file.to_string_lossy());
-    let end = test.run(root, variable, SLOWEST)?;
-    if end == End::Failed {
-        return Err(Problem(format!("{} fails without any mutant", test.full_name)));
-    }
-    let time_ms = began.elapsed().as_millis() as u64;
+    let time = test.time_without_mutant(root, &[("MUTANTS_REACHED", &file.to_string_lossy())])?;
+    let time_ms = time.as_millis() as u64;
     // A test that reaches none writes no file.
     let reached = std::fs::read_to_string(file).unwrap_or_default();
-    // Processes that the test starts note what they reach, too.
     let mutants: BTreeSet<u32> = reached.lines().filter_map(|line| line.parse().ok()).collect();
     Ok(Reach { test: test.full_name.clone(), built_ns, time_ms, mutants })
 }
 
-/// All tests that are quick enough, and what each reaches; it is kept while the programs are the
-/// same.
+/// All tests, and the mutants that each reaches. The result is kept until a program is built again.
 ///
 /// # Errors
 /// The tests do not build, or one fails.
@@ -109,15 +87,7 @@ pub fn reach_all(tree: &Tree, place: &Path) -> Result<(Vec<Test>, Vec<Reach>), P
             found.push((test, reach));
         }
     }
-    let all = found.len();
-    found.retain(|(_, reach)| u128::from(reach.time_ms) < SLOWEST.as_millis());
     let time_ms: u64 = found.iter().map(|(_, reach)| reach.time_ms).sum();
-    eprintln!(
-        "{} tests take {:.1} s one after the other; {} take longer than {} s each",
-        found.len(),
-        time_ms as f64 / 1e3,
-        all - found.len(),
-        SLOWEST.as_secs()
-    );
+    eprintln!("{} tests take {} s one after the other", found.len(), time_ms / 1_000);
     Ok(found.into_iter().unzip())
 }

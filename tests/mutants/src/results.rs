@@ -1,6 +1,7 @@
-//! What became of each mutant, in lines of JSON that outlive the tool, and as a table.
+//! What became of each mutant, in lines of JSON that outlive the tool, and the score.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::fmt;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;
@@ -70,38 +71,59 @@ impl Results {
         self.last.insert(verdict.key.clone(), verdict);
         Ok(())
     }
+}
 
-    /// The table by directory: the score is what was caught, by a failed test or by time, of what
-    /// compiles and was tried.
-    pub fn table(&self, mutants: &[Mutant]) -> String {
-        let mut directories: BTreeMap<&str, Vec<&Mutant>> = BTreeMap::new();
-        for mutant in mutants {
-            directories.entry(mutant.directory()).or_default().push(mutant);
+/// How many mutants of a sample had each outcome.
+#[derive(Default)]
+pub struct Score {
+    caught: usize,
+    timed_out: usize,
+    survived: usize,
+    unreached: usize,
+    untried: usize,
+}
+
+impl Score {
+    pub fn of(outcomes: impl Iterator<Item = Option<Outcome>>) -> Self {
+        let mut score = Self::default();
+        for outcome in outcomes {
+            match outcome {
+                Some(Outcome::Caught) => score.caught += 1,
+                Some(Outcome::TimedOut) => score.timed_out += 1,
+                Some(Outcome::Survived) => score.survived += 1,
+                Some(Outcome::Unreached) => score.unreached += 1,
+                Some(Outcome::Unviable) | None => score.untried += 1,
+            }
         }
-        let mut table = "| directory | mutants | not tried | unviable | inexpressible | caught | \
-             timed out | survived | unreached | score |\n| --- |"
-            .to_owned();
-        table += &" --- |".repeat(9);
-        table.push('\n');
-        let all = ("all", mutants.iter().collect());
-        for (directory, mutants) in directories.into_iter().chain([all]) {
-            let count =
-                |outcome| mutants.iter().filter(|mutant| self.of(mutant) == outcome).count();
-            let caught = count(Some(Outcome::Caught));
-            let timed_out = count(Some(Outcome::TimedOut));
-            let survived = count(Some(Outcome::Survived));
-            let unreached = count(Some(Outcome::Unreached));
-            let killed = caught + timed_out;
-            let tried = killed + survived + unreached;
-            let score = 100.0 * killed as f64 / tried.max(1) as f64;
-            let (number, untried) = (mutants.len(), count(None));
-            let unviable = count(Some(Outcome::Unviable));
-            let inexpressible = count(Some(Outcome::Inexpressible));
-            table += &format!(
-                "| {directory} | {number} | {untried} | {unviable} | {inexpressible} | {caught} | \
-                 {timed_out} | {survived} | {unreached} | {score:.1} % |\n"
-            );
-        }
-        table
+        score
+    }
+
+    /// The share of the sample that a failed test or a time limit has caught.
+    pub fn percent(&self) -> f64 {
+        let caught = self.caught + self.timed_out;
+        100.0 * caught as f64 / (caught + self.survived + self.unreached + self.untried) as f64
+    }
+}
+
+impl fmt::Display for Score {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { caught, timed_out, survived, unreached, untried } = self;
+        write!(
+            to,
+            "{:.1} % ({caught} failed a test, {timed_out} timed out, {survived} survived, \
+             {unreached} were not reached, {untried} were not tried)",
+            self.percent()
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreached_and_untried_mutants_lower_the_score() {
+        let tried = [Outcome::Caught, Outcome::TimedOut, Outcome::Survived, Outcome::Unreached];
+        assert_eq!(Score::of(tried.map(Some).into_iter().chain([None])).percent(), 40.0);
     }
 }

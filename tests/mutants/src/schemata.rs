@@ -135,8 +135,7 @@ fn parsed(file: &str, text: &str) -> Result<Places, Problem> {
     Ok(places)
 }
 
-/// The bytes of a file that decide nothing, so they are left out like the notes themselves
-/// (`.cargo/mutants.toml`): what is asked only to note a rare branch.
+/// The bytes of a file that only count a rare branch. They decide nothing, so they are not mutated.
 ///
 /// # Errors
 /// The file does not parse.
@@ -240,26 +239,6 @@ pub fn with_switches<'a>(
     Ok(rendered(text, arounds))
 }
 
-/// The text of a file with mutants in place of what they replace, as cargo-mutants writes each. The
-/// whole function of each is marked as its own, so no two may be in one.
-pub fn in_place<'a>(text: &str, take: impl Iterator<Item = (usize, &'a Mutant)>) -> String {
-    let mut changes = Vec::new();
-    for (number, mutant) in take {
-        let whole = mutant.function.as_ref().map_or(&mutant.bytes, |(_, bytes)| bytes);
-        changes.push((whole.start..whole.start, format!("/*<{number}*/")));
-        changes.push((mutant.bytes.clone(), mutant.replacement.clone()));
-        changes.push((whole.end..whole.end, format!("/*{number}>*/")));
-    }
-    changes.sort_by_key(|(bytes, _)| (bytes.start, bytes.end));
-    let (mut whole, mut at) = (String::with_capacity(text.len() * 2), 0);
-    for (bytes, replacement) in changes {
-        whole += &text[at..bytes.start];
-        whole += &replacement;
-        at = bytes.end;
-    }
-    whole + &text[at..]
-}
-
 /// The mutant whose marks are innermost around a byte: those of what it puts in place (`<`, `>`),
 /// or those of its whole switch (`[`, `]`).
 pub fn owner(text: &str, byte: usize, open: char, close: char) -> Option<usize> {
@@ -287,14 +266,10 @@ mod tests {
     fn mutant(genre: Genre, text: &str, original: &str, replacement: &str) -> Mutant {
         let start = text.find(original).unwrap();
         Mutant {
-            name: format!("replace {original} with {replacement}"),
-            key: String::new(),
-            file: "src/a.rs".to_owned(),
             genre,
             bytes: start..start + original.len(),
             replacement: replacement.to_owned(),
-            function: Some(("f".to_owned(), 0..text.trim_end().len())),
-            other_type: false,
+            ..Mutant::with_key(original)
         }
     }
 
@@ -363,13 +338,5 @@ mod tests {
         assert_eq!(owner(&whole, at("off(1)"), '[', ']'), Some(1));
         assert_eq!(owner(&whole, at("off(0)"), '[', ']'), Some(0));
         assert_eq!(owner(&whole, at("fn f"), '[', ']'), None);
-    }
-
-    #[test]
-    fn a_mutant_in_place_replaces_what_it_names_and_marks_its_function() {
-        let mutants = [mutant(Genre::BinaryOperator, TEXT, "*", "/")];
-        let whole = in_place(TEXT, mutants.iter().enumerate());
-        let expected = "/*<0*/const fn f(a: u8, b: u8) -> u8 {\n    a + b / 2\n}/*0>*/\n";
-        assert_eq!(whole, expected);
     }
 }

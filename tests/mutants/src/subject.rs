@@ -1,41 +1,57 @@
-//! The two parts of the project that are mutated. Each has its own tests, build and results.
+//! Which code is mutated, and which tests judge the mutants.
 
-/// A part of the project, and the tests that judge its mutants.
+use crate::list::Mutant;
+
+/// A part of the project that has its own sample and its own score.
 pub struct Subject {
-    /// Its directory below `target`.
     pub name: &'static str,
-    /// The directories of the crates that have its mutants.
+    /// The directories of its crates.
     pub crates: &'static [&'static str],
-    /// Cargo's arguments that select the packages with its tests.
-    pub packages: &'static [&'static str],
-    /// The targets whose tests are deterministic and run in one process: `lib`, or the names of
-    /// integration tests.
-    pub targets: &'static [&'static str],
 }
 
-/// The core, the course's replica, its controller and the budget.
-pub const CORE: Subject = Subject {
-    name: "schemata",
-    crates: &[
-        "src/raft",
-        "src/course/replica/control",
-        "src/course/replica",
-        "src/profiler/model",
-        "src/profiler/budget",
-    ],
-    packages: &[],
-    targets: &["lib", "consensus", "course", "budget", "program", "html_report", "project"],
-};
+pub const CORE: Subject = Subject { name: "the Raft core", crates: &["src/raft"] };
 
-/// The log and the store's state machine.
-pub const STORE: Subject = Subject {
-    name: "store-schemata",
-    crates: &["src/wal", "src/store/mvcc"],
-    packages: &[
-        "--package=laconic-wal",
-        "--package=laconic-campaign",
-        "--package=laconic-mvcc",
-        "--package=laconic-store-sim",
-    ],
-    targets: &["lib", "store", "value_files"],
-};
+pub const STORE: Subject = Subject { name: "the store", crates: &["src/wal", "src/store/mvcc"] };
+
+/// One build has the mutants of both subjects, because the store's tests also judge the core.
+pub const SUBJECTS: [Subject; 2] = [CORE, STORE];
+
+/// The packages whose tests judge the mutants. None of their tests opens a socket or starts a
+/// process.
+pub const TEST_PACKAGES: [&str; 7] = [
+    "laconic-raft",
+    "laconic-wal",
+    "laconic-mvcc",
+    "laconic-campaign",
+    "laconic-store-sim",
+    "laconic-consensus-tests",
+    "laconic-course-tests",
+];
+
+/// Files that decide nothing, and are therefore not mutated.
+pub const EXCLUDED_FILES: [&str; 3] = [
+    // This only tells the model checker which states are equal.
+    "src/raft/state/unhashed.rs",
+    // These only count the rare branches that a campaign has reached.
+    "src/raft/state/mark.rs",
+    "src/raft/checks/coverage.rs",
+];
+
+/// Regular expressions for the names of other mutants that decide nothing.
+pub const EXCLUDED_NAMES: [&str; 2] = [
+    // These only format a value for people.
+    "impl fmt::(Debug|Display) for",
+    // These also count rare branches.
+    r"(Context<.*>::mark(_if)?|Raft::marks|Leader::mark_slow)\b",
+];
+
+impl Subject {
+    pub fn contains(&self, mutant: &Mutant) -> bool {
+        self.crates.iter().any(|directory| mutant.is_in(directory))
+    }
+}
+
+/// The directories of all mutated crates.
+pub fn mutated_crates() -> impl Iterator<Item = &'static str> {
+    SUBJECTS.iter().flat_map(|subject| subject.crates).copied()
+}

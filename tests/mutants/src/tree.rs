@@ -9,19 +9,27 @@ use serde::Deserialize;
 use crate::list::Mutant;
 use crate::problem::{Problem, output_of, read, write};
 use crate::schemata;
-use crate::subject::Subject;
+use crate::subject::{TEST_PACKAGES, mutated_crates};
 
 /// The copy, and what is known of the mutants in it.
 pub struct Tree {
     /// Where the copy is.
     pub root: PathBuf,
-    subject: &'static Subject,
     /// Where cargo builds.
     target: PathBuf,
     /// The files that have mutants, as they are without.
     texts: HashMap<String, String>,
     /// Functions that must stay `const`, by name.
     constant: BTreeSet<String>,
+}
+
+/// Whether the copy compiles.
+pub enum Check {
+    Compiles,
+    /// These mutants have errors. The compiler may find more once they are gone.
+    Fails {
+        culprits: BTreeSet<usize>,
+    },
 }
 
 #[derive(Deserialize)]
@@ -64,87 +72,91 @@ struct Said {
     executable: Option<PathBuf>,
 }
 
-/// The options of every build: without debug information, and a program that runs quickly, since it
-/// is built once.
-const PROFILE: [&str; 5] = [
-    "--locked",
-    "--profile=mutants",
-    "--config=profile.mutants.codegen-units=16",
-    "--config=profile.mutants.package.laconic-mvcc.opt-level=1",
-    "--config=profile.mutants.package.laconic-store-sim.opt-level=1",
+/// The packages in which the tests spend their time. Level 2 would cost more than it saves.
+const OPTIMISED: [&str; 8] = [
+    "laconic-campaign",
+    "laconic-mvcc",
+    "laconic-raft",
+    "laconic-records",
+    "laconic-replica",
+    "laconic-sim",
+    "laconic-store-sim",
+    "laconic-wal",
 ];
 
 /// The root of the crate that has the switch. All other crates with mutants depend on it.
 const ROOT_WITH_SWITCH: &str = "src/raft/lib.rs";
 
 /// What the file `name` needs to reach the switch, if it is the root of a crate that does.
-fn import_of_switch(subject: &Subject, name: &str) -> Option<&'static str> {
+fn import_of_switch(name: &str) -> Option<&'static str> {
     if name == ROOT_WITH_SWITCH {
         return Some("pub mod mutant;");
     }
     let directory = name.strip_suffix("/lib.rs")?;
-    subject.crates.contains(&directory).then_some("use laconic_raft::mutant;")
+    mutated_crates().any(|mutated| mutated == directory).then_some("use laconic_raft::mutant;")
 }
 
 /// Writes the file `name` into the copy at `root`.
-fn write_copy(root: &Path, subject: &Subject, name: &str, content: &[u8]) -> Result<(), Problem> {
+fn write_copy(root: &Path, name: &str, content: &[u8]) -> Result<(), Problem> {
     const ALLOWED: &[u8] = b"#![allow(warnings, arithmetic_overflow, unconditional_panic)]\n";
-    match import_of_switch(subject, name) {
+    match import_of_switch(name) {
         Some(import) => write(&root.join(name), &[ALLOWED, content, import.as_bytes()].concat()),
         None => write(&root.join(name), content),
     }
 }
 
+/// The files of the project that git knows or would add, relative to `project`.
+///
+/// # Errors
+/// git fails.
+pub fn project_files(project: &Path) -> Result<Vec<String>, Problem> {
+    let mut command = Command::new("git");
+    command.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
+    let names = output_of(command.current_dir(project))?;
+    let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
+    let existing = names.split_terminator('\0').filter(|name| project.join(name).is_file());
+    let sorted: BTreeSet<String> = existing.map(str::to_owned).collect();
+    Ok(sorted.into_iter().collect())
+}
+
 impl Tree {
-    /// Copies the project at `project` to `root`: what git knows, and what it would add.
+    /// Copies `project` to a directory below `place`.
     ///
     /// # Errors
     /// git fails, or a file cannot be read or written.
     pub fn copy(
         project: &Path,
-        subject: &'static Subject,
-        root: PathBuf,
-        target: PathBuf,
+        place: &Path,
         texts: HashMap<String, String>,
     ) -> Result<Self, Problem> {
-        let mut command = Command::new("git");
-        command.args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-        let names = output_of(command.current_dir(project))?;
-        let names = String::from_utf8(names).map_err(|error| Problem(error.to_string()))?;
-        for name in names.split_terminator('\0').filter(|name| project.join(name).is_file()) {
-            if !texts.contains_key(name) {
-                let bytes = std::fs::read(project.join(name));
+        let (root, target) = (place.join("tree"), place.join("build"));
+        for name in project_files(project)? {
+            if !texts.contains_key(&name) {
+                let bytes = std::fs::read(project.join(&name));
                 let bytes = bytes.map_err(|error| Problem(format!("{name}: {error}")))?;
-                write_copy(&root, subject, name, &bytes)?;
+                write_copy(&root, &name, &bytes)?;
             }
         }
+
         let path = root.with_file_name("constant.txt");
         let known = if path.exists() { read(&path)? } else { String::new() };
         let constant = known.lines().map(str::to_owned).collect();
-        Ok(Self { root, subject, target, texts, constant })
+        Ok(Self { root, target, texts, constant })
     }
 
-    /// Writes the files that have mutants with those that are `taken`: behind switches if
-    /// `switched`, otherwise in place.
-    fn write(
-        &mut self,
-        mutants: &[Mutant],
-        taken: &dyn Fn(usize) -> bool,
-        switched: bool,
-    ) -> Result<(), Problem> {
+    /// Writes the files that have mutants, with those that are `taken` behind switches.
+    fn write(&self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<(), Problem> {
         let mut of_file: BTreeMap<&str, Vec<(usize, &Mutant)>> = BTreeMap::new();
-        for (number, mutant) in mutants.iter().enumerate().filter(|(number, _)| taken(*number)) {
+        for (number, mutant) in
+            mutants.iter().enumerate().filter(|(number, _)| taken.contains(number))
+        {
             of_file.entry(&mutant.file).or_default().push((number, mutant));
         }
         for (file, text) in &self.texts {
             let of_file = of_file.remove(file.as_str()).unwrap_or_default().into_iter();
-            let text = if switched {
-                let constant = |name: &str| self.constant.contains(name);
-                schemata::with_switches(file, text, of_file, &constant)?
-            } else {
-                schemata::in_place(text, of_file)
-            };
-            write_copy(&self.root, self.subject, file, text.as_bytes())?;
+            let constant = |name: &str| self.constant.contains(name);
+            let text = schemata::with_switches(file, text, of_file, &constant)?;
+            write_copy(&self.root, file, text.as_bytes())?;
         }
         let switch = include_str!("switch.rs").replace("MUTANTS]", &format!("{}]", mutants.len()));
         write(&self.root.join("src/raft/mutant.rs"), switch.as_bytes())
@@ -153,9 +165,12 @@ impl Tree {
     /// What cargo says of a build, and whether it succeeded.
     fn cargo(&self, arguments: &[&str]) -> Result<(Vec<Said>, Result<(), String>), Problem> {
         let mut command = Command::new("cargo");
-        command.args(arguments).args(self.subject.packages);
-        command.args(PROFILE).arg("--message-format=json").arg("--target-dir");
-        command.arg(&self.target).current_dir(&self.root);
+        command.args(arguments).args(["--tests", "--locked", "--message-format=json"]);
+        command.args(TEST_PACKAGES.map(|name| format!("--package={name}")));
+        command
+            .args(OPTIMISED.map(|name| format!("--config=profile.dev.package.{name}.opt-level=1")));
+        command.arg("--target-dir").arg(&self.target).current_dir(&self.root);
+
         let output = command.output().map_err(|error| Problem(format!("cargo: {error}")))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let said = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
@@ -193,69 +208,50 @@ impl Tree {
         owner('<', '>').or_else(arm).or_else(|| owner('[', ']'))
     }
 
-    /// Checks the library, and leaves out what does not compile until the rest does. `taken` is
-    /// what is written, by number; what was left out is no longer in it.
+    /// Writes the mutants that are `taken` into the copy, and checks whether it compiles. If not,
+    /// the functions that the compiler names stay `const` in the next attempt.
     ///
     /// # Errors
-    /// The compiler finds an error that is of no mutant.
-    pub fn settle(
-        &mut self,
-        mutants: &[Mutant],
-        taken: &mut HashSet<usize>,
-        switched: bool,
-    ) -> Result<(), Problem> {
-        loop {
-            self.write(mutants, &|number| taken.contains(&number), switched)?;
-            // A test's constant may need a function to stay `const` too.
-            let targets = if switched { "--tests" } else { "--lib" };
-            let (said, success) = self.cargo(&["check", targets])?;
-            let Err(other) = success else {
-                return Ok(());
-            };
-            let mut files = HashMap::new();
-            for file in self.texts.keys() {
-                files.insert(file.clone(), read(&self.root.join(file))?);
-            }
-            let before = (taken.len(), self.constant.len());
-            let errors = said.into_iter().filter_map(|line| line.message);
-            let mut unplaced = None;
-            for error in errors.filter(|error| error.level == "error") {
-                let culprit = self.culprit(&error, &files);
-                if let Some(name) = called_as_constant(&error) {
-                    self.constant.insert(name);
-                } else if let Some(culprit) = culprit {
-                    taken.remove(&culprit);
-                } else if error.code.is_some() {
-                    unplaced = unplaced.or(error.rendered);
-                }
-            }
-            eprintln!(
-                "does not compile yet: {} mutants left out, {} functions stay const",
-                before.0 - taken.len(),
-                self.constant.len() - before.1
-            );
-            let constant: Vec<&str> = self.constant.iter().map(String::as_str).collect();
-            let path = self.root.with_file_name("constant.txt");
-            write(&path, constant.join("\n").as_bytes())?;
-            if before == (taken.len(), self.constant.len()) {
-                let what = unplaced.unwrap_or(other);
-                return Err(Problem(format!("of no mutant: {what}")));
+    /// The compiler finds an error that belongs to no mutant.
+    pub fn check(&mut self, mutants: &[Mutant], taken: &HashSet<usize>) -> Result<Check, Problem> {
+        self.write(mutants, taken)?;
+        let (said, success) = self.cargo(&["check", "--config=profile.dev.incremental=true"])?;
+        let Err(other) = success else {
+            return Ok(Check::Compiles);
+        };
+
+        let mut files = HashMap::new();
+        for file in self.texts.keys() {
+            files.insert(file.clone(), read(&self.root.join(file))?);
+        }
+
+        let constant_before = self.constant.len();
+        let (mut culprits, mut unplaced) = (BTreeSet::new(), None);
+        let errors = said.into_iter().filter_map(|line| line.message);
+        for error in errors.filter(|error| error.level == "error") {
+            if let Some(name) = called_as_constant(&error) {
+                self.constant.insert(name);
+            } else if let Some(culprit) = self.culprit(&error, &files) {
+                culprits.insert(culprit);
+            } else if error.code.is_some() {
+                unplaced = unplaced.or(error.rendered);
             }
         }
+        if culprits.is_empty() && self.constant.len() == constant_before {
+            return Err(Problem(format!("of no mutant: {}", unplaced.unwrap_or(other))));
+        }
+
+        let constant: Vec<&str> = self.constant.iter().map(String::as_str).collect();
+        write(&self.root.with_file_name("constant.txt"), constant.join("\n").as_bytes())?;
+        Ok(Check::Fails { culprits })
     }
 
-    /// Builds the subject's tests, and returns their programs.
+    /// Builds the tests, and returns their programs.
     ///
     /// # Errors
     /// They do not build.
     pub fn programs(&self) -> Result<Vec<(String, PathBuf)>, Problem> {
-        let mut arguments = vec!["test".to_owned(), "--no-run".to_owned()];
-        arguments.extend(self.subject.targets.iter().map(|target| match *target {
-            "lib" => "--lib".to_owned(),
-            name => format!("--test={name}"),
-        }));
-        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        let (said, success) = self.cargo(&arguments)?;
+        let (said, success) = self.cargo(&["test", "--no-run"])?;
         if let Err(other) = success {
             let errors = said.iter().filter_map(|line| line.message.as_ref()?.rendered.clone());
             return Err(Problem(format!(

@@ -2,12 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process_group};
 use serde::{Deserialize, Serialize};
 
 use crate::problem::Problem;
@@ -26,7 +24,7 @@ pub struct Test {
 
 /// How a test ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+enum End {
     Passed,
     Failed,
     TimedOut,
@@ -44,14 +42,15 @@ pub enum Outcome {
     Survived,
     /// No test reaches it.
     Unreached,
-    /// It does not compile.
+    /// It does not compile behind a switch, so it is in no sample.
     Unviable,
-    /// It compiles, but not behind a switch.
-    Inexpressible,
 }
 
 /// Not counted in a test's time limit: it starts, and the machine may be busy.
-const SLACK: Duration = Duration::from_secs(5);
+const SLACK: Duration = Duration::from_secs(2);
+
+/// The time limit of a test without a mutant.
+const MAX_TEST_TIME: Duration = Duration::from_secs(300);
 
 /// The number of tests that are tried first, because they have caught the most mutants.
 const PROMISING: usize = 5;
@@ -60,39 +59,67 @@ const PROMISING: usize = 5;
 const PATIENCE: u32 = 10;
 
 impl Test {
-    /// Runs the test with a variable set. A test of random cases takes the same ones each time and
-    /// does not look for smaller ones.
-    ///
-    /// # Errors
-    /// It cannot be started.
-    pub fn run(
+    /// Runs the test with these environment variables. A property test takes the same cases each
+    /// time, and does not shrink them.
+    fn run(
         &self,
         root: &Path,
-        variable: (&str, &str),
+        variables: &[(&str, &str)],
         limit: Duration,
     ) -> Result<End, Problem> {
         let mut command = Command::new(&self.program);
         command.args(["--exact", &self.name, "--test-threads=1"]).current_dir(root);
-        command.env("LACONIC_TEST_SEEDS", "all");
-        command.env(variable.0, variable.1).env("RUST_BACKTRACE", "0");
+        command.envs(variables.iter().copied()).env_remove("LACONIC_TEST_SEEDS");
+        command.env("RAYON_NUM_THREADS", "1").env("RUST_BACKTRACE", "0");
         command.env("PROPTEST_RNG_SEED", "1").env("PROPTEST_MAX_SHRINK_ITERS", "0");
         command.env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "true");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // With what it starts it is a group of its own, so that nothing is left of it.
-        command.process_group(0);
+
         let problem = |error: std::io::Error| Problem(format!("{}: {error}", self.full_name));
         let mut child = command.spawn().map_err(problem)?;
-        let ended = wait(&mut child, limit);
-        if let Some(group) = Pid::from_raw(child.id() as i32) {
-            // Nothing may be left to kill.
-            let _ = kill_process_group(group, Signal::KILL);
+        let ended = wait(&mut child, limit).map_err(problem)?;
+        if !ended {
+            child.kill().map_err(problem)?;
         }
+
         let status = child.wait().map_err(problem)?;
-        Ok(match (ended.map_err(problem)?, status.success()) {
+        Ok(match (ended, status.success()) {
             (false, _) => End::TimedOut,
             (true, true) => End::Passed,
             (true, false) => End::Failed,
         })
+    }
+
+    /// How long the test takes now, with all mutants off.
+    ///
+    /// # Errors
+    /// The test cannot be started, or does not pass.
+    pub fn time_without_mutant(
+        &self,
+        root: &Path,
+        variables: &[(&str, &str)],
+    ) -> Result<Duration, Problem> {
+        let began = Instant::now();
+        match self.run(root, variables, MAX_TEST_TIME)? {
+            End::Passed => Ok(began.elapsed()),
+            End::Failed | End::TimedOut => {
+                Err(Problem(format!("{} fails without any mutant", self.full_name)))
+            }
+        }
+    }
+
+    /// Runs the test with one mutant on. `usual` is the time that the test took without mutants.
+    fn judge(&self, root: &Path, mutant: usize, usual: Duration) -> Result<End, Problem> {
+        let number = mutant.to_string();
+        let run =
+            |usual: Duration| self.run(root, &[("MUTANT", &number)], usual * PATIENCE + SLACK);
+        if run(usual)? == End::Passed {
+            return Ok(End::Passed);
+        }
+
+        // A slow moment of the machine must not count as a caught mutant. So only a second run
+        // counts, and its time limit follows the machine's present speed.
+        run(self.time_without_mutant(root, &[])?)
     }
 }
 
@@ -143,21 +170,52 @@ impl Kills {
 /// Tries a mutant against tests in their order, up to the first that does not pass, and says which.
 ///
 /// # Errors
-/// A test cannot be started.
+/// A test cannot be started, or fails without the mutant.
 pub fn try_mutant<'a>(
     number: usize,
     root: &Path,
     tests: impl Iterator<Item = (usize, &'a Test, &'a Reach)>,
 ) -> Result<(Outcome, Option<usize>), Problem> {
-    let number = number.to_string();
     let mut outcome = Outcome::Unreached;
     for (place, test, reach) in tests {
-        let limit = Duration::from_millis(reach.time_ms) * PATIENCE + SLACK;
-        match test.run(root, ("MUTANT", &number), limit)? {
+        match test.judge(root, number, Duration::from_millis(reach.time_ms))? {
             End::Passed => outcome = Outcome::Survived,
             End::Failed => return Ok((Outcome::Caught, Some(place))),
             End::TimedOut => return Ok((Outcome::TimedOut, Some(place))),
         }
     }
     Ok((outcome, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// The verdict of a shell script that plays a test, in an empty directory.
+    fn judged(name: &str, script: &str) -> Result<End, Problem> {
+        let root = std::env::temp_dir().join(format!("mutants-{}-{name}", std::process::id()));
+        let program = root.join("test");
+        crate::problem::write(&program, format!("#!/bin/sh\n{script}\n").as_bytes())?;
+        std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
+
+        let test = Test { program, name: name.to_owned(), full_name: name.to_owned() };
+        let end = test.judge(&root, 7, Duration::ZERO);
+        std::fs::remove_dir_all(root).unwrap();
+        end
+    }
+
+    #[test]
+    fn a_test_catches_a_mutant_only_if_it_fails_twice_with_the_mutant_and_passes_without() {
+        assert_eq!(judged("caught", r#"[ "$MUTANT" != 7 ]"#).unwrap(), End::Failed);
+        assert_eq!(
+            judged("hangs", r#"[ -z "$MUTANT" ] || exec sleep 600"#).unwrap(),
+            End::TimedOut
+        );
+
+        let stalls_once = "[ -e stalled ] || { touch stalled; exec sleep 600; }";
+        assert_eq!(judged("stalls", stalls_once).unwrap(), End::Passed);
+        assert_eq!(judged("broken", "false").unwrap_err().0, "broken fails without any mutant");
+    }
 }
