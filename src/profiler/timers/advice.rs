@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::model::{Conditions, Prediction, Timers};
 
-/// One needless election a week is not worth a slower failover. Each further one is worth a second.
+/// One needless election a week is tolerated. Above that, each is worth a second of failover.
 pub(crate) const TOLERATED_PER_DAY: f64 = 1.0 / 7.0;
 /// With a longer timeout, a failover outlasts the 15 s leases of Kubernetes' controllers.
 pub(crate) const LONGEST_USEFUL: Micros = Micros::from_seconds(10);
@@ -47,7 +47,8 @@ pub struct TimerAdvice {
 
 /// The elections and the failover as one figure, in elections a day.
 fn cost(prediction: &Prediction) -> f64 {
-    let elections = prediction.elections_per_day.max(TOLERATED_PER_DAY);
+    let is_tolerated = prediction.elections_per_day <= TOLERATED_PER_DAY;
+    let elections = if is_tolerated { 0.0 } else { prediction.elections_per_day };
     elections + TOLERATED_PER_DAY * prediction.failover.as_seconds()
 }
 
