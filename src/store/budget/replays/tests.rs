@@ -149,7 +149,7 @@ fn slow_only_a_leader_that_is_far_from_its_clients_is_moved() {
 
 /// Equal members, of which the leader gets `at_leader` of the writes, and m1 the others.
 fn with_two_kinds_of_writes(at_leader: u64) -> Vec<Observation> {
-    let mut all = cluster([20, 20, 20], 1);
+    let mut all = cluster([6, 6, 6], 1);
     all[0].arrivals = all[1].arrivals.split_off((WRITES - at_leader) as usize);
     with_true_counts(all)
 }
