@@ -28,7 +28,7 @@ static VALID: LazyLock<Vec<u8>> = LazyLock::new(|| {
 
 fn read(file: &[u8]) -> io::Result<usize> {
     let mut database = Database::open(Cursor::new(file))?;
-    let _ = database.head();
+    let _ = database.metadata();
     Ok(database.versions()?.count())
 }
 

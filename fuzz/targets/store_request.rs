@@ -4,7 +4,7 @@
 
 use laconic_mvcc::command::{Command, Write};
 use laconic_mvcc::node::replay;
-use laconic_mvcc::recovery::restored;
+use laconic_mvcc::recovery::snapshot_from_backup;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::{Members, State};
 use laconic_raft::Entry;
@@ -21,7 +21,7 @@ fuzz_target!(|bytes: &[u8]| {
             };
             let _ = (asked.check_cost(request), asked.read(request));
         }
-        let caller = other.auth.member().map(Box::new);
+        let caller = other.auth.internal_caller().map(Box::new);
         let command =
             Command { write: Some(write.clone()), caller, is_deep: true, ..Command::default() };
         let encoded = command.encode_to_vec();
@@ -33,7 +33,7 @@ fuzz_target!(|bytes: &[u8]| {
         other.keys.sweep(1);
         assert_eq!(asked.keys.digest(), other.keys.digest());
     }
-    let (snapshot, mut file) = (restored(asked, &other.members), Vec::new());
+    let (snapshot, mut file) = (snapshot_from_backup(asked, &other.members), Vec::new());
     snapshot.encode(|piece| std::io::Write::write_all(&mut file, piece)).expect("in memory");
     let copy = Snapshot::decode(&*file, None).expect("a state survives its snapshot").state;
     assert!(copy.keys.versions().map(Result::ok).eq(other.keys.versions().map(Result::ok)));

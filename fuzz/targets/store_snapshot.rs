@@ -2,7 +2,7 @@
 //! would get past them.
 #![no_main]
 
-use laconic_mvcc::recovery::{origin, restored};
+use laconic_mvcc::recovery::{initial_state_hash, snapshot_from_backup};
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::Members;
 use libfuzzer_sys::fuzz_target;
@@ -17,8 +17,8 @@ fuzz_target!(|bytes: &[u8]| {
         mended.extend(chunk);
     }
     for snapshot in [bytes, &mended].into_iter().flat_map(|it| Snapshot::decode(it, None)) {
-        let first = restored(snapshot.state, &Members::default());
-        origin(&first.state);
+        let first = snapshot_from_backup(snapshot.state, &Members::default());
+        initial_state_hash(&first.state);
         first.encode(|_| Ok(())).expect("nothing is written");
     }
 });

@@ -15,23 +15,23 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
     // Logs agree up to the commit index (§5.4.3), so nothing there needs to be checked.
     let fits = append.previous.index <= core.commit || core.log.holds(append.previous);
     if !fits {
-        refuse(context, &append);
+        reject_append(context, &append);
         return Disposition::Rejected;
     }
     if !append_entries(context, &append) {
         return Disposition::Implausible;
     }
     let core = &mut context.core;
-    if append.round > core.term_state.promised_round {
-        core.term_state.promised_round = append.round;
-        core.promise(context.now, append.promise);
+    if append.round > core.term_state.last_accepted_round {
+        core.term_state.last_accepted_round = append.round;
+        core.promise_not_to_vote(context.now, append.promise);
     } else {
         // The leader relies on this old round's promise, which may be longer than the newer
         // round's. The old round began before the newer one arrived, so count from that arrival
         // (rule R31).
-        core.promise(core.heard_at, append.promise);
+        core.promise_not_to_vote(core.leader_heard_at, append.promise);
     }
-    if core.is_counted() {
+    if core.counts_towards_quorum() {
         append.accepted.insert(core.me);
         record_chain_acks(core, &append);
     }
@@ -47,8 +47,8 @@ pub(super) fn on_append(context: &mut Context<'_>, mut append: Append) -> Dispos
 /// election.
 pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
     let Context { core, now, .. } = context;
-    core.promise_until = core.promise_until.min(*now);
-    core.term_state.inquiry = None;
+    core.no_vote_until = core.no_vote_until.min(*now);
+    core.term_state.leader_check = None;
     core.term_state.advised_timeout = Micros(0);
     core.reset_election(*now);
     if transfer == Transfer::StartElection {
@@ -63,10 +63,10 @@ pub(super) fn on_transfer(context: &mut Context<'_>, transfer: Transfer) {
 /// Bytes from the leader are arriving, although no whole message has (rule R53). This counts like a
 /// heartbeat. The leader relies on no promise that it did not ask for, so this one is not stored.
 pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
-    inquiry::on_heard(context, 0);
+    inquiry::on_leader_alive(context, 0);
     let Context { core, now, .. } = context;
-    core.heard_at = *now;
-    core.promise_until = core.promise_until.max(*now + core.tuning.promise());
+    core.leader_heard_at = *now;
+    core.no_vote_until = core.no_vote_until.max(*now + core.tuning.promise());
     core.reset_election(*now);
 }
 
@@ -74,20 +74,21 @@ pub(super) fn on_leader_bytes(context: &mut Context<'_>) {
 /// is alive, because the network may duplicate messages (rule R21).
 fn on_leader_heard(context: &mut Context<'_>, append: &Append) {
     // Another member may have named this leader already. The store still needs the event.
-    let is_first = context.core.term_state.heard_round == 0 && context.core.policies.has_streams();
+    let is_first =
+        context.core.term_state.last_received_round == 0 && context.core.policies.has_streams();
     if is_first || context.core.term_state.leader != Some(append.leader) {
         context.core.term_state.leader = Some(append.leader);
         context.emit(Event::LeaderHeard { leader: append.leader, term: append.term });
     }
-    context.core.heard_commit = context.core.heard_commit.max(append.commit);
-    if append.round > context.core.term_state.heard_round {
-        inquiry::on_heard(context, append.question);
+    context.core.highest_known_commit = context.core.highest_known_commit.max(append.commit);
+    if append.round > context.core.term_state.last_received_round {
+        inquiry::on_leader_alive(context, append.question);
         let Context { core, now, .. } = context;
-        core.term_state.heard_round = append.round;
-        core.heard_at = *now;
-        *core.times_heard += 1;
+        core.term_state.last_received_round = append.round;
+        core.leader_heard_at = *now;
+        *core.appends_received += 1;
         core.adopt_timeout(append.election_timeout);
-        core.term_state.advised_inquiries = append.inquiries;
+        core.term_state.advised_leader_checks = append.inquiries;
         core.reported_loss_ppm = Some(append.loss_ppm);
         core.adopt_round_trip(append.round_trip);
         core.reset_election(*now);
@@ -211,7 +212,7 @@ pub(super) fn acknowledge(context: &mut Context<'_>) {
 
 /// Refuses an append. The refusal goes to the leader and says where to look, and which hops have
 /// accepted before (rules R13, R14).
-pub(super) fn refuse(context: &mut Context<'_>, append: &Append) {
+pub(super) fn reject_append(context: &mut Context<'_>, append: &Append) {
     let refused = append.previous.index;
     let hint = context.core.log.hint_below(refused);
     let reply = reply_to(context, append, Some(Refusal { refused, hint }));

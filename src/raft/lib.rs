@@ -24,7 +24,7 @@ pub use message::incarnation::Incarnation;
 pub use message::{Cause, Form, Kind, Message, Why};
 pub use node::Raft;
 #[doc(hidden)]
-pub use replication::flow_control::Successor;
+pub use replication::flow_control::SuccessorReadiness;
 pub use replication::linger::{LingerRule, Lingering};
 #[doc(hidden)]
 pub use state::loss::{Fragment, Loss};

@@ -39,7 +39,7 @@ pub(super) struct Candidacy {
     pub silent_leader: Option<Member>,
     /// The previous leader, unless it has replied since the inquiry. If this replica wins, it
     /// starts as a suspect (rules R16, R28).
-    pub suspect: Option<Member>,
+    pub suspected_leader: Option<Member>,
 }
 
 /// A replica's role, with the state that only this role has.

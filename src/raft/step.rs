@@ -39,19 +39,19 @@ impl Raft {
         let first = random.between(1_000, tuning.election_timeout_min_us);
         let core = Core {
             me,
-            count,
+            member_count: count,
             initial_members: count,
             random,
             term: 0,
             term_state: TermState::default(),
-            heard_at: now,
-            times_heard: Unhashed::default(),
+            leader_heard_at: now,
+            appends_received: Unhashed::default(),
             log: Log::default(),
             commit: 0,
-            heard_commit: 0,
-            promise_until: now,
+            highest_known_commit: 0,
+            no_vote_until: now,
             election_at: silent_until + Micros(first),
-            silent_until,
+            startup_silence_until: silent_until,
             early_candidacy_at: None,
             reported_loss_ppm: None,
             usual_round_trip: Micros(0),
@@ -62,7 +62,7 @@ impl Raft {
             incarnations: Incarnations::default(),
             integrity: LogIntegrity::Intact,
             vote_restriction: None,
-            lost_announcement: None,
+            lost_early_commit: None,
             has_diverged: false,
             removed_candidate: None,
             policies: Policies::SELF_CONTAINED,
@@ -176,7 +176,7 @@ impl Raft {
     /// Transfers leadership to a healthy follower, if this member leads and has one (rule R38).
     /// This member steps down at once.
     pub fn hand_over(&mut self, now: Micros, out: &mut Vec<Output>) {
-        self.hand_over_to(now, self.core.others(), out);
+        self.hand_over_to(now, self.core.other_voters(), out);
     }
 
     /// Like [`Raft::hand_over`], with a successor from `candidates`.
@@ -186,10 +186,10 @@ impl Raft {
         let Role::Leader(leader) = role else {
             return;
         };
-        let healthy = MemberSet(leader.healthy(context.core).0 & candidates.0);
+        let healthy = MemberSet(leader.healthy_followers(context.core).0 & candidates.0);
         if leader.transfer_leadership(context, healthy) {
             step_down(role, context, Deposed::HandedOver);
-            context.core.promise_until = context.core.promise_until.min(now);
+            context.core.no_vote_until = context.core.no_vote_until.min(now);
         }
     }
 
@@ -225,13 +225,13 @@ impl Raft {
 
     /// The leader, if it has been heard recently enough to send clients there.
     pub fn live_leader(&self, now: Micros) -> Option<Member> {
-        let fresh = now < self.core.heard_at + self.core.leader_trust_period();
+        let fresh = now < self.core.leader_heard_at + self.core.leader_trust_period();
         self.core.term_state.leader.filter(|leader| *leader == self.core.me || fresh)
     }
 
     /// Counts appends heard from leaders, so a change means that one was heard (rule R5).
     pub fn times_heard(&self) -> u64 {
-        *self.core.times_heard
+        *self.core.appends_received
     }
 
     /// The log.
@@ -278,9 +278,9 @@ impl Raft {
             term: self.core.term,
             leader: self.core.term_state.leader,
             commit: self.core.commit,
-            heard_commit: self.core.heard_commit,
+            heard_commit: self.core.highest_known_commit,
             last: self.core.log.last(),
-            promise_until: self.core.promise_until,
+            promise_until: self.core.no_vote_until,
             lease_until,
             deadline: self.deadline(),
         }
@@ -321,7 +321,7 @@ impl Raft {
 
     /// No vote and no candidacy before this time (rule R7).
     pub(super) fn promise_until(&self) -> Micros {
-        self.core.promise_until
+        self.core.no_vote_until
     }
 
     /// Until when the member answers reads under its lease (rules R7 to R9). `None` without one.
@@ -331,16 +331,16 @@ impl Raft {
 
     /// The newest round of this term that this member has accepted; 0: none.
     pub const fn promised_round(&self) -> Round {
-        self.core.term_state.promised_round
+        self.core.term_state.last_accepted_round
     }
 
     /// The match index and newest accepted round of each follower. Empty if this member does not
     /// lead.
     pub(super) fn follower_progress(&self) -> impl Iterator<Item = (Member, Index, Round)> + '_ {
         self.leadership().into_iter().flat_map(|leader| {
-            self.core.others().iter().map(|member| {
+            self.core.other_voters().iter().map(|member| {
                 let progress = &leader.progress[member.rank()];
-                (member, progress.matched, progress.answered_round)
+                (member, progress.matched, progress.acked_round)
             })
         })
     }
@@ -354,14 +354,14 @@ impl Raft {
     /// The followers as this leader sees them, by rank. Empty if this member does not lead.
     pub fn followers(&self) -> impl Iterator<Item = FollowerStatus> + '_ {
         self.leadership().into_iter().flat_map(|leader| {
-            self.core.others().iter().map(|member| {
+            self.core.other_voters().iter().map(|member| {
                 let progress = &leader.progress[member.rank()];
                 FollowerStatus {
                     member,
                     matched: progress.matched,
                     round_trip: self.core.round_trips[member.rank()].smoothed(),
                     loss_ppm: progress.loss.parts_per_million(),
-                    suspect: progress.suspect,
+                    suspect: progress.is_suspected,
                 }
             })
         })
@@ -378,14 +378,14 @@ fn on_wake(role: &mut Role, context: &mut Context<'_>) {
         // The followers may still hear this leader. Without a last append they would keep trusting
         // it for another timeout (rule R38).
         if context.core.tuning.inquiries > 0 {
-            leader.transfer_leadership(context, context.core.others());
+            leader.transfer_leadership(context, context.core.other_voters());
         }
         step_down(role, context, Deposed::NoQuorum);
     } else if context.now >= context.core.disk_check_at() {
-        disk_check::ask(context);
+        disk_check::ask_peers_to_confirm(context);
     } else if context.now >= context.core.join_request_at {
         requests::send_join_request(context);
-    } else if inquiry::is_due(context) {
+    } else if inquiry::is_retry_due(context) {
         inquiry::retry_or_give_up(role, context);
     } else if context.now >= context.core.candidacy_at() {
         inquiry::on_election_timeout(role, context);
@@ -411,7 +411,7 @@ fn on_message(
         disk_check::on_stale_disk_evidence(role, context, from, reply.term, evidence);
         return Disposition::Accepted;
     }
-    disk_check::on_heard(context, from, &message);
+    disk_check::on_peer_message(context, from, &message);
     if !vote_restriction::accepts_message(role, context, from, &message) {
         return Disposition::Stale;
     }
@@ -420,7 +420,7 @@ fn on_message(
     }
     match &message {
         Message::PreVote(request) => return inquiry::on_pre_vote(role, context, from, *request),
-        Message::Vote(request) if context.core.is_promised(context.now) => {
+        Message::Vote(request) if context.core.is_vote_blocked(context.now) => {
             context.mark(Mark::VoteRefusedByPromise);
             return voting::refuse_vote(context, from, request.cause);
         }
@@ -478,7 +478,7 @@ fn on_append(role: &mut Role, context: &mut Context<'_>, mut append: Append) -> 
         return Disposition::Implausible;
     }
     let mut transfer = None;
-    if append.round > context.core.term_state.heard_round {
+    if append.round > context.core.term_state.last_received_round {
         *role = Role::Follower;
         transfer = append.transfer();
     }
@@ -515,7 +515,7 @@ fn step_down(role: &mut Role, context: &mut Context<'_>, reason: Deposed) {
     if reason == Deposed::NoQuorum {
         // The leader kept asking all followers, so only those that replied are reachable (rule
         // R28).
-        context.core.term_state.reachable = Some(leader.healthy(context.core));
+        context.core.term_state.reachable = Some(leader.healthy_followers(context.core));
     }
     *role = Role::Follower;
     context.core.term_state.leader = None;

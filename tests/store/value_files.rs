@@ -58,7 +58,7 @@ fn a_read_from_the_cache_leaves_no_value_out() {
     });
     let success = vec![single.clone().into(), list.clone().into()];
     for request in [single, list, Request::Txn(TxnRequest { success, ..Default::default() })] {
-        let mut draft = state.draft(&request).unwrap();
+        let mut draft = state.read_lazily(&request).unwrap();
         draft.read_cached();
         draft.read().unwrap();
         assert_eq!(Ok(draft.into_response()), state.read(&request));

@@ -13,7 +13,7 @@ use crate::types::{Index, Member, Micros};
 
 pub(crate) fn before_step(role: &Role, core: &mut Core, now: Micros, input: &Input) {
     let mark = match (input, role) {
-        (Input::Retune(new), _) if core.is_promised(now + new.promise()) => RetunedUnderPromise,
+        (Input::Retune(new), _) if core.is_vote_blocked(now + new.promise()) => RetunedUnderPromise,
         (Input::Propose { .. }, Role::Leader(leader)) if leader.is_window_full(core) => WindowFull,
         (Input::Read { .. }, Role::Leader(leader)) => match leader.lease_until(core) {
             _ if core.commit < leader.noop_index => ReadBeforeOpening,
@@ -45,7 +45,9 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
                 (None, None) => return,
             }
         }
-        (Message::VoteReply(vote), Role::Candidate(_)) if vote.heard_commit > core.heard_commit => {
+        (Message::VoteReply(vote), Role::Candidate(_))
+            if vote.heard_commit > core.highest_known_commit =>
+        {
             VoteHintUsed
         }
         _ => return,
@@ -56,7 +58,7 @@ pub(crate) fn on_message(role: &Role, core: &mut Core, from: Member, message: &M
 fn on_append(role: &Role, core: &mut Core, append: &Append) {
     let Core { marks, log, .. } = core;
     if !matches!(role, Role::Follower) {
-        let is_new = append.round > core.term_state.heard_round;
+        let is_new = append.round > core.term_state.last_received_round;
         marks.add(if is_new { CampaignEndedByLeader } else { CampaignOutlivedOldCopy });
     }
     marks.add_if(append.previous.index < core.commit, AppendBelowCommit);
@@ -64,7 +66,7 @@ fn on_append(role: &Role, core: &mut Core, append: &Append) {
         marks.add(AppendRefused);
         return marks.add_if(!append.accepted.is_empty(), ChainBroken);
     }
-    marks.add_if(append.round <= core.term_state.promised_round, OldRoundAccepted);
+    marks.add_if(append.round <= core.term_state.last_accepted_round, OldRoundAccepted);
     marks.add_if(append.commit > append.through(), CommitHeldBack);
     if let (Some(first), Some(last)) = (append.entries.first(), append.entries.last())
         && log.term_at(append.previous.index + 1) == Some(first.term)
@@ -75,7 +77,7 @@ fn on_append(role: &Role, core: &mut Core, append: &Append) {
 }
 
 pub(crate) fn on_refused_pre_vote(core: &mut Core, now: Micros, request: PreVote) {
-    if core.is_promised(now) {
+    if core.is_vote_blocked(now) {
         return core.marks.add(PreVoteRefusedByPromise);
     }
     let by_term = request.term <= core.term;
@@ -101,7 +103,7 @@ pub(crate) fn after_step(role: &Role, core: &mut Core, now: Micros, commit: Inde
             }
             (Output::Event(Event::BecameLeader { opened, .. }), Role::Leader(leader)) => {
                 marks.add_if(commit + 1 < *opened, ElectedWithBacklog);
-                let suspects = leader.progress.iter().any(|follower| follower.suspect);
+                let suspects = leader.progress.iter().any(|follower| follower.is_suspected);
                 marks.add_if(suspects, SuspectedFromTheBeginning);
             }
             (Output::Event(event), Role::Leader(leader)) if leader.is_lossy(core) => match event {

@@ -141,19 +141,19 @@ type FirstSeenEntry = (Term, Term, Arc<[u8]>);
 pub struct Invariants {
     leaders: BTreeMap<Term, Member>,
     /// By index: every entry that was ever there, usually one.
-    seen: Vec<Vec<FirstSeenEntry>>,
+    entries_by_index: Vec<Vec<FirstSeenEntry>>,
     /// The committed entries, by index.
     committed: Vec<Entry>,
     /// The term in which each of them was committed: that of the leader, which commits first.
     committed_in: Vec<Term>,
     /// Commit index of each member.
-    commits: Vec<Index>,
+    commit_indexes: Vec<Index>,
 }
 
 impl Invariants {
     /// For a cluster of `count` members that has done nothing yet.
     pub fn new(count: usize) -> Invariants {
-        Invariants { commits: vec![0; count], ..Invariants::default() }
+        Invariants { commit_indexes: vec![0; count], ..Invariants::default() }
     }
 
     /// Checks what `event`, just reported by `raft`, touched.
@@ -168,7 +168,7 @@ impl Invariants {
                 (first..=last).try_for_each(|index| self.on_entry(raft, index))
             }
             Event::Committed { through } => self.on_commit(raft, through),
-            Event::Truncated { first, .. } if first <= self.commits[member.rank()] => {
+            Event::Truncated { first, .. } if first <= self.commit_indexes[member.rank()] => {
                 Err(Broken::TruncatedCommitted { member, first })
             }
             _ => Ok(()),
@@ -196,10 +196,10 @@ impl Invariants {
         let (Some(entry), Some(before)) = (log.entry(index), log.term_at(index - 1)) else {
             return Ok(());
         };
-        if self.seen.len() < index as usize {
-            self.seen.resize_with(index as usize, Vec::new);
+        if self.entries_by_index.len() < index as usize {
+            self.entries_by_index.resize_with(index as usize, Vec::new);
         }
-        let place = &mut self.seen[index as usize - 1];
+        let place = &mut self.entries_by_index[index as usize - 1];
         match place.iter().find(|(term, _, _)| *term == entry.term) {
             None => {
                 place.push((entry.term, before, entry.command.clone()));
@@ -215,8 +215,8 @@ impl Invariants {
     fn on_commit(&mut self, raft: &Raft, through: Index) -> Result<(), Broken> {
         let member = raft.member();
         let log = raft.log();
-        let from = self.commits[member.rank()] + 1;
-        self.commits[member.rank()] = through;
+        let from = self.commit_indexes[member.rank()] + 1;
+        self.commit_indexes[member.rank()] = through;
         for index in from..=through {
             let Some(entry) = log.entry(index) else {
                 return Err(Broken::StateMachineSafety { member, index });
@@ -225,7 +225,8 @@ impl Invariants {
                 None => {
                     // The same step may have compacted the entry already, so use the copy from its
                     // first append.
-                    let mut seen = self.seen.get(index as usize - 1).into_iter().flatten();
+                    let mut seen =
+                        self.entries_by_index.get(index as usize - 1).into_iter().flatten();
                     let whole = seen.rfind(|(term, _, _)| *term == entry.term);
                     let command = whole.map_or(&entry.command, |(_, _, command)| command).clone();
                     self.committed.push(Entry { term: entry.term, command });
@@ -241,7 +242,7 @@ impl Invariants {
 
     /// `raft` restarted from its disk. Its commit index may be lower than before.
     pub fn note_begin(&mut self, raft: &Raft) {
-        self.commits[raft.member().rank()] = raft.commit();
+        self.commit_indexes[raft.member().rank()] = raft.commit();
     }
 
     /// The committed entries, in order.

@@ -16,18 +16,18 @@ pub struct SafetyChecks {
     /// the key includes the incarnation in which it joined.
     votes: BTreeMap<(Term, Member, u32), Member>,
     /// Until when each member has ever promised not to vote, by its own clock.
-    promised: Vec<Micros>,
+    promised_until: Vec<Micros>,
     /// Each member's promise, term and newest round at its last complete sync. It may never have
     /// sent anything later (rule R34).
-    synced: Vec<(Micros, Term, Round)>,
+    synced_states: Vec<(Micros, Term, Round)>,
     /// The newest round of each term that each member had accepted before a restart.
-    accepted: BTreeMap<(Member, Term), Round>,
+    accepted_rounds: BTreeMap<(Member, Term), Round>,
     /// The members that crashed with unsynced state.
     crashed_unsynced: MemberSet,
     /// The members that restarted with an old copy of their disk.
-    outdated: MemberSet,
+    with_outdated_disk: MemberSet,
     /// The terms whose leaders transferred leadership (rule R38).
-    handed_over: BTreeSet<Term>,
+    transferred_terms: BTreeSet<Term>,
 }
 
 impl SafetyChecks {
@@ -35,12 +35,12 @@ impl SafetyChecks {
     pub fn new(count: usize) -> SafetyChecks {
         SafetyChecks {
             votes: BTreeMap::new(),
-            promised: vec![Micros(0); count],
-            synced: vec![(Micros(0), 0, 0); count],
-            accepted: BTreeMap::new(),
+            promised_until: vec![Micros(0); count],
+            synced_states: vec![(Micros(0), 0, 0); count],
+            accepted_rounds: BTreeMap::new(),
             crashed_unsynced: MemberSet::EMPTY,
-            outdated: MemberSet::EMPTY,
-            handed_over: BTreeSet::new(),
+            with_outdated_disk: MemberSet::EMPTY,
+            transferred_terms: BTreeSet::new(),
         }
     }
 
@@ -48,29 +48,29 @@ impl SafetyChecks {
     /// vote or promise (rule R34).
     pub fn note_end(&mut self, before: &Raft) {
         let member = before.member();
-        let (promised, term, round) = self.synced[member.rank()];
+        let (promised, term, round) = self.synced_states[member.rank()];
         for (term, round) in [(term, round), (before.term(), before.promised_round())] {
-            let accepted = self.accepted.entry((member, term)).or_default();
+            let accepted = self.accepted_rounds.entry((member, term)).or_default();
             *accepted = round.max(*accepted);
         }
         if before.is_stored() {
             self.crashed_unsynced.remove(member);
         } else {
             self.crashed_unsynced.insert(member);
-            self.promised[member.rank()] = promised;
+            self.promised_until[member.rank()] = promised;
         }
     }
 
     /// `member` restarted from an old copy of its disk. Call this after
     /// [`SafetyChecks::note_begin`].
     pub fn note_outdated(&mut self, member: Member) {
-        self.outdated.insert(member);
+        self.with_outdated_disk.insert(member);
     }
 
     /// `after` restarted from its disk.
     pub fn note_begin(&mut self, after: &Raft) {
         let member = after.member();
-        self.outdated.remove(member);
+        self.with_outdated_disk.remove(member);
         if self.crashed_unsynced.contains(member) {
             let stored = (after.term(), after.has_voted());
             let joined_in = after.joined_in();
@@ -79,7 +79,7 @@ impl SafetyChecks {
             });
         }
         if !after.may_vote() {
-            self.promised[member.rank()] = Micros(0);
+            self.promised_until[member.rank()] = Micros(0);
         }
     }
 
@@ -101,17 +101,17 @@ impl SafetyChecks {
             Event::BecamePreCandidate { .. } => self.check_promise(member, now),
             Event::BecameLeader { term, .. } => self.on_leader(raft, term),
             Event::SteppedDown { term, reason: Deposed::NoQuorum } => {
-                self.handed_over.insert(term);
+                self.transferred_terms.insert(term);
                 Ok(())
             }
             Event::SteppedDown { term, reason: Deposed::HandedOver } => {
-                self.handed_over.insert(term);
-                self.promised[member.rank()] = now;
+                self.transferred_terms.insert(term);
+                self.promised_until[member.rank()] = now;
                 Ok(())
             }
             // The promise may have been released. If not, `after_step` records the promise again.
-            Event::LeaderGivenUp { term, .. } if self.handed_over.contains(&term) => {
-                self.promised[member.rank()] = now;
+            Event::LeaderGivenUp { term, .. } if self.transferred_terms.contains(&term) => {
+                self.promised_until[member.rank()] = now;
                 Ok(())
             }
             Event::Committed { through } if raft.is_leader() => on_leaders_commit(raft, through),
@@ -131,9 +131,10 @@ impl SafetyChecks {
         other: impl Fn(Member) -> Option<&'a Raft>,
     ) -> Result<(), Broken> {
         let rank = raft.member().rank();
-        self.promised[rank] = raft.promise_until().max(self.promised[rank]);
+        self.promised_until[rank] = raft.promise_until().max(self.promised_until[rank]);
         if raft.is_stored() {
-            self.synced[rank] = (self.promised[rank], raft.term(), raft.promised_round());
+            self.synced_states[rank] =
+                (self.promised_until[rank], raft.term(), raft.promised_round());
         }
         self.check_match_indexes(raft, &other)?;
         now.map_or(Ok(()), |now| self.check_lease(raft, now, other))
@@ -164,7 +165,7 @@ impl SafetyChecks {
 
     /// Rule R7: no vote and no candidacy while a promise is in force, even after a restart.
     fn check_promise(&self, member: Member, now: Micros) -> Result<(), Broken> {
-        let until = self.promised[member.rank()];
+        let until = self.promised_until[member.rank()];
         if now < until { Err(Broken::Promise { member, now, until }) } else { Ok(()) }
     }
 
@@ -200,7 +201,7 @@ impl SafetyChecks {
     ) -> Result<(), Broken> {
         for (member, matched, round) in leader.follower_progress() {
             // A member with an outdated disk is stopped soon (rule R43).
-            let is_stopped_soon = self.outdated.contains(member);
+            let is_stopped_soon = self.with_outdated_disk.contains(member);
             let is_counted = |other: &&Raft| {
                 let asks = is_stopped_soon && other.is_disk_unconfirmed();
                 other.term() <= leader.term() && other.may_vote() && !asks
@@ -213,7 +214,7 @@ impl SafetyChecks {
                 return Err(Broken::NotHeld { leader: leader_name, member, matched });
             }
             let now = if follower.term() == leader.term() { follower.promised_round() } else { 0 };
-            let before = self.accepted.get(&(member, leader.term())).copied();
+            let before = self.accepted_rounds.get(&(member, leader.term())).copied();
             if round > now.max(before.unwrap_or(0)) {
                 return Err(Broken::RoundNotAccepted { leader: leader_name, member, round });
             }

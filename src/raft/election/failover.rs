@@ -7,33 +7,37 @@ use crate::types::{Member, Micros};
 
 /// The connection to the leader has closed. The leader may be alive, and a new connection takes
 /// longer than an inquiry. So the follower supports no election for the length of a promise.
-pub(crate) fn on_closed(context: &mut Context<'_>) {
+pub(crate) fn on_connection_closed(context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     // The failover goal still holds, however often a connection closes.
     let reconnected_by = (*now + core.tuning.promise()).min(core.election_at);
-    core.promise_until = core.promise_until.max(reconnected_by);
-    inquiry::begin(context);
+    core.no_vote_until = core.no_vote_until.max(reconnected_by);
+    inquiry::begin_leader_check(context);
 }
 
 /// The machine of `leader` has refused a new connection, so its process has probably ended. A lease
 /// may rely on this member's promises until `leased_until`.
-pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until: Micros) {
+pub(crate) fn on_connection_refused(
+    context: &mut Context<'_>,
+    leader: Member,
+    leased_until: Micros,
+) {
     let Context { core, now, .. } = context;
-    core.promise_until = core.promise_until.min(leased_until.max(*now));
+    core.no_vote_until = core.no_vote_until.min(leased_until.max(*now));
 
     // If another member waits for the result of the inquiry, that member campaigns first.
-    let inquiries = core.inquiries();
-    if let Some(inquiry) = &mut core.term_state.inquiry
-        && (!inquiry.deferred_pre_votes.is_empty() || inquiry.replaces.is_some())
+    let inquiries = core.leader_check_attempts();
+    if let Some(inquiry) = &mut core.term_state.leader_check
+        && (!inquiry.deferred_pre_votes.is_empty() || inquiry.outdated_pre_candidate.is_some())
     {
-        inquiry.asked = inquiries;
+        inquiry.attempts = inquiries;
         inquiry.next_at = *now;
         return;
     }
 
     // All followers get their refusals at the same moment. They take turns, or votes would split.
     let wait = Micros(core.voters_ahead(leader) * core.candidate_spacing().0);
-    core.term_state.inquiry = None;
+    core.term_state.leader_check = None;
     core.election_at = core.election_at.min(core.vote_blocked_until().max(*now) + wait);
     if !std::mem::replace(&mut core.term_state.leader_timed_out, true) {
         let term = core.term;
@@ -44,14 +48,16 @@ pub(crate) fn on_refused(context: &mut Context<'_>, leader: Member, leased_until
 impl Core {
     /// How many followers have their turn before this one, if the turns begin after `first`.
     pub fn voters_ahead(&self, first: Member) -> u64 {
-        let place = |member: Member| (member.rank() + self.count - first.rank() - 1) % self.count;
+        let place = |member: Member| {
+            (member.rank() + self.member_count - first.rank() - 1) % self.member_count
+        };
         if !self.policies.has_streams() {
             return place(self.me) as u64;
         }
 
         // Most ranks of the store have no member.
         let followers =
-            self.others().iter().filter(|member| Some(*member) != self.term_state.leader);
+            self.other_voters().iter().filter(|member| Some(*member) != self.term_state.leader);
         followers.filter(|member| place(*member) < place(self.me)).count() as u64
     }
 

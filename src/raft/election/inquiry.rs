@@ -7,9 +7,9 @@ use crate::message::pre_vote_kind::{LossReport, PreVoteKind};
 use crate::message::{Cause, Message, PreVote, PreVoteReply};
 use crate::node::Role;
 use crate::state::mark::Mark;
-use crate::state::{Context, Core, Inquiry};
+use crate::state::{Context, Core, LeaderCheck};
 use crate::tuning::{
-    Control, MIN_INQUIRY_TIMEOUT, NON_WATCHER_TIMEOUT, inquiries_take, inquiry_gap,
+    Control, MIN_INQUIRY_TIMEOUT, NO_HEARTBEAT_ELECTION_TIMEOUT, inquiries_take, inquiry_gap,
 };
 use crate::types::{Member, Micros};
 
@@ -33,16 +33,16 @@ pub(crate) fn on_pre_vote(
         // look like an approval.
         return Disposition::Rejected;
     }
-    let leader_is_asked_first = core.inquiries() > 0;
+    let leader_is_asked_first = core.leader_check_attempts() > 0;
     // A removed member gets no appends, so only an answer tells it of its removal (rule R41).
     let is_outside = core.is_non_member(from);
     // Where probes are rare, a suspect that campaigns must not wait for the next (rule R16).
     let awaits_probe = core.tuning.probe_interval_us > 0
-        && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].suspect);
+        && matches!(role, Role::Leader(leader) if leader.progress[from.rank()].is_suspected);
     if let Role::Leader(leader) = role
         && (leader_is_asked_first || awaits_probe || request.cause == Cause::Inquiry || is_outside)
     {
-        leader.answer_inquiry(context, from, request);
+        leader.answer_leader_check(context, from, request);
         return Disposition::Accepted;
     }
     if leader_is_asked_first && must_check_leader_first(role, context, from, request) {
@@ -63,7 +63,7 @@ fn must_check_leader_first(
     matches!(role, Role::Follower)
         && request.cause != Cause::Inquiry
         && core.term_state.leader.is_some_and(|leader| leader != from)
-        && (!core.term_state.leader_timed_out || core.is_promised(context.now))
+        && (!core.term_state.leader_timed_out || core.is_vote_blocked(context.now))
 }
 
 /// Starts an inquiry and replies when it ends. A request that cannot be granted anyway is refused
@@ -73,39 +73,41 @@ fn defer_pre_vote(context: &mut Context<'_>, from: Member, request: PreVote) -> 
     if is_late || voting::is_behind(context.core, request.last) {
         context.mark(Mark::PreVoteRefusedEarly);
         if !is_late {
-            begin(context).replaces.get_or_insert(from);
+            begin_leader_check(context).outdated_pre_candidate.get_or_insert(from);
         }
         voting::refuse_pre_vote(context, from, request);
         return Disposition::Rejected;
     }
     context.mark(Mark::PreVoteAnsweredLate);
-    let waiting = &mut begin(context).deferred_pre_votes;
+    let waiting = &mut begin_leader_check(context).deferred_pre_votes;
     waiting.retain(|(member, _)| *member != from);
     waiting.push((from, request));
     Disposition::Accepted
 }
 
 /// The inquiry in progress, or a new one.
-pub(crate) fn begin<'a>(context: &'a mut Context<'_>) -> &'a mut Inquiry {
+pub(crate) fn begin_leader_check<'a>(context: &'a mut Context<'_>) -> &'a mut LeaderCheck {
     let Context { core, now, .. } = context;
     // After giving up on the leader, only wait for the promise to expire.
     let (asked, next_at) = if core.term_state.leader_timed_out {
-        (core.inquiries(), core.vote_blocked_until())
+        (core.leader_check_attempts(), core.vote_blocked_until())
     } else {
         (0, *now)
     };
-    core.term_state.inquiry.get_or_insert(Inquiry {
-        asked,
+    core.term_state.leader_check.get_or_insert(LeaderCheck {
+        attempts: asked,
         next_at,
         deferred_pre_votes: Vec::new(),
-        replaces: None,
+        outdated_pre_candidate: None,
     })
 }
 
 /// A refused pre-vote names the leader of this term.
 pub(crate) fn on_leader_hint(context: &mut Context<'_>, refusal: PreVoteReply) {
     let is_of_term = !refusal.granted && refusal.term == context.core.term;
-    if let Some(leader) = refusal.leader.filter(|_| is_of_term && context.core.inquiries() > 0) {
+    if let Some(leader) =
+        refusal.leader.filter(|_| is_of_term && context.core.leader_check_attempts() > 0)
+    {
         adopt_leader(context, leader);
     }
 }
@@ -120,10 +122,10 @@ pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
     }
     core.marks.add(Mark::LeaderNamed);
     core.term_state.leader = Some(leader);
-    if core.inquiries() > 0 {
-        begin(context);
+    if core.leader_check_attempts() > 0 {
+        begin_leader_check(context);
     } else {
-        core.heard_at = *now;
+        core.leader_heard_at = *now;
     }
 }
 
@@ -131,15 +133,15 @@ pub(crate) fn adopt_leader(context: &mut Context<'_>, leader: Member) {
 /// starts an inquiry.
 pub(crate) fn on_leader_wanted(role: &Role, context: &mut Context<'_>) {
     let core = &context.core;
-    let is_silent = context.now >= core.heard_at + core.usual_timeout();
+    let is_silent = context.now >= core.leader_heard_at + core.usual_timeout();
     if is_silent && can_check_leader(role, core) {
         context.mark(Mark::LeaderAskedForClient);
-        begin(context);
+        begin_leader_check(context);
     }
 }
 
 fn can_check_leader(role: &Role, core: &Core) -> bool {
-    core.inquiries() > 0
+    core.leader_check_attempts() > 0
         && matches!(role, Role::Follower)
         && core.term_state.leader.is_some()
         && !core.term_state.leader_timed_out
@@ -151,50 +153,59 @@ fn can_check_leader(role: &Role, core: &Core) -> bool {
 pub(crate) fn on_election_timeout(role: &mut Role, context: &mut Context<'_>) {
     let core = &mut context.core;
     if can_check_leader(role, core) {
-        begin(context);
+        begin_leader_check(context);
         retry_or_give_up(role, context);
     } else if core.term_state.reachable.is_some()
         && core.term_state.leader.is_some()
-        && core.inquiries() > 0
+        && core.leader_check_attempts() > 0
     {
         core.marks.add(Mark::LeaderAskedOnceMore);
-        let asked = core.inquiries() - 1;
+        let asked = core.leader_check_attempts() - 1;
         let now = context.now;
-        let inquiry = begin(context);
-        inquiry.asked = asked;
+        let inquiry = begin_leader_check(context);
+        inquiry.attempts = asked;
         inquiry.next_at = now;
-        context.core.term_state.inquired_at.clear();
+        context.core.term_state.leader_checks_sent_at.clear();
         retry_or_give_up(role, context);
     } else {
-        voting::begin(role, context);
+        voting::start_election(role, context);
     }
 }
 
 /// Whether the inquiry in progress has something to do.
-pub(crate) fn is_due(context: &Context<'_>) -> bool {
-    context.core.term_state.inquiry.as_ref().is_some_and(|inquiry| context.now >= inquiry.next_at)
+pub(crate) fn is_retry_due(context: &Context<'_>) -> bool {
+    context
+        .core
+        .term_state
+        .leader_check
+        .as_ref()
+        .is_some_and(|inquiry| context.now >= inquiry.next_at)
 }
 
 /// Asks the leader again, or gives up on it.
 pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     let (Some(leader), Some(mut inquiry)) =
-        (core.term_state.leader, core.term_state.inquiry.take())
+        (core.term_state.leader, core.term_state.leader_check.take())
     else {
         return;
     };
-    if inquiry.asked < core.inquiries() {
-        inquiry.asked += 1;
-        if inquiry.asked == 1 {
-            core.term_state.inquired_at.clear();
+    if inquiry.attempts < core.leader_check_attempts() {
+        inquiry.attempts += 1;
+        if inquiry.attempts == 1 {
+            core.term_state.leader_checks_sent_at.clear();
         }
-        core.term_state.inquired_at.push(*now);
-        let question = core.term_state.inquired_at.len() as u64;
-        let timeout = core.inquiry_timeout(leader);
-        let is_last = inquiry.asked == core.inquiries();
+        core.term_state.leader_checks_sent_at.push(*now);
+        let question = core.term_state.leader_checks_sent_at.len() as u64;
+        let timeout = core.leader_check_timeout(leader);
+        let is_last = inquiry.attempts == core.leader_check_attempts();
         inquiry.next_at = *now
-            + if is_last { timeout } else { inquiry_gap(timeout, core.inquiries(), inquiry.asked) };
-        core.term_state.inquiry = Some(inquiry);
+            + if is_last {
+                timeout
+            } else {
+                inquiry_gap(timeout, core.leader_check_attempts(), inquiry.attempts)
+            };
+        core.term_state.leader_check = Some(inquiry);
         let term = core.term + 1;
         let last = core.log.last();
         let message = Message::PreVote(PreVote { term, last, cause: Cause::Inquiry, question });
@@ -209,19 +220,21 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
         context.emit(Event::LeaderGivenUp { leader, term });
     }
     let Context { core, now, .. } = context;
-    if inquiry.deferred_pre_votes.is_empty() && inquiry.replaces.is_none() {
+    if inquiry.deferred_pre_votes.is_empty() && inquiry.outdated_pre_candidate.is_none() {
         core.election_at = *now;
-        return voting::begin(role, context);
+        return voting::start_election(role, context);
     }
-    if core.is_promised(*now) {
+    if core.is_vote_blocked(*now) {
         // Rule R7: only time ends a promise, so the answer waits for that.
         core.marks.add(Mark::PreVoteHeldByPromise);
         inquiry.next_at = core.vote_blocked_until();
-        core.term_state.inquiry = Some(inquiry);
+        core.term_state.leader_check = Some(inquiry);
         return;
     }
     core.reset_election(*now);
-    if let Some(other) = inquiry.replaces.filter(|_| inquiry.deferred_pre_votes.is_empty()) {
+    if let Some(other) =
+        inquiry.outdated_pre_candidate.filter(|_| inquiry.deferred_pre_votes.is_empty())
+    {
         // No waiting pre-candidate can win, so this member starts the election instead (rule R18).
         context.mark(Mark::StoodForOthers);
         return voting::campaign_soon(role, context, other);
@@ -233,22 +246,23 @@ pub(crate) fn retry_or_give_up(role: &mut Role, context: &mut Context<'_>) {
 
 /// The leader sent a new round, perhaps in reply to inquiry number `question`. Ends the inquiry and
 /// refuses the waiting pre-votes.
-pub(crate) fn on_heard(context: &mut Context<'_>, question: u64) {
+pub(crate) fn on_leader_alive(context: &mut Context<'_>, question: u64) {
     let Context { core, now, .. } = context;
     core.term_state.leader_timed_out = false;
     core.term_state.reachable = None;
     // A reply after giving up is still a sample. It makes the next inquiry wait longer.
     let place = (question as usize).checked_sub(1);
-    if let Some(began) = place.and_then(|place| core.term_state.inquired_at.get(place).copied())
+    if let Some(began) =
+        place.and_then(|place| core.term_state.leader_checks_sent_at.get(place).copied())
         && let Some(leader) = core.term_state.leader
     {
-        core.term_state.inquired_at.clear();
+        core.term_state.leader_checks_sent_at.clear();
         core.round_trips[leader.rank()].sample(began, *now, 2);
     }
-    let Some(inquiry) = core.term_state.inquiry.take() else {
+    let Some(inquiry) = core.term_state.leader_check.take() else {
         return;
     };
-    core.marks.add_if(inquiry.asked > 0, Mark::LeaderKept);
+    core.marks.add_if(inquiry.attempts > 0, Mark::LeaderKept);
     core.marks.add_if(!inquiry.deferred_pre_votes.is_empty(), Mark::PreVoteRefusedForLeader);
     for (from, request) in inquiry.deferred_pre_votes {
         voting::refuse_pre_vote(context, from, request);
@@ -263,11 +277,11 @@ pub(crate) fn on_refusal(
 ) -> Disposition {
     let Context { core, now, .. } = context;
     let of_leader = core.term_state.leader == Some(from) && reply.term == core.term;
-    let most = core.inquiries();
-    match &mut core.term_state.inquiry {
+    let most = core.leader_check_attempts();
+    match &mut core.term_state.leader_check {
         Some(inquiry) if of_leader => {
             core.marks.add(Mark::LeaderDenied);
-            inquiry.asked = most;
+            inquiry.attempts = most;
             inquiry.next_at = *now;
             core.mark_reachable(from);
             Disposition::Accepted
@@ -280,60 +294,64 @@ impl Core {
     /// The number of questions in an inquiry: this member's setting or the leader's, whichever is
     /// higher. With the setting 0, a member asks only if it is not a watcher, because its leader is
     /// then silent on purpose.
-    pub fn inquiries(&self) -> u64 {
+    pub fn leader_check_attempts(&self) -> u64 {
         match self.tuning.inquiries {
-            0 => u64::from(self.term_state.advised_timeout >= NON_WATCHER_TIMEOUT),
-            own => own.max(self.term_state.advised_inquiries),
+            0 => u64::from(self.term_state.advised_timeout >= NO_HEARTBEAT_ELECTION_TIMEOUT),
+            own => own.max(self.term_state.advised_leader_checks),
         }
     }
 
     /// The number of inquiries that this leader sets for its followers. It sets one only under
     /// adaptive control, where only the leader measures loss.
-    pub fn inquiries_to_advise(&self) -> u64 {
+    pub fn leader_checks_to_advise(&self) -> u64 {
         if self.tuning.control == Control::Adaptive { self.tuning.inquiries } else { 0 }
     }
 
     /// The duration of an inquiry over the slowest link; zero without inquiries.
-    pub fn longest_inquiry(&self) -> Micros {
-        let inquiries = self.inquiries();
+    pub fn longest_leader_check(&self) -> Micros {
+        let inquiries = self.leader_check_attempts();
         if inquiries == 0 {
             return Micros(0);
         }
-        inquiries_take(self.slowest_inquiry_timeout(), inquiries)
+        inquiries_take(self.slowest_leader_check_timeout(), inquiries)
     }
 
     /// How often this leader asks all followers before it steps down.
     pub fn quorum_check_attempts(&self) -> u64 {
-        self.inquiries_to_advise().max(1)
+        self.leader_checks_to_advise().max(1)
     }
 
     /// The pause between two questions to all followers: half the timeout of the slowest link.
     pub fn quorum_check_interval(&self) -> Micros {
-        Micros(self.slowest_inquiry_timeout().0 / 2)
+        Micros(self.slowest_leader_check_timeout().0 / 2)
     }
 
-    fn slowest_inquiry_timeout(&self) -> Micros {
-        self.others().iter().map(|member| self.inquiry_timeout(member)).max().unwrap_or_default()
+    fn slowest_leader_check_timeout(&self) -> Micros {
+        self.other_voters()
+            .iter()
+            .map(|member| self.leader_check_timeout(member))
+            .max()
+            .unwrap_or_default()
     }
 
     /// How long this leader keeps asking all followers before it steps down. If it sets no number
     /// of inquiries, it waits as long as their inquiry would take.
     pub fn quorum_check_duration(&self) -> Micros {
-        match self.inquiries_to_advise() {
-            0 => self.longest_inquiry(),
+        match self.leader_checks_to_advise() {
+            0 => self.longest_leader_check(),
             asked => Micros(self.quorum_check_interval().0 * (asked + 1)),
         }
     }
 
     /// The duration of an inquiry over this member's link to `leader`.
-    pub fn inquiry_duration(&self, leader: Member) -> Micros {
-        inquiries_take(self.inquiry_timeout(leader), self.inquiries())
+    pub fn leader_check_duration(&self, leader: Member) -> Micros {
+        inquiries_take(self.leader_check_timeout(leader), self.leader_check_attempts())
     }
 
     /// How long one question waits for the leader: the measured round trip plus a margin, or the
     /// usual timeout. With few samples the margin is one round trip, not the two of RFC 6298. An
     /// early question is cheap, and a crash should be noticed quickly anyway.
-    fn inquiry_timeout(&self, leader: Member) -> Micros {
+    fn leader_check_timeout(&self, leader: Member) -> Micros {
         let fixed = self.tuning.resend_timeout();
         let trip = &self.round_trips[leader.rank()];
         let doubled = trip.smoothed().map(|smoothed| smoothed + smoothed);

@@ -20,14 +20,14 @@ const MAX_RETRIES_WITHOUT_REPLY: u8 = 3;
 /// The most retries after some member has replied. Loss may then explain the other silences.
 const MAX_RETRIES: u8 = 4;
 /// How long a candidate waits at most for members that ask their leader first, in resend timeouts.
-const MAX_RESENDS_FOR_AN_INQUIRY: u64 = 4;
+const MAX_LEADER_CHECK_RESEND_TIMEOUTS: u64 = 4;
 
 /// Postpones the election until this member's promise (rule R7) and startup silence have ended.
 /// Returns whether it was postponed.
 fn postpone_election(core: &mut Core, now: Micros) -> bool {
-    let earliest = core.vote_blocked_until().max(core.silent_until);
+    let earliest = core.vote_blocked_until().max(core.startup_silence_until);
     if now < earliest {
-        core.marks.add_if(now < core.promise_until, Mark::CandidacyPutOffByPromise);
+        core.marks.add_if(now < core.no_vote_until, Mark::CandidacyPutOffByPromise);
         core.election_at = earliest;
     }
     now < earliest
@@ -35,7 +35,7 @@ fn postpone_election(core: &mut Core, now: Micros) -> bool {
 
 /// The election timeout has run out: asks for pre-votes, or for votes. This replica's own promise
 /// can forbid its candidacy too (rule R7).
-pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
+pub(crate) fn start_election(role: &mut Role, context: &mut Context<'_>) {
     let Context { core, now, .. } = context;
     if core.loss().is_some() {
         // As the leader, this member could not send the entries that it has lost (rule R67).
@@ -81,7 +81,7 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
     let knows_no_peer = !core.tuning.pre_vote && core.term > 0 && core.term_state.leader.is_none();
     let asked = match reachable_before {
         Some(reachable) => unreached_voters(core, reachable, silent_leader),
-        None if knows_no_peer => core.others(),
+        None if knows_no_peer => core.other_voters(),
         None => first_voters_to_ask(core, silent_leader),
     };
     if core.tuning.pre_vote {
@@ -90,8 +90,9 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
         let new = new_candidacy(core, *now, asked);
         // The voters check on the old leader first (rule R28). Estimate that time from this
         // member's own link.
-        let most = Micros(core.usual_timeout().0 * MAX_RESENDS_FOR_AN_INQUIRY);
-        let inquiry = suspect.map_or(Micros(0), |leader| core.inquiry_duration(leader).min(most));
+        let most = Micros(core.usual_timeout().0 * MAX_LEADER_CHECK_RESEND_TIMEOUTS);
+        let inquiry =
+            suspect.map_or(Micros(0), |leader| core.leader_check_duration(leader).min(most));
         // Retry before the next election, which would ask the same members first.
         let latest = *now + Micros(core.election_at.since(*now).0 / 2);
         let retry_at = new.retry_at.map(|at| (at + inquiry).min(latest));
@@ -99,7 +100,7 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
             reachable_before,
             retry_at,
             silent_leader,
-            suspect,
+            suspected_leader: suspect,
             ..new
         });
         let term = core.term + 1;
@@ -116,23 +117,23 @@ pub(crate) fn begin(role: &mut Role, context: &mut Context<'_>) {
 /// left out.
 fn first_voters_to_ask(core: &Core, silent_leader: Option<Member>) -> MemberSet {
     if !core.tuning.fan_out.is_to_a_quorum() {
-        return core.others();
+        return core.other_voters();
     }
-    let count = core.count as u8;
-    let others = core.others();
+    let count = core.member_count as u8;
+    let others = core.other_voters();
     let after = (1..count).map(|distance| Member((core.me.0 + distance) % count));
     let is_asked = |member: &Member| others.contains(*member) && Some(*member) != silent_leader;
     let mut alive: Vec<Member> = after.filter(is_asked).collect();
     alive.sort_by_key(|member| !core.is_reachable(*member));
     let asked: MemberSet = alive.into_iter().take(core.followers_for_quorum()).collect();
     // With two members there is only one other to ask, so it is asked in any case.
-    if asked.len() < core.followers_for_quorum() { core.others() } else { asked }
+    if asked.len() < core.followers_for_quorum() { core.other_voters() } else { asked }
 }
 
 /// The members to ask first after a failed election: those that did not reply. The silent leader is
 /// left out, because the inquiry has just asked it (rule R28).
 fn unreached_voters(core: &Core, reachable: MemberSet, silent_leader: Option<Member>) -> MemberSet {
-    let unreached = core.others().without(reachable);
+    let unreached = core.other_voters().without(reachable);
     let alive = unreached.without(silent_leader.map_or(MemberSet::EMPTY, MemberSet::only));
     if alive.is_empty() { unreached } else { alive }
 }
@@ -153,11 +154,11 @@ fn new_candidacy(core: &Core, now: Micros, asked: MemberSet) -> Candidacy {
 fn become_candidate(role: &mut Role, context: &mut Context<'_>, asked: MemberSet) {
     let term = context.core.term + 1;
     let (silent_leader, suspect) = match role {
-        Role::PreCandidate(asking) => (asking.silent_leader, asking.suspect),
+        Role::PreCandidate(asking) => (asking.silent_leader, asking.suspected_leader),
         _ => (None, None),
     };
     let new = new_candidacy(context.core, context.now, asked);
-    *role = Role::Candidate(Candidacy { silent_leader, suspect, ..new });
+    *role = Role::Candidate(Candidacy { silent_leader, suspected_leader: suspect, ..new });
     context.core.reset_election(context.now);
     context.start_term(term);
     context.core.term_state.voted_for = Some(context.core.me);
@@ -219,7 +220,7 @@ pub(crate) fn maybe_retry(role: &mut Role, context: &mut Context<'_>) {
     let is_last = candidacy.retries >= most || next >= core.election_at;
     candidacy.retry_at = (!is_last).then_some(next);
     let gave_up = candidacy.retry_at.is_none();
-    let mut silent = core.others().without(candidacy.replied);
+    let mut silent = core.other_voters().without(candidacy.replied);
     // The inquiry has just asked the old leader. Ask it only on the last retry, when it may have
     // stepped down, or if a quorum needs it.
     if let Some(leader) = candidacy.silent_leader.filter(|_| !gave_up) {
@@ -254,7 +255,7 @@ pub(crate) fn on_pre_vote(
     if matches!(request.asks(), Some(PreVoteKind::Vote | PreVoteKind::Inquiry(_))) {
         core.mark_reachable(from);
     }
-    let promised = core.is_promised(context.now);
+    let promised = core.is_vote_blocked(context.now);
     let ahead = request.term > core.term;
     let up_to_date = !is_behind(core, request.last);
     let is_election = !matches!(role, Role::Leader(_)) && request.cause != Cause::Inquiry;
@@ -339,7 +340,7 @@ fn yield_to_candidate(role: &mut Role, context: &mut Context<'_>, other: Member)
         *role = Role::Follower;
     }
     // Cancel an inquiry that no other member waits for, or it would start an election here.
-    context.core.term_state.inquiry.take_if(|inquiry| inquiry.deferred_pre_votes.is_empty());
+    context.core.term_state.leader_check.take_if(|inquiry| inquiry.deferred_pre_votes.is_empty());
     context.core.defer_election(context.now);
 }
 
@@ -358,7 +359,7 @@ pub(crate) fn campaign_soon(role: &mut Role, context: &mut Context<'_>, from: Me
     let before = core.voters_ahead(from);
     if before == 0 {
         context.mark(Mark::StoodAtOnce);
-        return begin(role, context);
+        return start_election(role, context);
     }
     let at = context.now + Micros(before * core.candidate_spacing().0);
     let earlier = core.early_candidacy_at.map_or(at, |other| other.min(at));
@@ -389,7 +390,7 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
         return refuse_vote(context, from, request.cause);
     }
     let term = core.term;
-    let heard_commit = core.heard_commit;
+    let heard_commit = core.highest_known_commit;
     if core.term_state.voted_for.is_none() {
         core.term_state.voted_for = Some(from);
         // Only the first request renews the timer, or copies could delay an election (rule R21).
@@ -404,7 +405,7 @@ pub(crate) fn on_vote(context: &mut Context<'_>, from: Member, request: Vote) ->
 /// Refuses a vote.
 pub(crate) fn refuse_vote(context: &mut Context<'_>, from: Member, cause: Cause) -> Disposition {
     let term = context.core.term;
-    let heard_commit = context.core.heard_commit;
+    let heard_commit = context.core.highest_known_commit;
     let reply = VoteReply { term, granted: false, heard_commit, cause };
     context.send(from, Message::VoteReply(reply));
     Disposition::Rejected
@@ -453,7 +454,7 @@ pub(crate) fn on_pre_vote_reply(
         asked.remove(context.core.me);
         // A vote needs a sync, and a member with a stalled disk still grants pre-votes (rule R54).
         if !context.core.tuning.fan_out.is_to_a_quorum() || context.core.policies.has_streams() {
-            asked = context.core.others();
+            asked = context.core.other_voters();
         }
         become_candidate(role, context, asked);
     }
@@ -473,15 +474,17 @@ pub(crate) fn on_vote_reply(
     };
     record_vote_reply(context, candidacy, from, reply.granted, reply.cause);
     let core = &mut context.core;
-    core.heard_commit = core.heard_commit.max(reply.heard_commit);
+    core.highest_known_commit = core.highest_known_commit.max(reply.heard_commit);
     // A stream loses no request, so a former leader that has stayed silent will not vote.
     let is_one_gone = core.policies.has_streams()
-        && candidacy.suspect.is_some_and(|leader| core.others().contains(leader));
+        && candidacy.suspected_leader.is_some_and(|leader| core.other_voters().contains(leader));
     let refused = candidacy.replied.without(candidacy.granted).len() + usize::from(is_one_gone);
     if candidacy.granted.len() > core.followers_for_quorum() {
-        let suspect = candidacy.suspect;
+        let suspect = candidacy.suspected_leader;
         become_leader(role, context, suspect);
-    } else if core.others().len() - refused < core.followers_for_quorum() && core.tuning.pre_vote {
+    } else if core.other_voters().len() - refused < core.followers_for_quorum()
+        && core.tuning.pre_vote
+    {
         retry_after_split_vote(role, context);
     } else if !reply.granted && candidacy.retries == 0 {
         // One of the asked voters will not grant its vote, so the other voters are asked too.
@@ -499,7 +502,7 @@ fn record_vote_reply(
     granted: bool,
     cause: Cause,
 ) {
-    if !context.core.others().contains(from) {
+    if !context.core.other_voters().contains(from) {
         return;
     }
     if cause == Cause::Campaign && !candidacy.replied.contains(from) {
@@ -514,7 +517,7 @@ fn record_vote_reply(
     }
     candidacy.replied.insert(from);
     context.core.mark_reachable(from);
-    candidacy.suspect = candidacy.suspect.filter(|leader| *leader != from);
+    candidacy.suspected_leader = candidacy.suspected_leader.filter(|leader| *leader != from);
     if granted {
         candidacy.granted.insert(from);
     }
@@ -543,10 +546,10 @@ pub(crate) fn lead_if_only_voter(role: &mut Role, context: &mut Context<'_>) {
 /// Becomes the leader. `suspect` is the previous leader, if it fell silent.
 fn become_leader(role: &mut Role, context: &mut Context<'_>, suspect: Option<Member>) {
     let term = context.core.term;
-    let heard_commit = context.core.heard_commit;
+    let heard_commit = context.core.highest_known_commit;
     assert!(context.core.loss().is_none(), "a member leads without its lost entries (rule R67)");
     let opened = context.core.log.last_index() + 1;
     context.emit(Event::BecameLeader { term, heard_commit, opened });
     context.core.term_state.leader = Some(context.core.me);
-    *role = Role::Leader(Box::new(Leader::open(context, suspect)));
+    *role = Role::Leader(Box::new(Leader::begin_term(context, suspect)));
 }

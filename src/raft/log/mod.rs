@@ -24,7 +24,7 @@ pub struct Log {
     /// Encoded bytes of all entries up to this one, for each entry; for cuts by size (rule R19).
     bytes_through: Vec<u64>,
     /// The last index of each cleaned row. These rows come first in `entries`.
-    cleaned: Vec<Index>,
+    compacted_row_ends: Vec<Index>,
     /// The configuration entries that were not cleaned away.
     configurations: Vec<(Index, Configuration)>,
 }
@@ -34,26 +34,30 @@ impl Log {
     pub fn make_room(&mut self, rows: usize) {
         self.entries.reserve(rows);
         self.bytes_through.reserve(rows);
-        self.cleaned.reserve(rows);
+        self.compacted_row_ends.reserve(rows);
     }
 
     /// Adds a row to a fully cleaned log. `entry` fills all indices after the previous row, up to
     /// `through`.
     pub fn push_row(&mut self, through: Index, entry: Entry) {
-        assert_eq!(self.entries.len(), self.cleaned.len(), "a row follows an uncleaned entry");
+        assert_eq!(
+            self.entries.len(),
+            self.compacted_row_ends.len(),
+            "a row follows an uncleaned entry"
+        );
         self.record_configuration(through, &entry);
         self.add(entry);
-        self.cleaned.push(through);
+        self.compacted_row_ends.push(through);
     }
 
     /// Index of the last entry; 0 if there is none.
     pub fn last_index(&self) -> Index {
-        self.cleaned_through() + (self.entries.len() - self.cleaned.len()) as Index
+        self.cleaned_through() + (self.entries.len() - self.compacted_row_ends.len()) as Index
     }
 
     /// The last index that was cleaned; 0: none was.
     pub fn cleaned_through(&self) -> Index {
-        self.cleaned.last().copied().unwrap_or(0)
+        self.compacted_row_ends.last().copied().unwrap_or(0)
     }
 
     /// Position of the last entry. Votes compare it (§5.4.1).
@@ -78,8 +82,8 @@ impl Log {
     /// The position in `entries` of `index`, which must be at least 1.
     fn offset_of(&self, index: Index) -> usize {
         match index.checked_sub(self.cleaned_through() + 1) {
-            Some(further) => self.cleaned.len() + further as usize,
-            None => self.cleaned.partition_point(|through| *through < index),
+            Some(further) => self.compacted_row_ends.len() + further as usize,
+            None => self.compacted_row_ends.partition_point(|through| *through < index),
         }
     }
 
@@ -106,11 +110,12 @@ impl Log {
 
     /// Upper bound of the encoded bytes of entries `first..=last`.
     pub fn encoded_bytes(&self, first: Index, last: Index) -> u64 {
-        self.through(last) - self.through(first - 1) + self.partial_row_bytes(first)
+        self.encoded_bytes_through(last) - self.encoded_bytes_through(first - 1)
+            + self.partial_row_bytes(first)
     }
 
     /// The encoded bytes of all entries up to `index`. A cleaned row counts at its first index.
-    fn through(&self, index: Index) -> u64 {
+    fn encoded_bytes_through(&self, index: Index) -> u64 {
         if index == 0 { 0 } else { self.bytes_through[self.offset_of(index)] }
     }
 
@@ -139,17 +144,17 @@ impl Log {
         if self.encoded_bytes(first, last) <= max_bytes {
             return last;
         }
-        let limit =
-            (self.through(first - 1) + max_bytes).saturating_sub(self.partial_row_bytes(first));
-        self.last_where(last, |index| self.through(index) <= limit).max(first)
+        let limit = (self.encoded_bytes_through(first - 1) + max_bytes)
+            .saturating_sub(self.partial_row_bytes(first));
+        self.last_where(last, |index| self.encoded_bytes_through(index) <= limit).max(first)
     }
 
     /// The first index of the longest range that ends at `last` and respects both limits. The range
     /// contains at least `last`.
     pub fn back_from(&self, last: Index, max_entries: u64, max_bytes: u64) -> Index {
-        let least = self.through(last).saturating_sub(max_bytes);
+        let least = self.encoded_bytes_through(last).saturating_sub(max_bytes);
         // The entries before the range must take at least `least` bytes.
-        let fits = self.last_where(last, |index| self.through(index) < least);
+        let fits = self.last_where(last, |index| self.encoded_bytes_through(index) < least);
         let before = if least == 0 { 0 } else { fits + 1 };
         (before + 1).max((last + 1).saturating_sub(max_entries)).min(last)
     }
@@ -209,7 +214,7 @@ impl Log {
         self.configurations.retain(|(index, _)| *index >= in_force);
         let rest = self.entries.split_off(self.offset_of(through) + 1);
         let entries = std::mem::take(&mut self.entries);
-        let mut ends = std::mem::take(&mut self.cleaned).into_iter();
+        let mut ends = std::mem::take(&mut self.compacted_row_ends).into_iter();
         let mut last = 0;
         self.bytes_through.clear();
         for entry in entries {
@@ -217,26 +222,26 @@ impl Log {
             let is_needed = !entry.command.is_empty() && (needed(&entry) || last == in_force);
             let is_more = |row: &Entry| row.term == entry.term && row.command.is_empty();
             if !is_needed && self.entries.last().is_some_and(is_more) {
-                self.cleaned.pop();
+                self.compacted_row_ends.pop();
             } else if is_needed {
                 self.add(entry);
             } else {
                 self.add(Entry { command: Arc::default(), ..entry });
             }
-            self.cleaned.push(last);
+            self.compacted_row_ends.push(last);
         }
         rest.into_iter().for_each(|entry| self.add(entry));
     }
 
     /// The cleaned rows, each with its last index.
     pub fn cleaned(&self) -> impl ExactSizeIterator<Item = (Index, &Entry)> {
-        self.cleaned.iter().copied().zip(&self.entries)
+        self.compacted_row_ends.iter().copied().zip(&self.entries)
     }
 
     /// The rows and entries up to `last`, each with its last index.
     pub fn rows(&self, last: Index) -> impl Iterator<Item = (Index, &Entry)> {
         let further = self.cleaned_through() + 1..=self.last_index();
-        let ends = self.cleaned.iter().copied().chain(further);
+        let ends = self.compacted_row_ends.iter().copied().chain(further);
         ends.zip(&self.entries).take_while(move |(through, _)| *through <= last)
     }
 

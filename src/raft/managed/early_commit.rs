@@ -21,7 +21,7 @@ impl Raft {
             let progress = &leader.progress[member.rank()];
             progress.is_healthy() && !progress.stream.is_stalled
         };
-        self.core.others().iter().all(keeps_up)
+        self.core.other_voters().iter().all(keeps_up)
             && leader.committed_configuration(&self.core).is_some()
     }
 
@@ -47,9 +47,9 @@ impl Raft {
     #[doc(hidden)]
     pub fn announce(&mut self, now: Micros, member: Member, index: Index, out: &mut Vec<Output>) {
         self.as_leader(now, out, |leader, context| {
-            let is_voter = context.core.others().contains(member);
+            let is_voter = context.core.other_voters().contains(member);
             if is_voter && leader.is_nearly_caught_up(context.core, member) {
-                leader.progress[member.rank()].stream.announced = index;
+                leader.progress[member.rank()].stream.early_commit_index = index;
                 leader.send_commit_notice(context, member, index);
             }
         });
@@ -58,7 +58,8 @@ impl Raft {
     /// The last index that this leader has announced to `member`; 0: none.
     #[doc(hidden)]
     pub fn announced_to(&self, member: Member) -> Index {
-        self.leadership().map_or(0, |leader| leader.progress[member.rank()].stream.announced)
+        self.leadership()
+            .map_or(0, |leader| leader.progress[member.rank()].stream.early_commit_index)
     }
 
     /// Whether this member is a voter that has caught up since its start, and whose log is intact.

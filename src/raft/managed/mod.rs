@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::message::{Cause, Position};
 use crate::node::{Raft, Role};
 use crate::recovery::lost_entries;
-use crate::replication::flow_control::Successor;
+use crate::replication::flow_control::SuccessorReadiness;
 use crate::replication::leader::Leader;
 use crate::state::Context;
 use crate::state::loss::{Loss, VoteRestriction};
@@ -28,11 +28,11 @@ impl Raft {
         let core = &mut self.core;
         core.policies = Policies::MANAGED;
         // Only the ranks that members use can answer the check of the disk.
-        core.incarnations.unasked = core.incarnations.unconfirmed.without(core.others());
+        core.incarnations.unasked = core.incarnations.unconfirmed.without(core.other_voters());
         core.incarnations.unconfirmed =
-            MemberSet(core.incarnations.unconfirmed.0 & core.others().0);
+            MemberSet(core.incarnations.unconfirmed.0 & core.other_voters().0);
         // The first election may start early: pre-votes keep it from disturbing a leader.
-        let earliest = core.silent_until.max(core.promise_until);
+        let earliest = core.startup_silence_until.max(core.no_vote_until);
         let spread = if core.is_only_voter() { 0 } else { core.election_at.since(earliest).0 / 4 };
         core.election_at = earliest + Micros(spread);
     }
@@ -42,10 +42,10 @@ impl Raft {
     pub fn begin_vote_restriction(&mut self, now: Micros, is_in_doubt: bool) {
         let core = &mut self.core;
         core.vote_restriction = Some(VoteRestriction {
-            is_in_doubt,
-            longest: Position::default(),
+            has_dropped_torn_write: is_in_doubt,
+            longest_log_end: Position::default(),
             progress_at: now,
-            answered_at: now,
+            confirmed_at: now,
         });
         core.choose_announcements();
     }
@@ -58,8 +58,8 @@ impl Raft {
 
     /// The members whose directories this one has just found outdated.
     #[doc(hidden)]
-    pub fn refused(&self, now: Micros) -> MemberSet {
-        self.core.incarnations.refused(now)
+    pub fn members_with_outdated_disk(&self, now: Micros) -> MemberSet {
+        self.core.incarnations.ignored_members(now)
     }
 
     /// Tells a managed member that its log has lost entries. Call this before the first step, and
@@ -111,9 +111,9 @@ impl Raft {
         let Some(leader) = self.leadership() else { return false };
         let learner = self.core.log.members().and_then(|members| members.learner);
         let kept = self.core.snapshot_through() + 1..=index;
-        self.core.others().iter().chain(learner).any(|member| {
+        self.core.other_voters().iter().chain(learner).any(|member| {
             let progress = &leader.progress[member.rank()];
-            let is_connected = progress.answered && !progress.stream.is_closed;
+            let is_connected = progress.has_replied && !progress.stream.is_closed;
             is_connected && kept.contains(&progress.next)
         })
     }
@@ -152,7 +152,7 @@ impl Raft {
             let core = &mut context.core;
             core.log = base.clone();
             if let Some(persistence) = &mut core.persistence {
-                persistence.replace(core.commit, last.index);
+                persistence.replace_with_snapshot(core.commit, last.index);
             }
             let first = core.commit + 1;
             let (_, members) = core.configuration(last.index);
@@ -165,7 +165,7 @@ impl Raft {
 
     /// Makes a leader continue after the snapshot at `index` that it has sent to `member`.
     #[doc(hidden)]
-    pub fn resume_after(
+    pub fn resume_after_snapshot(
         &mut self,
         now: Micros,
         member: Member,
@@ -176,7 +176,7 @@ impl Raft {
             let progress = &mut leader.progress[member.rank()];
             if progress.probing && index <= context.core.commit {
                 // Earlier refusals are from before the snapshot arrived.
-                progress.settled_round = leader.rounds.newest + 1;
+                progress.ignore_rejections_before = leader.rounds.newest + 1;
                 progress.next = progress.next.max(index + 1);
             }
         });
@@ -189,7 +189,7 @@ impl Raft {
     pub fn on_alive(&mut self, now: Micros, member: Member, out: &mut Vec<Output>) {
         let context = &mut Context { core: &mut self.core, now, out };
         match &mut self.role {
-            Role::Leader(leader) => leader.progress[member.rank()].stream.on_heard(now),
+            Role::Leader(leader) => leader.progress[member.rank()].stream.record_alive(now),
             Role::Follower | Role::PreCandidate(_)
                 if context.core.term_state.leader == Some(member) =>
             {
@@ -217,8 +217,10 @@ impl Raft {
         now: Micros,
         candidates: MemberSet,
         out: &mut Vec<Output>,
-    ) -> Successor {
-        let Raft { core, role: Role::Leader(leader) } = self else { return Successor::Unreachable };
+    ) -> SuccessorReadiness {
+        let Raft { core, role: Role::Leader(leader) } = self else {
+            return SuccessorReadiness::Unreachable;
+        };
         leader.prepare_successor(&mut Context { core, now, out }, candidates)
     }
 
@@ -238,10 +240,10 @@ impl Raft {
         match &mut self.role {
             Role::Leader(leader) => {
                 leader.progress[member.rank()].stream.is_closed = true;
-                leader.suspect(context, member);
+                leader.mark_suspected(context, member);
                 leader.maybe_add_receivers(context);
             }
-            Role::Follower if is_leader => failover::on_closed(context),
+            Role::Follower if is_leader => failover::on_connection_closed(context),
             _ => {}
         }
     }
@@ -249,7 +251,7 @@ impl Raft {
     /// Reports that the machine of `member` has refused a connection. A follower of that member
     /// keeps its promise only until `leased_until`, and then campaigns (rule R91).
     #[doc(hidden)]
-    pub fn on_refused(
+    pub fn on_connection_refused(
         &mut self,
         now: Micros,
         member: Member,
@@ -259,7 +261,7 @@ impl Raft {
         if let Raft { core, role: Role::Follower } = self
             && core.term_state.leader == Some(member)
         {
-            failover::on_refused(&mut Context { core, now, out }, member, leased_until);
+            failover::on_connection_refused(&mut Context { core, now, out }, member, leased_until);
         }
     }
 
@@ -276,7 +278,7 @@ impl Raft {
             // A follower that lags is catching up, and its appends carry the commit index.
             leader.is_nearly_caught_up(core, *member) && self.commit_sent_to(*member) < core.commit
         };
-        leader.healthy(core).iter().filter(lacks).collect()
+        leader.healthy_followers(core).iter().filter(lacks).collect()
     }
 
     /// How far this leader has let `member` commit; 0 if this member does not lead.
@@ -286,7 +288,7 @@ impl Raft {
             let progress = &leader.progress[member.rank()];
             // A follower commits no further than the entries that it was sent.
             let sent = progress.sent_commit.min(progress.next - 1);
-            sent.max(progress.stream.announced.min(progress.matched))
+            sent.max(progress.stream.early_commit_index.min(progress.matched))
         })
     }
 
@@ -304,14 +306,14 @@ impl Raft {
         let persistence = self.core.persistence.as_ref()?;
         persistence
             .has_state(self.core.term, self.core.term_state.voted_for)
-            .then(|| persistence.through())
+            .then(|| persistence.synced_through())
     }
 
     /// Whether a read request that `member` sent in `term` confirms this leader by itself, because
     /// the two are a quorum (rule R48).
     pub fn is_confirmed_by(&self, member: Member, term: Term) -> bool {
         let core = &self.core;
-        let is_quorum = core.followers_for_quorum() <= 1 && core.others().contains(member);
+        let is_quorum = core.followers_for_quorum() <= 1 && core.other_voters().contains(member);
         let is_settled =
             self.leadership().is_some_and(|leader| leader.committed_configuration(core).is_some());
         is_settled && is_quorum && term == core.term
@@ -334,9 +336,12 @@ impl Raft {
 
     /// Whether this leader leaves the healthy `member` out of its quorums, because it is slow.
     #[doc(hidden)]
-    pub fn is_left_out(&self, member: Member) -> bool {
+    pub fn is_excluded_as_slow(&self, member: Member) -> bool {
         self.leadership().is_some_and(|leader| {
-            leader.healthy(&self.core).without(leader.responsive(&self.core)).contains(member)
+            leader
+                .healthy_followers(&self.core)
+                .without(leader.responsive_followers(&self.core))
+                .contains(member)
         })
     }
 

@@ -13,7 +13,7 @@ use crate::state::{Context, Core};
 use crate::types::{Index, Member, MemberSet, Micros};
 
 /// After this many consecutive timeouts a learner is suspected and probed less often.
-const MAX_TIMEOUTS: u8 = 5;
+const MAX_LEARNER_TIMEOUTS: u8 = 5;
 
 impl Leader {
     /// Makes `member`, which got a new disk in incarnation `joined_in`, the learner. There is one
@@ -23,7 +23,7 @@ impl Leader {
             return;
         };
         let next = members.taking_in(member, joined_in);
-        if members.since(member) < joined_in && context.core.is_viable(&next) {
+        if members.since(member) < joined_in && context.core.has_enough_voters(&next) {
             context.mark(Mark::LearnerBegun);
             let first_valid_round = self.rounds.newest + 1;
             let progress = Progress::new(1, context.now);
@@ -81,7 +81,8 @@ impl Leader {
         self.propose(context, next.encode());
         context.emit(next.event());
         let core = &context.core;
-        self.watchers = core.others().iter().take(core.followers_for_quorum()).collect();
+        self.heartbeat_receivers =
+            core.other_voters().iter().take(core.followers_for_quorum()).collect();
         // The promise of a former voter no longer supports the lease.
         self.limit_lease(core);
     }
@@ -100,8 +101,8 @@ impl Leader {
             self.on_log_lost(context, from);
             return Disposition::Stale;
         }
-        self.progress[from.rank()].stream.on_heard(context.now);
-        let is_new = self.accept(context, round, MemberSet::only(from), through);
+        self.progress[from.rank()].stream.record_alive(context.now);
+        let is_new = self.record_ack(context, round, MemberSet::only(from), through);
         self.update_non_voter(context);
         if is_new { Disposition::Accepted } else { Disposition::Duplicate }
     }
@@ -118,7 +119,7 @@ impl Leader {
         let has_all = progress.next > self.batched_through && progress.knows_commit_of(core.commit);
         let stays = found.learner == Some(member) && !core.may_promote(member, found);
         let is_idle = progress.needs_snapshot || (stays && has_all);
-        let idle_until = is_idle.then(|| progress.addressed_at + core.tuning.heartbeat_interval());
+        let idle_until = is_idle.then(|| progress.last_sent_at + core.tuning.heartbeat_interval());
         Some((overdue.or(idle_until).unwrap_or_default(), member))
     }
 
@@ -145,9 +146,9 @@ impl Leader {
         let progress = &mut self.progress[member.rank()];
         if let Some(pending) = &mut progress.pending_reply {
             pending.attempts = pending.attempts.saturating_add(1);
-            pending.since = context.now;
+            pending.waiting_since = context.now;
             pending.resend_round = self.rounds.newest + 1;
-            if pending.attempts <= MAX_TIMEOUTS {
+            if pending.attempts <= MAX_LEARNER_TIMEOUTS {
                 return self.resend_to(context, &[member]);
             }
             if !is_learner {
@@ -155,7 +156,7 @@ impl Leader {
                 self.removed_member = None;
                 return;
             }
-            self.suspect(context, member);
+            self.mark_suspected(context, member);
             return self.probe(context, member, Cause::Probe);
         }
         if !is_learner {
@@ -207,7 +208,7 @@ impl Leader {
             return;
         };
         let is_new = known.index >= index && core.log.holds(known);
-        let next = members.without(member).filter(|next| is_new && core.is_viable(next));
+        let next = members.without(member).filter(|next| is_new && core.has_enough_voters(next));
         if let Some(next) = &next {
             context.mark(Mark::MemberLetGo);
             self.append_configuration(context, next);
@@ -244,7 +245,7 @@ impl Leader {
         // The successor gets its append last, when the others are free to vote.
         let last = context.core.log.last_index();
         let lacks_from = matched(&successor) + 1;
-        for member in context.core.others().without(MemberSet::only(successor)).iter() {
+        for member in context.core.other_voters().without(MemberSet::only(successor)).iter() {
             self.send_transfer(context, member, last + 1, Transfer::Release);
         }
         self.send_transfer(context, successor, lacks_from, Transfer::StartElection);

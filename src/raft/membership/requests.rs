@@ -74,7 +74,7 @@ pub(crate) fn request_membership_change(context: &mut Context<'_>, question: Pre
     let last = core.log.last();
     let cause = Cause::Inquiry;
     let message = Message::PreVote(PreVote { term, last, cause, question: question.encode() });
-    let is_heard = *now < core.heard_at + core.leader_trust_period();
+    let is_heard = *now < core.leader_heard_at + core.leader_trust_period();
     let to = core.term_state.leader.filter(|_| is_heard).map_or(To::Everyone, To::Member);
     out.push(Output::Send { to, message, why: Why::Own(cause) });
 }

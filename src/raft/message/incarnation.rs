@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::types::{Index, Member, MemberSet, Micros, Term};
 
-/// The offset of [`StaleDiskEvidence::Used`] in a term field. No real term is this high. The
-/// incarnation is added from bit 30 on, and the mark below that.
-const USED_TERM_OFFSET: Term = 1 << 62;
-/// The offset of [`StaleDiskEvidence::Held`] in a term field.
+/// The offset of [`StaleDiskEvidence::IncarnationReused`] in a term field. No real term is this
+/// high. The incarnation is added from bit 30 on, and the mark below that.
+const REUSED_TERM_OFFSET: Term = 1 << 62;
+/// The offset of [`StaleDiskEvidence::LacksAcknowledged`] in a term field.
 const HELD_TERM_OFFSET: Term = 1 << 61;
 const ANNOUNCED_TERM_OFFSET: Term = HELD_TERM_OFFSET + (1 << 60);
 
@@ -27,43 +27,43 @@ pub struct Incarnation {
 pub enum StaleDiskEvidence {
     /// The member has used this incarnation already. `asked` is the mark in the request, which may
     /// be a late one from an earlier process.
-    Used {
+    IncarnationReused {
         /// The incarnation.
         incarnation: u32,
         /// The random mark in the request.
-        asked: u32,
+        request_mark: u32,
     },
     /// The member acknowledged the log up to this committed index.
-    Held(Index),
+    LacksAcknowledged(Index),
     /// The member has all that it acknowledged, but may have committed up to this index (rule R93).
-    Announced(Index),
+    LacksEarlyCommit(Index),
 }
 
 impl StaleDiskEvidence {
     /// Encodes the objection as a term.
     pub const fn to_term(self) -> Term {
         match self {
-            StaleDiskEvidence::Used { incarnation, asked } => {
-                USED_TERM_OFFSET + ((incarnation as Term) << 30) + asked as Term
+            StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked } => {
+                REUSED_TERM_OFFSET + ((incarnation as Term) << 30) + asked as Term
             }
-            StaleDiskEvidence::Held(index) => HELD_TERM_OFFSET + index,
-            StaleDiskEvidence::Announced(index) => ANNOUNCED_TERM_OFFSET + index,
+            StaleDiskEvidence::LacksAcknowledged(index) => HELD_TERM_OFFSET + index,
+            StaleDiskEvidence::LacksEarlyCommit(index) => ANNOUNCED_TERM_OFFSET + index,
         }
     }
 
     /// Decodes an objection; `None` if `term` is a real term.
     pub fn from_term(term: Term) -> Option<StaleDiskEvidence> {
-        match term.checked_sub(USED_TERM_OFFSET) {
+        match term.checked_sub(REUSED_TERM_OFFSET) {
             Some(found) => {
                 let asked = (found % (1 << 30)) as u32;
-                u32::try_from(found >> 30)
-                    .ok()
-                    .map(|incarnation| StaleDiskEvidence::Used { incarnation, asked })
+                u32::try_from(found >> 30).ok().map(|incarnation| {
+                    StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked }
+                })
             }
             None if term >= ANNOUNCED_TERM_OFFSET => {
-                Some(StaleDiskEvidence::Announced(term - ANNOUNCED_TERM_OFFSET))
+                Some(StaleDiskEvidence::LacksEarlyCommit(term - ANNOUNCED_TERM_OFFSET))
             }
-            None => term.checked_sub(HELD_TERM_OFFSET).map(StaleDiskEvidence::Held),
+            None => term.checked_sub(HELD_TERM_OFFSET).map(StaleDiskEvidence::LacksAcknowledged),
         }
     }
 }
@@ -78,8 +78,8 @@ pub struct Incarnations {
     /// By rank, what a managed member announces in place of `own`.
     pub announced: Vec<Incarnation>,
     /// The members whose latest announcement was refused, and until when they are ignored.
-    refused: MemberSet,
-    refused_until: Micros,
+    ignored_members: MemberSet,
+    ignored_until: Micros,
     /// By rank, the latest incarnation heard of each member.
     pub known: Arc<[Incarnation]>,
     /// The members that have not confirmed this incarnation yet.
@@ -87,12 +87,12 @@ pub struct Incarnations {
     /// The ranks that no voter had at the start. Each is asked when it is first heard.
     pub unasked: MemberSet,
     /// How often the others were asked, and when last.
-    pub asked: u8,
+    pub times_asked: u8,
     pub asked_at: Micros,
     /// When this member may vote even without all confirmations.
     may_vote_at: Micros,
     /// The member that found this disk outdated, and the latest incarnation that it knows.
-    pub outdated: Option<(Member, u32)>,
+    pub outdated_by: Option<(Member, u32)>,
 }
 
 impl Incarnations {
@@ -127,20 +127,20 @@ impl Incarnations {
     }
 
     /// The members that are ignored, because their directories are outdated.
-    pub fn refused(&self, now: Micros) -> MemberSet {
-        if now < self.refused_until { self.refused } else { MemberSet::EMPTY }
+    pub fn ignored_members(&self, now: Micros) -> MemberSet {
+        if now < self.ignored_until { self.ignored_members } else { MemberSet::EMPTY }
     }
 
     /// Ignores `member`, but only for a `span`: an earlier process may have made the announcement.
-    pub fn refuse(&mut self, member: Member, now: Micros, span: Micros) {
-        self.refused = self.refused(now);
-        self.refused.insert(member);
-        self.refused_until = now + span;
+    pub fn ignore_for(&mut self, member: Member, now: Micros, span: Micros) {
+        self.ignored_members = self.ignored_members(now);
+        self.ignored_members.insert(member);
+        self.ignored_until = now + span;
     }
 
     /// Stops ignoring `member`.
-    pub fn accept(&mut self, member: Member) {
-        self.refused.remove(member);
+    pub fn stop_ignoring(&mut self, member: Member) {
+        self.ignored_members.remove(member);
     }
 
     /// The latest incarnation heard of `member`.
@@ -149,7 +149,7 @@ impl Incarnations {
     }
 
     /// Records `incarnation` as the latest incarnation of `member`.
-    pub fn note(&mut self, member: Member, incarnation: Incarnation) {
+    pub fn record(&mut self, member: Member, incarnation: Incarnation) {
         let mut known = self.known.to_vec();
         known.resize(known.len().max(member.rank() + 1), Incarnation::default());
         known[member.rank()] = incarnation;

@@ -8,11 +8,11 @@ use crate::types::{MAX_RANKS, Member};
 
 const JOIN: u64 = 1 << 32;
 const REMOVE: u64 = 1 << 33;
-const LOST: u64 = 1 << 61;
-const LOSS_ANSWERED: u64 = LOST + (1 << 60);
-const LOSS_MARKS: u64 = 1 << 28;
-const STARTED: u64 = 1 << 62;
-const MARKS: u64 = 1 << 30;
+const LOSS_REPORT_BASE: u64 = 1 << 61;
+const LOSS_ANSWER_BASE: u64 = LOSS_REPORT_BASE + (1 << 60);
+const LOSS_MARK_RANGE: u64 = 1 << 28;
+const STARTED_BASE: u64 = 1 << 62;
+const MARK_RANGE: u64 = 1 << 30;
 
 /// What the sender of a pre-vote message asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,9 @@ impl PreVoteKind {
             PreVoteKind::Join(incarnation) => JOIN + incarnation as u64,
             PreVoteKind::Remove(member) => REMOVE + member.0 as u64,
             PreVoteKind::Started(incarnation) => {
-                STARTED + incarnation.number as u64 * MARKS + incarnation.mark as u64 % MARKS
+                STARTED_BASE
+                    + incarnation.number as u64 * MARK_RANGE
+                    + incarnation.mark as u64 % MARK_RANGE
             }
         }
     }
@@ -49,13 +51,16 @@ impl PreVoteKind {
             0 => Some(PreVoteKind::Vote),
             1..JOIN => Some(PreVoteKind::Inquiry(field as u32)),
             JOIN..REMOVE => Some(PreVoteKind::Join((field - JOIN) as u32)),
-            REMOVE..STARTED => {
+            REMOVE..STARTED_BASE => {
                 let rank = field - REMOVE;
                 (rank < MAX_RANKS as u64).then_some(PreVoteKind::Remove(Member(rank as u8)))
             }
-            STARTED.. => {
-                let number = u32::try_from((field - STARTED) / MARKS).ok()?;
-                Some(PreVoteKind::Started(Incarnation { number, mark: (field % MARKS) as u32 }))
+            STARTED_BASE.. => {
+                let number = u32::try_from((field - STARTED_BASE) / MARK_RANGE).ok()?;
+                Some(PreVoteKind::Started(Incarnation {
+                    number,
+                    mark: (field % MARK_RANGE) as u32,
+                }))
             }
         }
     }
@@ -74,24 +79,25 @@ pub struct LossReport {
 impl LossReport {
     /// The report of a member that runs as `incarnation`.
     pub const fn new(joined_in: u32, incarnation: Incarnation) -> LossReport {
-        LossReport { joined_in, mark: incarnation.mark as u64 % LOSS_MARKS }
+        LossReport { joined_in, mark: incarnation.mark as u64 % LOSS_MARK_RANGE }
     }
 
     /// The value of the `question` field.
     pub const fn encode(self) -> u64 {
-        LOST + self.joined_in as u64 * LOSS_MARKS + self.mark
+        LOSS_REPORT_BASE + self.joined_in as u64 * LOSS_MARK_RANGE + self.mark
     }
 
     /// The value of that field in the leader's answer. It differs from the report, which a leader
     /// of an earlier version echoes without understanding it.
     pub const fn encode_answer(self) -> u64 {
-        self.encode() - LOST + LOSS_ANSWERED
+        self.encode() - LOSS_REPORT_BASE + LOSS_ANSWER_BASE
     }
 
     /// Decodes the `question` field; `None` if it is no report.
     pub fn decode(field: u64) -> Option<LossReport> {
-        let joined_in = u32::try_from(field.checked_sub(LOST)? / LOSS_MARKS).ok()?;
-        Some(LossReport { joined_in, mark: field % LOSS_MARKS })
+        let joined_in =
+            u32::try_from(field.checked_sub(LOSS_REPORT_BASE)? / LOSS_MARK_RANGE).ok()?;
+        Some(LossReport { joined_in, mark: field % LOSS_MARK_RANGE })
     }
 }
 

@@ -28,7 +28,8 @@ const CONFIRMED: u32 = u32::MAX;
 impl Core {
     /// When to ask the others again.
     pub fn disk_check_at(&self) -> Micros {
-        let Incarnations { unconfirmed: silent, asked, asked_at, .. } = &self.incarnations;
+        let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
+            &self.incarnations;
         let between = self.tuning.election_timeout_min_us / u64::from(REQUESTS_PER_TIMEOUT);
         if silent.is_empty() || *asked >= REQUESTS_PER_TIMEOUT {
             Micros::NEVER
@@ -41,7 +42,7 @@ impl Core {
 
     /// The index of the announcement to `member` in the stored list.
     const fn slot_for(&self, member: Member) -> Member {
-        Member(self.count as u8 + member.0)
+        Member(self.member_count as u8 + member.0)
     }
 
     /// Chooses the announcements of this start. They are stored before any is sent.
@@ -49,7 +50,7 @@ impl Core {
         let Incarnation { mark, .. } = self.incarnations.process;
         let first = self.incarnations.of(self.me);
         // An empty list tells a later repair that this member has always been alone.
-        let is_lone_founder = self.joined_in == 0 && self.others().is_empty();
+        let is_lone_founder = self.joined_in == 0 && self.other_voters().is_empty();
         if is_lone_founder && self.incarnations.known.is_empty() {
             self.incarnations.own = Incarnation { number: 1, mark };
             return;
@@ -58,11 +59,11 @@ impl Core {
             // The directory is new, repaired, or of an earlier version. No announcement has
             // exceeded its incarnation.
             let known = &mut self.incarnations.known;
-            *known = known.iter().take(self.count).copied().collect();
+            *known = known.iter().take(self.member_count).copied().collect();
             return self.store_first_announcement();
         }
         self.incarnations.own = first;
-        for member in (0..self.count as u8).map(Member) {
+        for member in (0..self.member_count as u8).map(Member) {
             let place = self.slot_for(member);
             let announced = match self.incarnations.of(place) {
                 Incarnation { number: 0, .. } => first,
@@ -85,7 +86,7 @@ impl Core {
     /// `member` has confirmed this start, so it will hear a higher number from the next. Returns
     /// whether it must hear one now: a repeated announcement does not tell this start from a copy
     /// of the directory that was made before it.
-    pub fn on_confirmed(&mut self, member: Member) -> bool {
+    pub fn on_start_confirmed(&mut self, member: Member) -> bool {
         let Incarnation { mark, .. } = self.incarnations.process;
         let mut announced = self.incarnations.announced_to(member);
         let is_repeated = announced.mark != mark;
@@ -100,16 +101,17 @@ impl Core {
 
     fn store_announcement(&mut self, place: Member, announcement: Incarnation) {
         if self.policies.has_snapshots() && self.incarnations.of(place) != announcement {
-            self.incarnations.note(place, announcement);
+            self.incarnations.record(place, announcement);
             self.mark_dirty();
         }
     }
 }
 
 /// Sends this member's incarnation to each peer that has not confirmed it.
-pub(crate) fn ask(context: &mut Context<'_>) {
+pub(crate) fn ask_peers_to_confirm(context: &mut Context<'_>) {
     let Context { core, now, out } = context;
-    let Incarnations { unconfirmed: silent, asked, asked_at, .. } = &mut core.incarnations;
+    let Incarnations { unconfirmed: silent, times_asked: asked, asked_at, .. } =
+        &mut core.incarnations;
     *asked += 1;
     *asked_at = *now;
     let silent = *silent;
@@ -142,7 +144,7 @@ pub(crate) fn start_announcement(core: &Core, member: Member) -> Message {
 
 /// Notes a confirmation from `from`. Any other message shows that it is reachable now, so it is
 /// asked again.
-pub(crate) fn on_heard(context: &mut Context<'_>, from: Member, message: &Message) {
+pub(crate) fn on_peer_message(context: &mut Context<'_>, from: Member, message: &Message) {
     let Context { core, now, .. } = context;
     if core.incarnations.unasked.contains(from) {
         core.incarnations.unasked.remove(from);
@@ -166,9 +168,9 @@ pub(crate) fn on_heard(context: &mut Context<'_>, from: Member, message: &Messag
         core.incarnations.unconfirmed.remove(from);
         if let Some(call) = &mut core.vote_restriction {
             call.progress_at = *now;
-            call.answered_at = *now;
+            call.confirmed_at = *now;
         }
-        if core.on_confirmed(from) {
+        if core.on_start_confirmed(from) {
             context.send(from, start_announcement(context.core, from));
         }
     } else if *now >= core.incarnations.asked_at + core.usual_timeout() {
@@ -190,19 +192,21 @@ pub(crate) fn on_stale_disk_evidence(
     let core = &mut context.core;
     let Incarnation { number: own, mark } = core.incarnations.announced_to(from);
     let known = match evidence {
-        StaleDiskEvidence::Used { incarnation, asked } => (asked == mark).then_some(incarnation),
-        StaleDiskEvidence::Held(index) if core.policies.has_snapshots() => {
+        StaleDiskEvidence::IncarnationReused { incarnation, request_mark: asked } => {
+            (asked == mark).then_some(incarnation)
+        }
+        StaleDiskEvidence::LacksAcknowledged(index) if core.policies.has_snapshots() => {
             return recover_if_lost(role, core, term, index);
         }
-        StaleDiskEvidence::Announced(index) if core.policies.has_snapshots() => {
-            return core.wait_for_announced(context.now, Position { term, index });
+        StaleDiskEvidence::LacksEarlyCommit(index) if core.policies.has_snapshots() => {
+            return core.wait_for_early_commits(context.now, Position { term, index });
         }
-        StaleDiskEvidence::Announced(_) => None,
-        StaleDiskEvidence::Held(index) if core.log.last_index() >= index => None,
-        StaleDiskEvidence::Held(_) => core.may_vote().then_some(own),
+        StaleDiskEvidence::LacksEarlyCommit(_) => None,
+        StaleDiskEvidence::LacksAcknowledged(index) if core.log.last_index() >= index => None,
+        StaleDiskEvidence::LacksAcknowledged(_) => core.may_vote().then_some(own),
     };
     if let Some(incarnation) = known.filter(|_| own > 0) {
-        core.incarnations.outdated.get_or_insert((from, incarnation));
+        core.incarnations.outdated_by.get_or_insert((from, incarnation));
     }
 }
 
@@ -212,7 +216,7 @@ fn recover_if_lost(role: &mut Role, core: &mut Core, term: Term, held: Index) {
     let last = core.log.last();
     // The objection may answer a question from before those acknowledgements.
     let has_same_log =
-        last.term == term || (core.term == term && core.term_state.promised_round > 0);
+        last.term == term || (core.term == term && core.term_state.last_accepted_round > 0);
     let is_late = term < core.term || (has_same_log && last.index >= held);
     if is_late || !core.may_vote() || core.loss().is_some() || matches!(role, Role::Leader(_)) {
         return;

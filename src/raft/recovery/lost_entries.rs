@@ -29,7 +29,8 @@ impl Core {
 
     /// Begins the recovery from `loss`.
     pub fn begin_recovery(&mut self, loss: Loss) {
-        self.integrity = LogIntegrity::Lost { loss, answered_in: 0, reports_from: Micros(0) };
+        self.integrity =
+            LogIntegrity::Lost { loss, acknowledged_in_term: 0, next_report_at: Micros(0) };
     }
 
     /// Whether this member may answer a candidate whose log ends at `last`. A candidate that may
@@ -40,10 +41,10 @@ impl Core {
 
     /// Whether this member's acknowledgements count. Its log may have lost the entry that admitted
     /// it (rule R39), but a leader answers a report only if that entry exists.
-    pub fn is_counted(&self) -> bool {
+    pub fn counts_towards_quorum(&self) -> bool {
         let is_answered = matches!(
             self.integrity,
-            LogIntegrity::Lost { answered_in, .. } if answered_in == self.term
+            LogIntegrity::Lost { acknowledged_in_term: answered_in, .. } if answered_in == self.term
         );
         is_answered || self.may_vote()
     }
@@ -60,7 +61,12 @@ pub(crate) fn on_append(context: &mut Context<'_>, append: &Append) {
     let Context { core, now, .. } = context;
     let report = LossReport::new(core.joined_in, core.incarnations.process);
     let pause = Micros(core.tuning.election_timeout_min_us / REPORTS_PER_TIMEOUT);
-    let LogIntegrity::Lost { loss, answered_in, reports_from } = &mut core.integrity else {
+    let LogIntegrity::Lost {
+        loss,
+        acknowledged_in_term: answered_in,
+        next_report_at: reports_from,
+    } = &mut core.integrity
+    else {
         return;
     };
     if append.question == report.encode_answer() {
@@ -108,7 +114,7 @@ pub(crate) fn on_log_grown(context: &mut Context<'_>) {
 /// still have these entries too.
 fn append_fragment(context: &mut Context<'_>, fragment: &Fragment) {
     let core = &mut context.core;
-    let Some(rest) = fragment.continuing(&core.log, core.commit) else { return };
+    let Some(rest) = fragment.entries_after(&core.log, core.commit) else { return };
     let Some(newest) = rest.last() else { return };
     let first = core.log.last_index() + 1;
     for entry in rest {

@@ -38,19 +38,20 @@ impl Raft {
         core.term_state.voted_for = voted_for;
         core.log = log;
         core.commit = commit.min(core.log.last_index());
-        core.heard_commit = core.commit;
-        core.promise(now, longest_promise);
+        core.highest_known_commit = core.commit;
+        core.promise_not_to_vote(now, longest_promise);
         // Members that restart together must not start elections at the same moment.
-        let spread = core.election_at.since(core.silent_until);
+        let spread = core.election_at.since(core.startup_silence_until);
         if term > 0 {
             // The others are running already.
-            core.silent_until = now;
+            core.startup_silence_until = now;
         }
-        core.election_at = core.silent_until.max(core.promise_until) + spread;
+        core.election_at = core.startup_silence_until.max(core.no_vote_until) + spread;
         core.persistence = Some(persistence);
         core.joined_in = joined_in;
         core.initial_members = if begun_with == 0 { count } else { begun_with };
-        core.join_request_at = if core.may_lead() { Micros::NEVER } else { core.silent_until };
+        core.join_request_at =
+            if core.may_lead() { Micros::NEVER } else { core.startup_silence_until };
         raft
     }
 
@@ -65,7 +66,7 @@ impl Raft {
     pub fn is_stored(&self) -> bool {
         let term = self.core.term;
         let voted_for = self.core.term_state.voted_for;
-        let last = self.needed_through();
+        let last = self.last_index_to_sync();
         let waits = |one: &Persistence| {
             one.is_write_in_flight() || one.differs_from_last_write(term, voted_for, last)
         };
@@ -74,7 +75,7 @@ impl Raft {
 
     /// The last index that must be synced. A leader syncs entries when it sends their batch, so
     /// that a batch costs one sync.
-    fn needed_through(&self) -> Index {
+    fn last_index_to_sync(&self) -> Index {
         match &self.role {
             Role::Leader(leader) => leader.batched_through,
             _ => self.core.log.last_index(),
@@ -84,7 +85,7 @@ impl Raft {
     /// The state to write now. `None` if there is none, or while a write is in progress. Call
     /// [`Raft::on_stored`] after the sync, and not before.
     pub fn take_unstored(&mut self) -> Option<Unstored> {
-        let last = self.needed_through();
+        let last = self.last_index_to_sync();
         let core = &mut self.core;
         let term = core.term;
         let voted_for = core.term_state.voted_for;
@@ -94,7 +95,7 @@ impl Raft {
         if !persistence.differs_from_last_write(term, voted_for, last) {
             return None;
         }
-        let (first, longest_promise) = persistence.take(term, voted_for, last);
+        let (first, longest_promise) = persistence.begin_write(term, voted_for, last);
         let entries = core.log.range(first, last);
         Some(Unstored { term, voted_for, longest_promise, commit, after: first - 1, entries })
     }
@@ -112,7 +113,7 @@ impl Raft {
     /// (rule R35).
     pub fn on_stored(&mut self, now: Micros, out: &mut Vec<Output>) {
         let Raft { core, role } = self;
-        let is_new = core.persistence.as_mut().is_some_and(Persistence::finish);
+        let is_new = core.persistence.as_mut().is_some_and(Persistence::finish_write);
         if let Role::Leader(leader) = role
             && is_new
         {
@@ -127,9 +128,9 @@ impl Raft {
     pub fn check_disk(&mut self, incarnation: u32, seed: u64, known: Arc<[Incarnation]>) {
         let core = &mut self.core;
         let own = Incarnation { number: incarnation, mark: (seed % (1 << 30)) as u32 };
-        let may_vote_at = core.silent_until + core.tuning.election_timeout_min();
+        let may_vote_at = core.startup_silence_until + core.tuning.election_timeout_min();
         core.incarnations =
-            Incarnations::begin(own, known, core.peers(), core.silent_until, may_vote_at);
+            Incarnations::begin(own, known, core.peers(), core.startup_silence_until, may_vote_at);
     }
 
     /// The latest known incarnation of each member, by rank. Store it with each [`Unstored`] (rule
@@ -155,7 +156,7 @@ impl Raft {
         let (matched, announced) = match role {
             Role::Leader(leader) => {
                 let progress = &leader.progress[member.rank()];
-                (progress.matched, progress.stream.announced)
+                (progress.matched, progress.stream.early_commit_index)
             }
             _ => (0, 0),
         };
@@ -176,12 +177,12 @@ impl Raft {
             // The request is a repeat or a duplicate.
             None
         } else if incarnation.number <= known.number || incarnation.number < since {
-            Some(StaleDiskEvidence::Used {
+            Some(StaleDiskEvidence::IncarnationReused {
                 incarnation: known.number.max(since),
-                asked: incarnation.mark,
+                request_mark: incarnation.mark,
             })
         } else {
-            core.incarnations.note(member, incarnation);
+            core.incarnations.record(member, incarnation);
             // A new cluster has nothing to lose yet. First incarnations are synced with the first
             // entries.
             let is_first = incarnation.number == 1;
@@ -189,9 +190,9 @@ impl Raft {
             None
         };
         if evidence.is_some() && core.policies.has_snapshots() {
-            core.incarnations.refuse(member, now, core.tuning.election_timeout_min());
+            core.incarnations.ignore_for(member, now, core.tuning.election_timeout_min());
         } else {
-            core.incarnations.accept(member);
+            core.incarnations.stop_ignoring(member);
         }
         if let Role::Leader(leader) = role
             && must_have_all
@@ -200,9 +201,10 @@ impl Raft {
             // Lost copies must stop counting, even if the objection never arrives.
             leader.forget_log_of(member);
         }
-        let evidence = evidence.or(lacks_held.then_some(StaleDiskEvidence::Held(held)));
         let evidence =
-            evidence.or(lacks_announced.then_some(StaleDiskEvidence::Announced(announced)));
+            evidence.or(lacks_held.then_some(StaleDiskEvidence::LacksAcknowledged(held)));
+        let evidence =
+            evidence.or(lacks_announced.then_some(StaleDiskEvidence::LacksEarlyCommit(announced)));
         if let Some(evidence) = evidence {
             core.marks.add(Mark::OldDiskObjectedTo);
             let term = core.term;
@@ -217,7 +219,7 @@ impl Raft {
 
     /// Whether this member must not vote or start an election at `now`.
     pub(crate) fn must_not_vote(&self, now: Micros) -> bool {
-        self.core.is_promised(now) || !self.core.may_vote()
+        self.core.is_vote_blocked(now) || !self.core.may_vote()
     }
 
     /// Whether some member has not confirmed this member's disk yet.
@@ -228,6 +230,6 @@ impl Raft {
     /// The member that found this disk outdated, and the latest incarnation that it knows. The disk
     /// is then an old copy or damaged, and this member must stop (rule R43).
     pub fn outdated(&self) -> Option<(Member, u32)> {
-        self.core.incarnations.outdated
+        self.core.incarnations.outdated_by
     }
 }

@@ -10,7 +10,7 @@ use super::disk_check;
 use crate::message::pre_vote_kind::PreVoteKind;
 use crate::message::{Cause, Message, Position};
 use crate::node::Role;
-use crate::state::loss::{LostAnnouncement, VoteRestriction};
+use crate::state::loss::{LostEarlyCommit, VoteRestriction};
 use crate::state::{Context, Core};
 use crate::types::{Member, Micros};
 
@@ -23,8 +23,13 @@ const MAX_WAIT_AFTER_TORN_WRITE: Micros = Micros::from_seconds(10);
 impl Core {
     /// Ends the vote restriction if this member has all that a leader has committed.
     pub fn maybe_end_vote_restriction(&mut self, leads: bool) {
-        let Some(VoteRestriction { is_in_doubt, .. }) = self.vote_restriction else { return };
-        let follows = self.term_state.promised_round > 0 && self.commit >= self.heard_commit;
+        let Some(VoteRestriction { has_dropped_torn_write: is_in_doubt, .. }) =
+            self.vote_restriction
+        else {
+            return;
+        };
+        let follows =
+            self.term_state.last_accepted_round > 0 && self.commit >= self.highest_known_commit;
         let has_commit_of_term = self.log.term_at(self.commit) == Some(self.term);
         if (leads || follows) && has_commit_of_term && self.loss().is_none() {
             self.vote_restriction = None;
@@ -39,18 +44,18 @@ impl Core {
     ///
     /// An ordinary restart leaves the same log, and the leader's copy may never return. So the wait
     /// must end, or two healthy members would be without a leader for ever.
-    pub fn wait_for_announced(&mut self, now: Micros, through: Position) {
+    pub fn wait_for_early_commits(&mut self, now: Micros, through: Position) {
         if through.term >= self.term {
-            self.lost_announcement = Some(LostAnnouncement { through, since: now });
+            self.lost_early_commit = Some(LostEarlyCommit { through, since: now });
         }
     }
 
     /// Whether a log that ends at `last` lacks announced entries, and their leader may yet return.
-    fn awaits_announced(&self, now: Micros, last: Position) -> bool {
-        let Some(LostAnnouncement { through, since }) = self.lost_announcement else {
+    fn awaits_early_commits(&self, now: Micros, last: Position) -> bool {
+        let Some(LostEarlyCommit { through, since }) = self.lost_early_commit else {
             return false;
         };
-        let leader_heard_at = since.max(self.heard_at);
+        let leader_heard_at = since.max(self.leader_heard_at);
         last < through && now < leader_heard_at + self.tuning.election_timeout_min()
     }
 
@@ -62,17 +67,21 @@ impl Core {
     /// Whether the vote restriction lets this member help to elect a log that ends at `last`,
     /// together with the member `other`.
     fn may_elect(&self, now: Micros, other: Member, last: Position) -> bool {
-        if self.awaits_announced(now, last) {
+        if self.awaits_early_commits(now, last) {
             return false;
         }
 
-        let Some(VoteRestriction { is_in_doubt, longest, progress_at, answered_at }) =
-            self.vote_restriction
+        let Some(VoteRestriction {
+            has_dropped_torn_write: is_in_doubt,
+            longest_log_end: longest,
+            progress_at,
+            confirmed_at: answered_at,
+        }) = self.vote_restriction
         else {
             return true;
         };
         let silent = self.incarnations.unconfirmed;
-        if !self.is_accepted_by(other) || last.index < self.heard_commit {
+        if !self.is_accepted_by(other) || last.index < self.highest_known_commit {
             return false;
         }
         let mut max_wait = Micros(TIMEOUTS_FOR_LONGEST_LOG * self.tuning.election_timeout_min_us);
@@ -81,7 +90,7 @@ impl Core {
         }
         let waits_for_longer_log = last < longest && now < progress_at + max_wait;
         // A log that grows after the wait for the absent voters must not begin that wait again.
-        let lacks_answer = self.others().iter().any(|voter| silent.contains(voter));
+        let lacks_answer = self.other_voters().iter().any(|voter| silent.contains(voter));
         let waits_for_voter = is_in_doubt && lacks_answer && now < answered_at + max_wait;
         !waits_for_longer_log && !waits_for_voter
     }
@@ -98,7 +107,7 @@ pub(crate) fn accepts_message(
     if !context.core.policies.has_snapshots() || matches!(role, Role::Leader(_)) {
         return true;
     }
-    if context.core.incarnations.refused(context.now).contains(from) {
+    if context.core.incarnations.ignored_members(context.now).contains(from) {
         // The sender is about to stop, and may have another history with the same terms.
         return false;
     }
@@ -123,12 +132,12 @@ pub(crate) fn accepts_message(
 }
 
 fn record_log_end(context: &mut Context<'_>, from: Member, last: Position) {
-    let is_voter = context.core.others().contains(from);
+    let is_voter = context.core.other_voters().contains(from);
     if let Some(call) = &mut context.core.vote_restriction
         && is_voter
-        && last > call.longest
+        && last > call.longest_log_end
     {
-        call.longest = last;
+        call.longest_log_end = last;
         call.progress_at = context.now;
     }
 }

@@ -75,8 +75,8 @@ impl Leader {
         let end = core.log.cut(self.batched_through + 1, end, core.tuning.batch_most_bytes);
 
         let round = self.rounds.newest + 1;
-        let responsive = self.responsive(core);
-        let wanted = self.batch_receivers(core).max(self.third_copy_receivers(core));
+        let responsive = self.responsive_followers(core);
+        let wanted = self.batch_receivers(core).max(self.receivers_for_third_copy(core));
         let mut quorum = self.choose_receivers(core, responsive, end, wanted);
         if core.policies.has_streams() && quorum.len() < wanted {
             // On a stream the batch can follow the backlog at once.
@@ -90,15 +90,15 @@ impl Leader {
             return false;
         }
 
-        self.mark_slow(context, responsive, &quorum);
+        self.mark_slow_follower_excluded(context, responsive, &quorum);
         self.send_batch(context, end, &quorum);
         self.expect_replies(context, responsive, round, quorum.into_iter().collect());
         true
     }
 
     /// How many followers need each batch for its third copy (rule R93).
-    fn third_copy_receivers(&self, core: &Core) -> usize {
-        if *self.sends_third_copy { core.others().len() } else { 0 }
+    fn receivers_for_third_copy(&self, core: &Core) -> usize {
+        if *self.sends_third_copy { core.other_voters().len() } else { 0 }
     }
 
     /// Chooses the followers that a quorum for the entries up to `end` needs.
@@ -118,7 +118,7 @@ impl Leader {
         wanted: usize,
     ) -> Vec<Member> {
         let mut quorum = Vec::new();
-        for member in self.healthy(core).iter() {
+        for member in self.healthy_followers(core).iter() {
             let next = self.progress[member.rank()].next;
             let is_one_append = next > self.batched_through
                 || core.log.encoded_bytes(next, end) <= core.tuning.batch_most_bytes;
@@ -146,7 +146,7 @@ impl Leader {
         let everyone = context.core.tuning.fan_out == FanOut::Broadcast;
         let length = if everyone {
             quorum.len()
-        } else if self.is_urgent(context.core, end + 1 - first) {
+        } else if self.should_bypass_chain(context.core, end + 1 - first) {
             1
         } else {
             self.chain_length(context.core)
@@ -190,7 +190,7 @@ impl Leader {
     /// Whether the new batch should skip the chain, which costs messages and saves time. It does if
     /// several clients wait for it and no other batch is in flight. On a lossy network the chain is
     /// worth more (rule R32).
-    fn is_urgent(&self, core: &Core, entries: u64) -> bool {
+    fn should_bypass_chain(&self, core: &Core, entries: u64) -> bool {
         let most = core.tuning.chain_most_entries;
         most > 0 && entries > most && self.batches.len() == 1 && !self.is_lossy(core)
     }
@@ -217,7 +217,7 @@ impl Leader {
             first - 1
         };
 
-        let members = if route.is_empty() { core.others() } else { route.members() };
+        let members = if route.is_empty() { core.other_voters() } else { route.members() };
         let hops = route.len().max(1);
         // Resent entries also count as load.
         let is_load = cause == Cause::Replicate || (cause == Cause::Resend && first <= last);
@@ -236,10 +236,15 @@ impl Leader {
         for member in members.iter() {
             let progress = &mut self.progress[member.rank()];
             // A datagram to everyone reaches suspects too, but their answers are not waited for.
-            let is_along = route.is_empty() && first <= last && progress.suspect;
+            let is_along = route.is_empty() && first <= last && progress.is_suspected;
             let awaited = wants_answer && !is_along;
             let place = route.iter().position(|hop| hop == member).unwrap_or(0);
-            progress.sent(RoundPosition { round, hops, hop_index: place }, first, awaited, *now);
+            progress.record_sent(
+                RoundPosition { round, hops, hop_index: place },
+                first,
+                awaited,
+                *now,
+            );
             progress.sent_commit = core.commit;
             progress.advise_timeout(round, timeout_by);
 
@@ -254,7 +259,7 @@ impl Leader {
         }
 
         // The leader is one of the quorum that its lease counts, so it promises too (rule R7).
-        core.promise(*now, promise);
+        core.promise_not_to_vote(*now, promise);
 
         // Only the leader can measure the network, so it advises its followers (rule R29).
         let loss_ppm = self.reported_loss_ppm(core);
@@ -272,7 +277,7 @@ impl Leader {
             entries: core.log.range(first, last),
             promise,
             election_timeout,
-            inquiries: core.inquiries_to_advise(),
+            inquiries: core.leader_checks_to_advise(),
             loss_ppm,
             round_trip,
             question,
@@ -295,7 +300,7 @@ impl Leader {
     /// not measured the links between them.
     pub fn round_trip_to_report(&self, core: &Core) -> Micros {
         let mut longest = Micros(0);
-        for member in core.others().iter() {
+        for member in core.other_voters().iter() {
             if let Some(round_trip) = core.round_trips[member.rank()].smoothed()
                 && self.progress[member.rank()].is_healthy()
             {
@@ -318,7 +323,7 @@ impl Leader {
         asked: MemberSet,
     ) {
         if MemberSet(asked.0 & responsive.0).len() >= context.core.followers_for_quorum() {
-            self.lease.ask(first, context.now);
+            self.lease.record_quorum_request(first, context.now);
         }
     }
 
@@ -355,7 +360,7 @@ impl Leader {
     /// Sends their backlog to healthy followers that lack so much that the batch does not fit. The
     /// backlog goes first, without the batch.
     fn send_backlogs_first(&mut self, context: &mut Context<'_>, fitting: &[Member]) {
-        let healthy = self.healthy(context.core);
+        let healthy = self.healthy_followers(context.core);
         for member in healthy.iter().filter(|member| !fitting.contains(member)) {
             let progress = &self.progress[member.rank()];
             let may_send = if context.core.policies.has_streams() {
@@ -375,13 +380,13 @@ impl Leader {
     /// or as many as a stream's window takes.
     pub fn maybe_catch_up(&mut self, context: &mut Context<'_>) {
         if context.core.policies.has_streams() {
-            for member in context.core.others().iter() {
+            for member in context.core.other_voters().iter() {
                 self.fill_window(context, member);
             }
             return;
         }
 
-        for member in self.healthy(context.core).iter() {
+        for member in self.healthy_followers(context.core).iter() {
             let progress = &self.progress[member.rank()];
             if progress.pending_reply.is_none() && self.lags(context.core, member) {
                 context.mark(Mark::LaggardSentEntries);
@@ -422,7 +427,7 @@ impl Leader {
             return;
         }
 
-        for member in self.healthy(context.core).iter() {
+        for member in self.healthy_followers(context.core).iter() {
             if self.progress[member.rank()].sent_commit < context.core.commit {
                 self.send_append_to(context, member, Cause::Commit, true);
             }
@@ -430,9 +435,14 @@ impl Leader {
     }
 
     /// Sets the coverage mark for a slow follower that was left out of a quorum.
-    fn mark_slow(&self, context: &mut Context<'_>, responsive: MemberSet, quorum: &[Member]) {
+    fn mark_slow_follower_excluded(
+        &self,
+        context: &mut Context<'_>,
+        responsive: MemberSet,
+        quorum: &[Member],
+    ) {
         if !context.core.marks.contains(Mark::SlowLeftOut) {
-            let slow = self.healthy(context.core).without(responsive);
+            let slow = self.healthy_followers(context.core).without(responsive);
             let left_out = slow.iter().any(|member| !quorum.contains(&member));
             context.mark_if(left_out, Mark::SlowLeftOut);
         }

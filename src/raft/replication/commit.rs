@@ -44,10 +44,10 @@ impl Leader {
             return Disposition::Implausible;
         }
 
-        if round.number > self.progress[from.rank()].heard_round {
+        if round.number > self.progress[from.rank()].last_replied_round {
             for member in reply.members.iter().chain([from]) {
                 let trip = &mut context.core.round_trips[member.rank()];
-                trip.sample(round.at, context.now, round.hops + 1);
+                trip.sample(round.sent_at, context.now, round.hops + 1);
             }
         }
 
@@ -57,20 +57,20 @@ impl Leader {
             return self.on_non_voter_ack(context, from, &round, reply.through);
         }
 
-        self.progress[from.rank()].stream.on_heard(context.now);
-        let was_suspect = self.progress[from.rank()].suspect;
-        let mut moved = self.accept(context, &round, reply.members, reply.through);
+        self.progress[from.rank()].stream.record_alive(context.now);
+        let was_suspect = self.progress[from.rank()].is_suspected;
+        let mut moved = self.record_ack(context, &round, reply.members, reply.through);
         if let Some((repeated, Some(original))) = repeated {
             // Each member is credited only with the round that it has accepted (rule R32).
             let Repeated { members, through, .. } = repeated;
-            moved |= self.accept(context, &original, members, through);
+            moved |= self.record_ack(context, &original, members, through);
             self.apply_repeated_ack(&round, reply.through);
         }
         let refused =
-            reply.refusal.is_some_and(|refusal| self.on_refusal(context, from, &round, refusal));
+            reply.refusal.is_some_and(|refusal| self.on_rejection(context, from, &round, refusal));
 
         self.advance_quorum(context);
-        if was_suspect && !self.progress[from.rank()].suspect {
+        if was_suspect && !self.progress[from.rank()].is_suspected {
             self.ask_other_suspects(context);
         }
         self.maybe_add_receivers(context);
@@ -100,7 +100,7 @@ impl Leader {
 
     /// Notes that `members` accepted `round` and hold the log up to `through`. Returns whether that
     /// is new.
-    pub fn accept(
+    pub fn record_ack(
         &mut self,
         context: &mut Context<'_>,
         round: &SentRound,
@@ -116,19 +116,19 @@ impl Leader {
                 continue;
             }
 
-            let was_suspect = progress.suspect;
-            if round.number > progress.answered_round {
+            let was_suspect = progress.is_suspected;
+            if round.number > progress.acked_round {
                 moved = true;
                 // The silence of a suspect is not counted as loss, so neither is its answer.
                 if !was_suspect {
-                    progress.loss.arrived(2);
+                    progress.loss.record_delivered(2);
                     expected += 1;
                 }
             }
 
             let sent = progress.next;
             let was_asked = progress.pending_reply.is_some();
-            moved |= progress.accept(round, through, context.now);
+            moved |= progress.record_ack(round, through, context.now);
             progress.stream.on_accepted(round.number, through);
             if context.core.policies.has_streams() {
                 // What is not acknowledged yet is still on its way, or waits for a sync.
@@ -137,14 +137,14 @@ impl Leader {
                 progress.stream.on_acknowledged(progress.matched, is_last);
             }
 
-            if was_suspect && !progress.suspect {
+            if was_suspect && !progress.is_suspected {
                 context.emit(Event::Trusted { member });
             }
         }
 
         if expected > 0 {
             // A reply proves that one message to each hop has arrived, and the reply itself too.
-            self.loss.arrived(expected + 1);
+            self.loss.record_delivered(expected + 1);
         }
         moved
     }
@@ -159,14 +159,14 @@ impl Leader {
     /// Updates commit index, lease and reads after an answer. Reads are released last (rule R2).
     fn advance_quorum(&mut self, context: &mut Context<'_>) {
         let core = &context.core;
-        let round = core.reached_by_quorum(|m| self.progress[m.rank()].answered_round);
-        let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].answered_at.0);
+        let round = core.reached_by_quorum(|m| self.progress[m.rank()].acked_round);
+        let began_at = core.reached_by_quorum(|m| self.progress[m.rank()].acked_round_sent_at.0);
         let matched = self.quorum_match_index(core);
         let lease = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
 
         if self.lease.renew(round, Micros(began_at), context.now) {
             self.waiting_since = None;
-            self.contact_wanted = false;
+            self.needs_quorum_contact = false;
             self.quorum_check = QuorumCheck::default();
         }
         self.lease.extend(Micros(lease));
@@ -226,7 +226,7 @@ impl Leader {
 
     /// The log check failed at `from`. Continues where the hint shows a match, or probes further
     /// back. Returns whether the refusal is new.
-    fn on_refusal(
+    fn on_rejection(
         &mut self,
         context: &mut Context<'_>,
         from: Member,
@@ -234,11 +234,11 @@ impl Leader {
         refusal: Refusal,
     ) -> bool {
         let progress = &mut self.progress[from.rank()];
-        if round.number < progress.settled_round || refusal.refused <= progress.matched {
+        if round.number < progress.ignore_rejections_before || refusal.refused <= progress.matched {
             context.mark(Mark::OldRefusalIgnored);
             let is_repeated =
                 progress.pending_reply.is_some_and(|one| one.attempts >= TIMEOUTS_UNTIL_LOG_LOST);
-            if is_repeated && round.number > progress.answered_round {
+            if is_repeated && round.number > progress.acked_round {
                 // The follower acknowledged these entries before, so it has lost its disk (rule
                 // R39).
                 self.on_log_lost(context, from);
@@ -246,14 +246,14 @@ impl Leader {
             return false;
         }
 
-        let was_suspect = progress.suspect;
+        let was_suspect = progress.is_suspected;
         let hint = refusal.hint;
         let guess = hint.first.saturating_sub(1);
         let agreement = context.core.log.agreement(hint);
-        progress.refuse(round.number, agreement, guess, context.now);
-        progress.settled_round = self.rounds.newest + 1;
-        progress.stream.restart();
-        if was_suspect && !progress.suspect {
+        progress.record_rejection(round.number, agreement, guess, context.now);
+        progress.ignore_rejections_before = self.rounds.newest + 1;
+        progress.stream.reset_after_rejection();
+        if was_suspect && !progress.is_suspected {
             context.emit(Event::Trusted { member: from });
         }
 
@@ -282,47 +282,50 @@ impl Leader {
         }
 
         self.reads.push_back((ticket, self.rounds.newest + 1));
-        self.confirm_wanted = true;
+        self.needs_read_index_round = true;
         self.waiting_since.get_or_insert(context.now);
     }
 
     /// Whether waiting reads or clients need a confirmation round now. They first wait for the
     /// term's first commit, which usually brings a lease. With too few healthy followers, the
     /// suspects are being asked anyway.
-    pub fn is_confirm_due(&self, core: &Core) -> bool {
-        self.confirm_wanted
+    pub fn is_read_index_round_due(&self, core: &Core) -> bool {
+        self.needs_read_index_round
             && core.commit >= self.noop_index
-            && (self.quorum_check.wanted || self.healthy(core).len() >= core.followers_for_quorum())
+            && (self.quorum_check.is_requested
+                || self.healthy_followers(core).len() >= core.followers_for_quorum())
     }
 
     /// Starts a round for the reads that wait for one, unless a round after `newest` was just sent.
-    pub fn maybe_confirm(&mut self, context: &mut Context<'_>, newest: Round) {
-        if !self.is_confirm_due(context.core) {
+    pub fn maybe_start_read_index_round(&mut self, context: &mut Context<'_>, newest: Round) {
+        if !self.is_read_index_round_due(context.core) {
             return;
         }
-        self.confirm_wanted = false;
+        self.needs_read_index_round = false;
         if self.lease.has_asked_since(newest) {
             context.mark(Mark::RoundSharedWithBatch);
             return;
         }
 
         let round = self.rounds.newest + 1;
-        let responsive = self.responsive(context.core);
+        let responsive = self.responsive_followers(context.core);
         let asked = self.choose_quorum(context.core, responsive, self.batched_through);
 
         // A leader without contact to a quorum asks all followers, including suspects. For a read
         // alone, followers that already owe a reply are skipped, because a later round also serves.
-        if self.contact_wanted || asked.len() < context.core.followers_for_quorum() {
+        if self.needs_quorum_contact || asked.len() < context.core.followers_for_quorum() {
             context.mark(Mark::RoundWithoutQuorum);
-            if self.contact_wanted && self.quorum_check.times < context.core.quorum_check_attempts()
+            if self.needs_quorum_contact
+                && self.quorum_check.attempts < context.core.quorum_check_attempts()
             {
-                self.quorum_check.times += 1;
+                self.quorum_check.attempts += 1;
                 self.quorum_check.asked_at = context.now;
             }
-            self.quorum_check.wanted = false;
+            self.quorum_check.is_requested = false;
 
-            for member in context.core.others().iter() {
-                if self.contact_wanted || self.progress[member.rank()].pending_reply.is_none() {
+            for member in context.core.other_voters().iter() {
+                if self.needs_quorum_contact || self.progress[member.rank()].pending_reply.is_none()
+                {
                     self.probe(context, member, Cause::Confirm);
                 }
             }
@@ -330,7 +333,7 @@ impl Leader {
         }
 
         for member in &asked {
-            self.confirm_with(context, *member);
+            self.request_read_confirmation(context, *member);
         }
         self.expect_replies(context, responsive, round, asked.into_iter().collect());
     }
@@ -350,7 +353,7 @@ impl Leader {
             self.reads.pop_front();
             context.out.push(Output::ReadReady(ticket));
         }
-        self.confirm_wanted = false;
+        self.needs_read_index_round = false;
     }
 
     /// Reads for which leadership was never proved.
@@ -360,7 +363,7 @@ impl Leader {
 
     /// Until when reads need no round, with the margin taken off (rules R7 to R9).
     pub fn lease_until(&self, core: &Core) -> Option<Micros> {
-        self.lease.until().filter(|_| core.tuning.reads == Reads::Lease)
+        self.lease.expires_at().filter(|_| core.tuning.reads == Reads::Lease)
     }
 
     pub fn has_lease(&self, core: &Core, now: Micros) -> bool {
@@ -370,6 +373,6 @@ impl Leader {
     /// Shortens the lease to the promises of the current voters.
     pub fn limit_lease(&mut self, core: &Core) {
         let left = core.reached_by_quorum(|m| self.progress[m.rank()].lease_until.0);
-        self.lease.limit(Micros(left));
+        self.lease.shorten_to(Micros(left));
     }
 }

@@ -15,7 +15,7 @@ const WINDOW_APPENDS: u64 = 128;
 
 /// How far the candidates for a leadership transfer are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Successor {
+pub enum SuccessorReadiness {
     /// None is connected.
     Unreachable,
     /// One is connected, but has not acknowledged the whole log.
@@ -43,7 +43,7 @@ pub struct InflightWindow {
     /// An unanswered round, and the commit index that it carried.
     pub unconfirmed_commit: Option<(Round, Index)>,
     /// The follower may commit up to here as soon as it has synced that far (rule R93).
-    pub announced: Index,
+    pub early_commit_index: Index,
 }
 
 impl InflightWindow {
@@ -92,13 +92,18 @@ impl InflightWindow {
     }
 
     /// The follower has refused an append, so it also refuses all that are behind that one.
-    pub fn restart(&mut self) {
-        let InflightWindow { heard_at, is_closed, announced, .. } = *self;
-        *self = InflightWindow { heard_at, is_closed, announced, ..InflightWindow::default() };
+    pub fn reset_after_rejection(&mut self) {
+        let InflightWindow { heard_at, is_closed, early_commit_index: announced, .. } = *self;
+        *self = InflightWindow {
+            heard_at,
+            is_closed,
+            early_commit_index: announced,
+            ..InflightWindow::default()
+        };
     }
 
     /// Notes a sign of life.
-    pub const fn on_heard(&mut self, now: Micros) {
+    pub const fn record_alive(&mut self, now: Micros) {
         self.heard_at = now;
         self.is_closed = false;
     }

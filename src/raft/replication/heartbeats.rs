@@ -5,7 +5,7 @@ use super::leader::{AppendPlan, Leader, MAX_BACKOFF_DOUBLINGS, QuorumCheck};
 use crate::message::{Cause, Hint, PreVote, Route};
 use crate::state::mark::Mark;
 use crate::state::{Context, Core};
-use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NON_WATCHER_TIMEOUT};
+use crate::tuning::{HeartbeatAnswers, HeartbeatTo, NO_HEARTBEAT_ELECTION_TIMEOUT};
 use crate::types::{Index, Member, MemberSet, Micros};
 
 /// A suspect that is needed for a quorum is asked again after the resend timeout, doubled this many
@@ -13,7 +13,7 @@ use crate::types::{Index, Member, MemberSet, Micros};
 const SUSPECT_BACKOFF_DOUBLINGS: u8 = 5;
 
 /// For how many probe intervals after its last put a quiet leader keeps probing a silent follower.
-const QUIET_PROBES: u64 = 5;
+const PROBES_AFTER_LAST_PUT: u64 = 5;
 
 /// The watchers rotate after this many heartbeats. Each rotation costs a message.
 const HEARTBEATS_PER_ROTATION: u32 = 40;
@@ -28,11 +28,13 @@ impl Leader {
         // A healthy follower that watches this leader must hear from it within its timeout.
         let progress = &self.progress[member.rank()];
         let advised = progress.advised_timeout;
-        if advised < NON_WATCHER_TIMEOUT && progress.is_healthy() {
+        if advised < NO_HEARTBEAT_ELECTION_TIMEOUT && progress.is_healthy() {
             let advised =
                 if advised == Micros(0) { core.tuning.election_timeout_min() } else { advised };
-            let usual_at = progress.addressed_at + core.tuning.heartbeat_within(advised);
-            return self.renewal_between(core, progress.addressed_at, usual_at).unwrap_or(usual_at);
+            let usual_at = progress.last_sent_at + core.tuning.heartbeat_within(advised);
+            return self
+                .lease_renewal_between(core, progress.last_sent_at, usual_at)
+                .unwrap_or(usual_at);
         }
 
         let is_needed = if progress.is_healthy() {
@@ -49,7 +51,7 @@ impl Leader {
             // a watcher, or a request needs its reply.
             let soon = core.resend_timeout(member, 1).0 << SUSPECT_BACKOFF_DOUBLINGS;
             let soon = soon.min(core.tuning.heartbeat_interval_us);
-            return progress.addressed_at + Micros(soon);
+            return progress.last_sent_at + Micros(soon);
         }
 
         // A follower that is not a watcher needs no heartbeat, but a silent one is probed. A quiet
@@ -58,8 +60,8 @@ impl Leader {
         if progress.is_healthy() {
             return Micros::NEVER;
         }
-        let again_at = progress.addressed_at + self.probe_interval(core, member);
-        let while_after = Micros(core.tuning.probe_interval().0 * QUIET_PROBES);
+        let again_at = progress.last_sent_at + self.probe_interval(core, member);
+        let while_after = Micros(core.tuning.probe_interval().0 * PROBES_AFTER_LAST_PUT);
         let is_probed =
             !core.tuning.quiet || self.has_work(core) || again_at < self.proposed_at + while_after;
         if is_probed { again_at } else { Micros::NEVER }
@@ -70,7 +72,7 @@ impl Leader {
     pub fn maybe_heartbeat(&mut self, context: &mut Context<'_>) {
         let now = context.now;
         let mut due = MemberSet::EMPTY;
-        for member in context.core.others().iter() {
+        for member in context.core.other_voters().iter() {
             if now >= self.heartbeat_at(context.core, member) {
                 due.insert(member);
             }
@@ -80,14 +82,14 @@ impl Leader {
         }
 
         self.tick_at = now + context.core.tuning.heartbeat_interval();
-        let watchers = self.maybe_heartbeat_watchers(context, due);
+        let watchers = self.maybe_send_chained_heartbeat(context, due);
         let due = due.without(watchers);
 
         let round = self.rounds.newest + 1;
         let answering = self.choose_repliers(context.core, now, due);
         for member in due.iter() {
             let progress = &self.progress[member.rank()];
-            if progress.suspect || progress.probing {
+            if progress.is_suspected || progress.probing {
                 context.mark(Mark::SuspectProbed);
                 self.probe(context, member, Cause::Probe);
             } else if progress.next <= self.batched_through {
@@ -97,7 +99,7 @@ impl Leader {
             }
         }
 
-        let responsive = self.responsive(context.core);
+        let responsive = self.responsive_followers(context.core);
         self.expect_replies(context, responsive, round, answering);
     }
 
@@ -106,21 +108,21 @@ impl Leader {
     fn choose_repliers(&self, core: &Core, now: Micros, due: MemberSet) -> MemberSet {
         let half = Micros(core.tuning.heartbeat_interval_us / 2);
         let everyone = core.tuning.heartbeat_answers == HeartbeatAnswers::Everyone;
-        let responsive = self.responsive(core);
+        let responsive = self.responsive_followers(core);
 
         let mut in_turn: Vec<Member> = Vec::new();
         if everyone || !self.lease.is_fresh(now, half) {
             for member in due.iter() {
                 // Where only watchers hear from this leader, only they renew the lease.
                 if self.progress[member.rank()].is_healthy()
-                    && (!core.tuning.is_sparse() || self.watchers.contains(&member))
+                    && (!core.tuning.is_sparse() || self.heartbeat_receivers.contains(&member))
                 {
                     in_turn.push(member);
                 }
             }
         }
         in_turn.sort_by_key(|member| {
-            (!responsive.contains(*member), self.progress[member.rank()].answered_round, *member)
+            (!responsive.contains(*member), self.progress[member.rank()].acked_round, *member)
         });
         if !everyone {
             in_turn.truncate(core.followers_for_quorum());
@@ -130,7 +132,7 @@ impl Leader {
         for member in due.iter() {
             let progress = &self.progress[member.rank()];
             let is_slow = progress.is_healthy() && !responsive.contains(member);
-            if !progress.answered || is_slow {
+            if !progress.has_replied || is_slow {
                 answering.insert(member);
             }
         }
@@ -146,9 +148,9 @@ impl Leader {
             // A removed member must ask again if it misses the notice.
             core.tuning.election_timeout_min()
         } else if core.tuning.quiet
-            || (!self.is_heartbeat_receiver(core, member) && self.is_watched())
+            || (!self.is_heartbeat_receiver(core, member) && self.are_heartbeat_receivers_ready())
         {
-            NON_WATCHER_TIMEOUT
+            NO_HEARTBEAT_ELECTION_TIMEOUT
         } else if cause == Cause::Replicate {
             core.tuning.election_timeout_under_load()
         } else {
@@ -158,29 +160,31 @@ impl Leader {
 
     /// If a watcher is `due`, sends one heartbeat along all watchers: f + 1 messages. Returns its
     /// receivers. Sends nothing if the network is lossy or a watcher lacks entries.
-    pub fn maybe_heartbeat_watchers(
+    pub fn maybe_send_chained_heartbeat(
         &mut self,
         context: &mut Context<'_>,
         due: MemberSet,
     ) -> MemberSet {
         let core = &mut *context.core;
-        if core.tuning.heartbeat_to != HeartbeatTo::Watchers || !self.watch_set().meets(due) {
+        if core.tuning.heartbeat_to != HeartbeatTo::Watchers
+            || !self.heartbeat_receiver_set().meets(due)
+        {
             return MemberSet::EMPTY;
         }
 
-        self.maybe_rotate_watchers(core);
-        let are_ready = self.watchers.iter().all(|member| {
+        self.maybe_rotate_heartbeat_receivers(core);
+        let are_ready = self.heartbeat_receivers.iter().all(|member| {
             let progress = &self.progress[member.rank()];
             progress.is_healthy() && progress.next > self.batched_through
         });
-        let Some(route) = Route::through(self.watchers.make_contiguous()) else {
+        let Some(route) = Route::through(self.heartbeat_receivers.make_contiguous()) else {
             return MemberSet::EMPTY;
         };
         if !are_ready || self.is_lossy(core) {
             return MemberSet::EMPTY;
         }
 
-        let watchers = self.watch_set();
+        let watchers = self.heartbeat_receiver_set();
         let round = self.rounds.newest + 1;
         let first = self.batched_through + 1;
         let last = self.batched_through;
@@ -191,7 +195,7 @@ impl Leader {
             AppendPlan { route, first, last, cause, wants_answer: true, question: 0 },
         );
 
-        let responsive = self.responsive(context.core);
+        let responsive = self.responsive_followers(context.core);
         self.expect_replies(context, responsive, round, watchers);
         watchers
     }
@@ -199,69 +203,75 @@ impl Leader {
     /// Whether `member` gets heartbeats from this leader when it is idle.
     pub fn is_heartbeat_receiver(&self, core: &Core, member: Member) -> bool {
         let everyone = core.tuning.heartbeat_to == HeartbeatTo::Everyone;
-        !core.tuning.quiet && (everyone || self.watchers.contains(&member))
+        !core.tuning.quiet && (everyone || self.heartbeat_receivers.contains(&member))
     }
 
     /// Replaces unhealthy watchers. Otherwise no follower might notice a crash of this leader.
-    pub fn maybe_replace_watchers(&mut self, core: &mut Core) {
+    pub fn replace_unhealthy_heartbeat_receivers(&mut self, core: &mut Core) {
         if core.tuning.heartbeat_to != HeartbeatTo::Watchers {
             return;
         }
-        if self.watchers.iter().all(|member| self.progress[member.rank()].is_healthy()) {
+        if self.heartbeat_receivers.iter().all(|member| self.progress[member.rank()].is_healthy()) {
             return;
         }
 
-        let mut spare = self.spare_watchers(core).into_iter();
-        for place in 0..self.watchers.len() {
-            let is_healthy = self.progress[self.watchers[place].rank()].is_healthy();
+        let mut spare = self.spare_heartbeat_receivers(core).into_iter();
+        for place in 0..self.heartbeat_receivers.len() {
+            let is_healthy = self.progress[self.heartbeat_receivers[place].rank()].is_healthy();
             if !is_healthy && let Some(other) = spare.next() {
                 core.marks.add(Mark::WatcherReplaced);
-                self.watchers[place] = other;
+                self.heartbeat_receivers[place] = other;
             }
         }
     }
 
     /// Whether all watchers have confirmed their role and are replying. Only then may other
     /// followers stop watching, or a crash could go unnoticed.
-    pub fn is_watched(&self) -> bool {
-        self.watchers.iter().all(|watcher| {
+    pub fn are_heartbeat_receivers_ready(&self) -> bool {
+        self.heartbeat_receivers.iter().all(|watcher| {
             let progress = &self.progress[watcher.rank()];
             let is_late = progress.pending_reply.is_some_and(|pending| pending.attempts > 0);
-            progress.is_healthy() && progress.is_confirmed_watcher() && !is_late
+            progress.is_healthy() && progress.has_confirmed_heartbeat_role() && !is_late
         })
     }
 
     /// The healthy followers that are not watchers, in rotation order.
-    fn spare_watchers(&self, core: &Core) -> Vec<Member> {
-        let responsive = self.responsive(core);
-        let mut spare: Vec<Member> = self.healthy(core).without(self.watch_set()).iter().collect();
+    fn spare_heartbeat_receivers(&self, core: &Core) -> Vec<Member> {
+        let responsive = self.responsive_followers(core);
+        let mut spare: Vec<Member> =
+            self.healthy_followers(core).without(self.heartbeat_receiver_set()).iter().collect();
         spare.sort_by_key(|member| self.rotation_key(responsive, *member));
         spare
     }
 
     /// The followers that get an idle leader's heartbeats, as a set.
-    pub fn watch_set(&self) -> MemberSet {
-        self.watchers.iter().copied().collect()
+    pub fn heartbeat_receiver_set(&self) -> MemberSet {
+        self.heartbeat_receivers.iter().copied().collect()
     }
 
     /// Replaces the longest-serving watcher from time to time, so that every follower is checked
     /// eventually.
-    fn maybe_rotate_watchers(&mut self, core: &mut Core) {
+    fn maybe_rotate_heartbeat_receivers(&mut self, core: &mut Core) {
         self.heartbeats_since_rotation += 1;
         if self.heartbeats_since_rotation >= HEARTBEATS_PER_ROTATION
-            && let Some(other) = self.spare_watchers(core).into_iter().next()
+            && let Some(other) = self.spare_heartbeat_receivers(core).into_iter().next()
         {
             core.marks.add(Mark::WatcherRelieved);
             self.heartbeats_since_rotation = 0;
-            self.watchers.pop_front();
-            self.watchers.push_back(other);
+            self.heartbeat_receivers.pop_front();
+            self.heartbeat_receivers.push_back(other);
         }
     }
 
     /// Replies to an inquiry. The reply is an append, because a member in an earlier term
     /// understands that too. If `request` shows where the logs match (§5.3), a suspect gets its
     /// missing entries at once.
-    pub fn answer_inquiry(&mut self, context: &mut Context<'_>, member: Member, request: PreVote) {
+    pub fn answer_leader_check(
+        &mut self,
+        context: &mut Context<'_>,
+        member: Member,
+        request: PreVote,
+    ) {
         let PreVote { last, question, .. } = request;
         let progress = &mut self.progress[member.rank()];
         let is_healthy = progress.is_healthy();
@@ -295,7 +305,8 @@ impl Leader {
             return true;
         }
 
-        let timeouts = self.responsive(core).iter().map(|member| core.resend_timeout(member, 1).0);
+        let timeouts =
+            self.responsive_followers(core).iter().map(|member| core.resend_timeout(member, 1).0);
         let longest = timeouts.max().unwrap_or(fixed);
         self.lease.has_quorum_contact(now, Micros(longest * 2))
     }
@@ -305,10 +316,10 @@ impl Leader {
     pub fn on_leader_wanted(&mut self, core: &mut Core, now: Micros) {
         let soon = core.tuning.resend_timeout_us << MAX_BACKOFF_DOUBLINGS;
         let is_far = core.tuning.heartbeat_interval_us > soon;
-        if is_far && !self.contact_wanted && !self.has_quorum_contact(core, now) {
+        if is_far && !self.needs_quorum_contact && !self.has_quorum_contact(core, now) {
             core.marks.add(Mark::QuorumAskedForClient);
-            self.contact_wanted = true;
-            self.confirm_wanted = true;
+            self.needs_quorum_contact = true;
+            self.needs_read_index_round = true;
         }
     }
 
@@ -336,7 +347,7 @@ impl Leader {
     /// its questions take longer. Otherwise it starts when the heartbeats have failed to reach a
     /// quorum.
     pub fn quorum_check_at(&self, core: &Core, lost_at: Micros) -> Micros {
-        let QuorumCheck { wanted, times, asked_at } = self.quorum_check;
+        let QuorumCheck { is_requested: wanted, attempts: times, asked_at } = self.quorum_check;
         let is_enough = wanted || times >= core.quorum_check_attempts();
         if !core.tuning.check_quorum
             || core.tuning.inquiries == 0
@@ -364,9 +375,9 @@ impl Leader {
     /// leader would step down.
     pub fn maybe_check_quorum(&mut self, core: &Core, now: Micros, lost_at: Micros) {
         if now >= self.quorum_check_at(core, lost_at) {
-            self.contact_wanted = true;
-            self.confirm_wanted = true;
-            self.quorum_check.wanted = true;
+            self.needs_quorum_contact = true;
+            self.needs_read_index_round = true;
+            self.quorum_check.is_requested = true;
         }
     }
 }

@@ -23,9 +23,9 @@ pub(super) const MAX_BACKOFF_DOUBLINGS: u8 = 6;
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct QuorumCheck {
     /// Whether everyone is to be asked once more.
-    pub wanted: bool,
+    pub is_requested: bool,
     /// How often everyone has been asked.
-    pub times: u64,
+    pub attempts: u64,
     /// When everyone was asked last; zero: never.
     pub asked_at: Micros,
 }
@@ -53,7 +53,7 @@ pub(crate) struct Leader {
     /// Reads, each with the first round that proves leadership for it.
     pub reads: VecDeque<(Ticket, Round)>,
     /// Whether a read waits for a round that has not begun.
-    pub confirm_wanted: bool,
+    pub needs_read_index_round: bool,
     /// Message loss between this leader and its live followers (rule R16). The model checker can
     /// ignore it: there `silence_is_loss_above_per_mille` is 1,000 and few messages are lost.
     pub loss: Unhashed<Loss>,
@@ -64,7 +64,7 @@ pub(crate) struct Leader {
     pub tick_at: Micros,
     /// Whether a client waits because this leader is without contact to its quorum (rule R6). Then
     /// it asks until a quorum has answered.
-    pub contact_wanted: bool,
+    pub needs_quorum_contact: bool,
     /// How everyone is asked before this leader steps down (rule R28).
     pub quorum_check: QuorumCheck,
     /// When the last entry was proposed.
@@ -73,7 +73,7 @@ pub(crate) struct Leader {
     /// that is later; `None`: nothing waits (rule R30).
     pub waiting_since: Option<Micros>,
     /// The followers that get heartbeats with `heartbeat_to = "watchers"`, longest-serving first.
-    pub watchers: VecDeque<Member>,
+    pub heartbeat_receivers: VecDeque<Member>,
     /// Heartbeats sent since the watchers last rotated.
     pub heartbeats_since_rotation: u32,
     /// A removed member that may not know of its removal yet (rule R41).
@@ -108,20 +108,24 @@ impl Leader {
         let noop_index = core.log.last_index();
         // Start a few entries back, so that followers which are nearly up to date can accept the
         // first append. All these appends leave together, so they share the size limit of one.
-        let max_bytes = core.tuning.batch_most_bytes / core.count as u64;
+        let max_bytes = core.tuning.batch_most_bytes / core.member_count as u64;
         let next = core.log.back_from(noop_index, core.tuning.lag_most_entries, max_bytes);
         let reported_loss = core.reported_loss_ppm.filter(|ppm| *ppm > 0);
         Leader {
-            progress: vec![Progress::new(next, now); core.count],
+            progress: vec![Progress::new(next, now); core.member_count],
             lease: Lease::new(now),
             noop_index,
             batched_through: noop_index,
             batches: VecDeque::from([noop_index]),
-            loss: Unhashed { value: reported_loss.map(Loss::reported).unwrap_or_default() },
+            loss: Unhashed { value: reported_loss.map(Loss::from_reported).unwrap_or_default() },
             tick_at: now + core.tuning.heartbeat_interval(),
             proposed_at: now,
             waiting_since: Some(now),
-            watchers: core.others().iter().take(core.followers_for_quorum()).collect(),
+            heartbeat_receivers: core
+                .other_voters()
+                .iter()
+                .take(core.followers_for_quorum())
+                .collect(),
             removed_member: core.removed_candidate.or(core.last_removed()),
             ..Leader::default()
         }
@@ -129,11 +133,11 @@ impl Leader {
 
     /// Starts a term with an empty entry. No follower has replied yet, so each gets it directly
     /// (rule R15). The exception is `suspect`, the previous leader that fell silent (rule R16).
-    pub fn open(context: &mut Context<'_>, suspect: Option<Member>) -> Leader {
+    pub fn begin_term(context: &mut Context<'_>, suspect: Option<Member>) -> Leader {
         append(context, Arc::default());
         let mut leader = Leader::new(context.core, context.now);
         if let Some(member) = suspect {
-            leader.suspect(context, member);
+            leader.mark_suspected(context, member);
             leader.suspected_at = Unhashed::default();
             if context.core.policies.has_streams() {
                 // The previous leader may only have transferred leadership, and its clients wait
@@ -153,11 +157,11 @@ impl Leader {
             );
         } else {
             let trusted = |member: &Member| Some(*member) != suspect;
-            for member in context.core.others().iter().filter(trusted) {
+            for member in context.core.other_voters().iter().filter(trusted) {
                 leader.send_append_to(context, member, Cause::Heartbeat, true);
             }
         }
-        leader.lease.ask(next, context.now);
+        leader.lease.record_quorum_request(next, context.now);
         leader
     }
 
@@ -166,10 +170,10 @@ impl Leader {
     pub fn on_wake(&mut self, context: &mut Context<'_>, lost_at: Micros) {
         self.maybe_check_quorum(context.core, context.now, lost_at);
         self.resend_overdue(context);
-        self.maybe_replace_watchers(context.core);
+        self.replace_unhealthy_heartbeat_receivers(context.core);
         let newest = self.rounds.newest;
         self.maybe_send_batches(context);
-        self.maybe_confirm(context, newest);
+        self.maybe_start_read_index_round(context, newest);
         self.maybe_send_commit(context);
         self.maybe_heartbeat(context);
         self.maybe_catch_up(context);
@@ -179,7 +183,7 @@ impl Leader {
 
     /// When to wake this leader.
     pub fn deadline(&self, core: &Core) -> Micros {
-        if self.is_confirm_due(core) || self.commit_unannounced {
+        if self.is_read_index_round_due(core) || self.commit_unannounced {
             return Micros(0);
         }
         let awaits = self.progress.iter().any(|progress| progress.pending_reply.is_some());
@@ -188,7 +192,7 @@ impl Leader {
         let mut deadline = self.flush_at.unwrap_or(Micros::NEVER).min(lost_at);
         deadline =
             deadline.min(self.quorum_check_at(core, lost_at)).min(self.non_voter_due_at(core));
-        for member in core.others().iter() {
+        for member in core.other_voters().iter() {
             let overdue = self.overdue_at(core, member, needs_any_reply);
             deadline = deadline.min(self.heartbeat_at(core, member));
             deadline = deadline.min(overdue.unwrap_or(Micros::NEVER));
@@ -199,7 +203,8 @@ impl Leader {
     /// Notes whether an entry or a read waits for a quorum's answer, from `now` on if nothing did
     /// before.
     pub fn update_waiting_since(&mut self, core: &Core, now: Micros) {
-        let waits = self.has_work(core) || self.contact_wanted || self.lease.is_reply_pending();
+        let waits =
+            self.has_work(core) || self.needs_quorum_contact || self.lease.is_reply_pending();
         self.waiting_since = waits.then(|| self.waiting_since.unwrap_or(now));
     }
 
@@ -209,14 +214,17 @@ impl Leader {
     }
 
     /// The followers that can be part of a quorum.
-    pub fn healthy(&self, core: &Core) -> MemberSet {
-        core.others().iter().filter(|member| self.progress[member.rank()].is_healthy()).collect()
+    pub fn healthy_followers(&self, core: &Core) -> MemberSet {
+        core.other_voters()
+            .iter()
+            .filter(|member| self.progress[member.rank()].is_healthy())
+            .collect()
     }
 
     /// The healthy followers that are not slow (rule R26). The limit follows from the round trip of
     /// the f-th fastest. So if f followers are healthy, at least f are responsive.
-    pub fn responsive(&self, core: &Core) -> MemberSet {
-        let healthy = self.healthy(core);
+    pub fn responsive_followers(&self, core: &Core) -> MemberSet {
+        let healthy = self.healthy_followers(core);
         let trip = |member: Member| core.round_trips[member.rank()].smoothed();
         let mut trips = [Micros::NEVER; MAX_RANKS];
         let mut known = 0;
@@ -242,7 +250,7 @@ impl Leader {
     /// addressed longest ago. On streams, all get commit notices. There the follower with the
     /// oldest unsynced entries goes first, so that it needs no extra sync for them (rule R47).
     pub fn rotation_key(&self, responsive: MemberSet, member: Member) -> impl Ord + use<> {
-        let Progress { stream, addressed_at, .. } = &self.progress[member.rank()];
+        let Progress { stream, last_sent_at: addressed_at, .. } = &self.progress[member.rank()];
         let fitness = (stream.is_stalled, !responsive.contains(member));
         (fitness, stream.ack_requested_through, *addressed_at, member)
     }
@@ -250,8 +258,8 @@ impl Leader {
     /// Whether work is waiting and too few followers are healthy for a quorum. Any reply then
     /// helps.
     pub fn needs_any_reply(&self, core: &Core) -> bool {
-        let waits = self.has_work(core) || self.contact_wanted;
-        waits && self.healthy(core).len() < core.followers_for_quorum()
+        let waits = self.has_work(core) || self.needs_quorum_contact;
+        waits && self.healthy_followers(core).len() < core.followers_for_quorum()
     }
 
     /// Whether loss is so high that a missing reply more likely means a lost message than a crash.

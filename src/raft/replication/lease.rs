@@ -12,7 +12,7 @@ pub(crate) struct Lease {
     began_at: Micros,
     /// Until when a quorum has promised not to elect another, less the margin; zero before the
     /// first answers.
-    until: Micros,
+    expires_at: Micros,
     /// First of the rounds that the latest request for a quorum's answers covers.
     asked_round: Round,
     /// Since when a quorum's reply is pending; `None`: none is pending.
@@ -27,7 +27,7 @@ impl Lease {
 
     /// Notes that a quorum that can be counted on was asked to answer rounds from `first` on (rule
     /// R23).
-    pub fn ask(&mut self, first: Round, now: Micros) {
+    pub fn record_quorum_request(&mut self, first: Round, now: Micros) {
         self.asked_round = first;
         self.pending_since.get_or_insert(now);
     }
@@ -46,17 +46,17 @@ impl Lease {
 
     /// Notes that a quorum has promised not to elect another before `until` (rules R7 to R9, R31).
     pub fn extend(&mut self, until: Micros) {
-        self.until = self.until.max(until);
+        self.expires_at = self.expires_at.max(until);
     }
 
     /// Shortens the lease to `until`, because some promises no longer count.
-    pub fn limit(&mut self, until: Micros) {
-        self.until = self.until.min(until);
+    pub fn shorten_to(&mut self, until: Micros) {
+        self.expires_at = self.expires_at.min(until);
     }
 
     /// Until when reads need no round; `None` before a quorum has answered.
-    pub fn until(&self) -> Option<Micros> {
-        (self.round > 0).then_some(self.until)
+    pub fn expires_at(&self) -> Option<Micros> {
+        (self.round > 0).then_some(self.expires_at)
     }
 
     /// Whether a quorum's reply is pending.
@@ -99,11 +99,11 @@ mod tests {
     fn a_quorum_is_in_touch_until_it_owes_an_answer_for_too_long() {
         let mut lease = Lease::new(Micros(10));
         assert!(lease.has_quorum_contact(Micros(1_000), Micros(50)), "nothing was asked");
-        lease.ask(5, Micros(100));
+        lease.record_quorum_request(5, Micros(100));
         assert!([4, 5].map(|newest| lease.has_asked_since(newest)) == [true, false]);
         let in_touch = |lease: &Lease, now| lease.has_quorum_contact(Micros(now), Micros(50));
         assert_eq!([in_touch(&lease, 149), in_touch(&lease, 150)], [true, false]);
-        lease.ask(6, Micros(140));
+        lease.record_quorum_request(6, Micros(140));
         assert!(!in_touch(&lease, 150), "it owes an answer since the first question");
         assert!(lease.renew(5, Micros(100), Micros(150)) && lease.is_reply_pending());
         assert!(!lease.renew(5, Micros(100), Micros(160)));

@@ -50,11 +50,11 @@ pub struct Lingering {
     /// The number of waiting entries.
     count: u64,
     /// The sum of the times at which they came, in microseconds.
-    came_at_sum: u64,
+    arrival_times_sum_us: u64,
     /// When the newest entry of the burst came. Only counted while the rule has a limit for bursts.
     newest_at: Micros,
     /// How many entries of the burst have come, sent ones too.
-    burst: u64,
+    burst_entries: u64,
 }
 
 impl Lingering {
@@ -67,20 +67,20 @@ impl Lingering {
             self.first_at = now;
         }
         self.count += 1;
-        self.came_at_sum += now.0;
+        self.arrival_times_sum_us += now.0;
         if rule.burst_entries > 0 {
             let goes_on = now.since(self.newest_at) <= Micros(rule.linger_us);
-            self.burst = if goes_on { self.burst + 1 } else { 1 };
+            self.burst_entries = if goes_on { self.burst_entries + 1 } else { 1 };
             self.newest_at = now;
         }
-        let ends_burst = rule.burst_entries > 0 && self.burst == rule.burst_entries;
+        let ends_burst = rule.burst_entries > 0 && self.burst_entries == rule.burst_entries;
         if ends_burst || (rule.enough > 0 && self.count >= rule.enough) {
             return now;
         }
         let longest = self.first_at + Micros(rule.linger_us);
         let waited = match rule.waited_us {
             0 => Micros::NEVER,
-            waited => Micros((waited + self.came_at_sum).div_ceil(self.count)),
+            waited => Micros((waited + self.arrival_times_sum_us).div_ceil(self.count)),
         };
         let paused = match rule.pause_us {
             0 => Micros::NEVER,
@@ -91,7 +91,7 @@ impl Lingering {
 
     /// How long the entries have waited in sum by `now`, in microseconds.
     pub const fn waited_us(&self, now: Micros) -> u64 {
-        (self.count * now.0).saturating_sub(self.came_at_sum)
+        (self.count * now.0).saturating_sub(self.arrival_times_sum_us)
     }
 
     /// How many entries wait.
@@ -103,7 +103,7 @@ impl Lingering {
     pub fn clear(&mut self) {
         self.first_at = Micros(0);
         self.count = 0;
-        self.came_at_sum = 0;
+        self.arrival_times_sum_us = 0;
     }
 }
 

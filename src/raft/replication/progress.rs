@@ -3,7 +3,7 @@
 use super::flow_control::InflightWindow;
 use crate::state::estimate::Loss;
 use crate::state::unhashed::Unhashed;
-use crate::tuning::NON_WATCHER_TIMEOUT;
+use crate::tuning::NO_HEARTBEAT_ELECTION_TIMEOUT;
 use crate::types::{Index, Member, MemberSet, Micros, Round};
 
 /// An answer that the leader waits for.
@@ -16,7 +16,7 @@ pub struct PendingReply {
     /// How many members of that round come before this one.
     pub hop_index: usize,
     /// When the wait began, or was started again.
-    pub since: Micros,
+    pub waiting_since: Micros,
     /// Consecutive timeouts. Only a reply to the latest resend or a later round resets the count.
     /// An older reply shows that the member is alive, but not that it is responsive (rule R26,
     /// Karn's rule).
@@ -49,38 +49,38 @@ pub struct Progress {
     /// First entry not sent to the follower yet.
     pub next: Index,
     /// Whether the follower has answered in this term, and so may join quorums (rule R15).
-    pub answered: bool,
+    pub has_replied: bool,
     /// Newest round that the follower answered, yes or no. An answer to an older one says nothing
     /// new.
-    pub heard_round: Round,
+    pub last_replied_round: Round,
     /// Replies to earlier rounds are from before the follower lost its disk (rule R39). They do not
     /// count, even inside the acknowledgement of a chain.
     pub first_valid_round: Round,
     /// Newest round that the follower accepted.
-    pub answered_round: Round,
+    pub acked_round: Round,
     /// When that round began, by the leader's clock (rule R9).
-    pub answered_at: Micros,
+    pub acked_round_sent_at: Micros,
     /// Until when the follower has promised not to elect another, by the leader's clock and less
     /// the margin (rule R31).
     pub lease_until: Micros,
     /// When the newest append that the follower should have got was sent. The rotation (rule R17)
     /// is ordered by it, and the next heartbeat follows from it.
-    pub addressed_at: Micros,
+    pub last_sent_at: Micros,
     /// Whether the follower did not answer direct messages. It is out of quorums until it answers
     /// (rule R16).
-    pub suspect: bool,
+    pub is_suspected: bool,
     /// Whether the leader is still searching for the follower's match index. The follower gets no
     /// entries meanwhile.
     pub probing: bool,
     /// Whether the follower lacks entries that the leader has dropped (rule R45).
     pub needs_snapshot: bool,
     /// Refusals of earlier rounds are ignored, because this round already responds to them.
-    pub settled_round: Round,
+    pub ignore_rejections_before: Round,
     /// The election timeout that the follower uses since the last append (rule R29). Retuning the
     /// leader does not change it. Zero: no append was sent.
     pub advised_timeout: Micros,
     /// The round that made this follower a watcher again; 0: none.
-    pub watch_round: Round,
+    pub heartbeat_role_round: Round,
     /// Commit index of the newest append that the follower should have got.
     pub sent_commit: Index,
     /// The answer that the leader waits for, if any.
@@ -95,20 +95,23 @@ pub struct Progress {
 impl Progress {
     /// Notes that `round` advises this election timeout.
     pub fn advise_timeout(&mut self, round: Round, timeout: Micros) {
-        if self.advised_timeout >= NON_WATCHER_TIMEOUT && timeout < NON_WATCHER_TIMEOUT {
-            self.watch_round = round;
+        if self.advised_timeout >= NO_HEARTBEAT_ELECTION_TIMEOUT
+            && timeout < NO_HEARTBEAT_ELECTION_TIMEOUT
+        {
+            self.heartbeat_role_round = round;
         }
         self.advised_timeout = timeout;
     }
 
     /// Whether the follower has confirmed that it is a watcher.
-    pub fn is_confirmed_watcher(&self) -> bool {
-        self.advised_timeout < NON_WATCHER_TIMEOUT && self.answered_round >= self.watch_round
+    pub fn has_confirmed_heartbeat_role(&self) -> bool {
+        self.advised_timeout < NO_HEARTBEAT_ELECTION_TIMEOUT
+            && self.acked_round >= self.heartbeat_role_round
     }
 
     /// For a follower that a new leader knows nothing about; `next` is a guess.
     pub fn new(next: Index, now: Micros) -> Progress {
-        Progress { next, addressed_at: now, ..Progress::default() }
+        Progress { next, last_sent_at: now, ..Progress::default() }
     }
 
     /// Forgets all that is known of the follower's log, and ignores the answers to the rounds
@@ -119,15 +122,15 @@ impl Progress {
         self.probing = true;
         self.needs_snapshot = false;
         self.first_valid_round = round;
-        self.settled_round = round;
+        self.ignore_rejections_before = round;
         self.pending_reply = None;
-        self.stream.restart();
-        self.stream.announced = 0;
+        self.stream.reset_after_rejection();
+        self.stream.early_commit_index = 0;
     }
 
     /// Whether the follower can be counted on for a quorum.
     pub const fn is_healthy(&self) -> bool {
-        self.answered && !self.suspect && !self.probing
+        self.has_replied && !self.is_suspected && !self.probing
     }
 
     /// Whether the follower holds the entry at `index` and was sent its commit.
@@ -137,13 +140,13 @@ impl Progress {
 
     /// Notes that the follower accepted `round` and holds all entries up to `through`. Returns
     /// whether `matched` rose.
-    pub fn accept(&mut self, round: &SentRound, through: Index, now: Micros) -> bool {
-        self.answered = true;
-        if round.number > self.answered_round {
-            self.answered_round = round.number;
-            self.answered_at = round.at;
+    pub fn record_ack(&mut self, round: &SentRound, through: Index, now: Micros) -> bool {
+        self.has_replied = true;
+        if round.number > self.acked_round {
+            self.acked_round = round.number;
+            self.acked_round_sent_at = round.sent_at;
         }
-        self.lease_until = self.lease_until.max(round.at + round.lease);
+        self.lease_until = self.lease_until.max(round.sent_at + round.lease);
         self.probing = false;
         self.needs_snapshot = false;
         let rose = through > self.matched;
@@ -159,8 +162,14 @@ impl Progress {
 
     /// Notes that the follower refused `round` and agrees up to `agreement`, or at most up to
     /// `guess`. The next append starts there.
-    pub fn refuse(&mut self, round: Round, agreement: Option<Index>, guess: Index, now: Micros) {
-        self.answered = true;
+    pub fn record_rejection(
+        &mut self,
+        round: Round,
+        agreement: Option<Index>,
+        guess: Index,
+        now: Micros,
+    ) {
+        self.has_replied = true;
         self.clear_pending_reply(round, now);
         self.probing = agreement.is_none();
         self.next = agreement.unwrap_or(guess).max(self.matched) + 1;
@@ -172,17 +181,17 @@ impl Progress {
     /// Notes a reply to `round`: the follower is alive, and earlier rounds need no reply. A
     /// duplicate of an old reply is ignored.
     fn clear_pending_reply(&mut self, round: Round, now: Micros) {
-        if round <= self.heard_round {
+        if round <= self.last_replied_round {
             return;
         }
-        self.heard_round = round;
-        self.suspect = false;
+        self.last_replied_round = round;
+        self.is_suspected = false;
         if let Some(pending) = &mut self.pending_reply {
             if round >= pending.resend_round {
                 pending.attempts = 0;
                 pending.chain_timeouts = 0;
             }
-            pending.since = now;
+            pending.waiting_since = now;
             pending.first = pending.first.max(self.matched + 1);
             if round >= pending.round {
                 self.pending_reply = None;
@@ -197,9 +206,15 @@ impl Progress {
     }
 
     /// Notes that an append was sent on `position` of a round. `first` is its first entry.
-    pub fn sent(&mut self, position: RoundPosition, first: Index, wants_answer: bool, now: Micros) {
+    pub fn record_sent(
+        &mut self,
+        position: RoundPosition,
+        first: Index,
+        wants_answer: bool,
+        now: Micros,
+    ) {
         let RoundPosition { round, hops, hop_index: place } = position;
-        self.addressed_at = now;
+        self.last_sent_at = now;
         if !wants_answer {
             return;
         }
@@ -215,7 +230,7 @@ impl Progress {
                     round,
                     hops,
                     hop_index: place,
-                    since: now,
+                    waiting_since: now,
                     ..PendingReply::default()
                 };
                 self.pending_reply = Some(PendingReply { first, ..pending });
@@ -230,7 +245,7 @@ pub struct SentRound {
     /// The round's number.
     pub number: Round,
     /// When the round began, by the leader's clock (rule R9).
-    pub at: Micros,
+    pub sent_at: Micros,
     /// The length of the read lease that a quorum's answers to it grant (rule R31).
     pub lease: Micros,
     /// The members that the round was sent to (rule R13).
@@ -250,15 +265,15 @@ pub struct RoundHistory {
 }
 
 /// How many rounds are remembered. Answers to older ones are stale, except on a stream.
-const ROUNDS_KEPT: usize = 1024;
+const ROUND_HISTORY_LENGTH: usize = 1024;
 
 impl RoundHistory {
     /// Starts a round to `members`, of which `hops` form a chain. Its promise gives a lease of
     /// length `lease`.
     pub fn begin(&mut self, at: Micros, lease: Micros, members: MemberSet, hops: usize) -> Round {
-        let place = self.newest as usize % ROUNDS_KEPT;
+        let place = self.newest as usize % ROUND_HISTORY_LENGTH;
         self.newest += 1;
-        let round = SentRound { number: self.newest, at, lease, members, hops };
+        let round = SentRound { number: self.newest, sent_at: at, lease, members, hops };
         match self.ring.get_mut(place) {
             Some(old) => *old = round,
             None => self.ring.push(round),
@@ -268,18 +283,18 @@ impl RoundHistory {
 
     /// The round of that number, if it is remembered.
     pub fn get(&self, number: Round) -> Option<&SentRound> {
-        let place = number.checked_sub(1)? as usize % ROUNDS_KEPT;
+        let place = number.checked_sub(1)? as usize % ROUND_HISTORY_LENGTH;
         self.ring.get(place).filter(|round| round.number == number)
     }
 
     /// A stand-in for a direct round to `member` that is too old to be remembered. It is dated like
     /// the oldest remembered round, and gives no lease.
     pub fn placeholder_for_old_round(&self, number: Round, member: Member) -> Option<SentRound> {
-        let oldest = self.ring.get(self.newest as usize % ROUNDS_KEPT)?;
-        let at = oldest.at;
+        let oldest = self.ring.get(self.newest as usize % ROUND_HISTORY_LENGTH)?;
+        let at = oldest.sent_at;
         let lease = Micros(0);
         let members = MemberSet::only(member);
-        let round = SentRound { number, at, lease, members, hops: 1 };
+        let round = SentRound { number, sent_at: at, lease, members, hops: 1 };
         (1..oldest.number).contains(&number).then_some(round)
     }
 }
@@ -294,11 +309,11 @@ mod tests {
         let mut progress = Progress::new(1, Micros(0));
         let knows = |progress: &mut Progress, round, timeout, answered| {
             progress.advise_timeout(round, timeout);
-            progress.answered_round = answered;
-            progress.is_confirmed_watcher()
+            progress.acked_round = answered;
+            progress.has_confirmed_heartbeat_role()
         };
         assert!(knows(&mut progress, 1, short, 0), "nobody has told it otherwise");
-        assert!(!knows(&mut progress, 2, NON_WATCHER_TIMEOUT, 2));
+        assert!(!knows(&mut progress, 2, NO_HEARTBEAT_ELECTION_TIMEOUT, 2));
         assert!(!knows(&mut progress, 3, short, 2));
         assert!(!knows(&mut progress, 4, short, 2));
         assert!(knows(&mut progress, 5, short, 3), "3 was the first that found so");
@@ -307,7 +322,12 @@ mod tests {
     /// A follower that holds all up to `matched`, and owes an answer to round 7 from entry 1 on.
     fn awaited(matched: Index) -> Progress {
         let mut progress = Progress::new(1, Micros(0));
-        progress.sent(RoundPosition { round: 7, hops: 1, hop_index: 0 }, 1, true, Micros(10));
+        progress.record_sent(
+            RoundPosition { round: 7, hops: 1, hop_index: 0 },
+            1,
+            true,
+            Micros(10),
+        );
         progress.matched = matched;
         progress
     }
@@ -316,7 +336,7 @@ mod tests {
     fn a_refusal_ends_the_search_only_where_entries_are_known_to_agree() {
         let refused = |matched, agreement, guess| {
             let mut progress = awaited(matched);
-            progress.refuse(3, agreement, guess, Micros(20));
+            progress.record_rejection(3, agreement, guess, Micros(20));
             (progress.next, progress.probing)
         };
         assert_eq!(refused(5, None, 3), (6, false), "all up to 5 is known to agree");
@@ -328,21 +348,21 @@ mod tests {
     #[test]
     fn an_answer_to_an_earlier_round_moves_what_is_waited_for_past_what_is_held() {
         let mut progress = awaited(4);
-        progress.refuse(6, Some(4), 4, Micros(20));
+        progress.record_rejection(6, Some(4), 4, Micros(20));
         let pending = progress.pending_reply.expect("round 7 is not answered");
-        assert_eq!((pending.first, pending.since), (5, Micros(20)));
-        progress.refuse(7, Some(4), 4, Micros(30));
+        assert_eq!((pending.first, pending.waiting_since), (5, Micros(20)));
+        progress.record_rejection(7, Some(4), 4, Micros(30));
         assert!(progress.pending_reply.is_none());
     }
 
     #[test]
     fn accepting_more_than_was_known_is_told() {
         let mut progress = awaited(4);
-        let round = |number| SentRound { number, at: Micros(number), ..SentRound::default() };
-        assert!(!progress.accept(&round(5), 4, Micros(20)));
-        assert!(progress.accept(&round(6), 5, Micros(20)));
-        assert!(!progress.accept(&round(4), 3, Micros(30)), "an old answer");
-        assert_eq!((progress.matched, progress.answered_round), (5, 6));
+        let round = |number| SentRound { number, sent_at: Micros(number), ..SentRound::default() };
+        assert!(!progress.record_ack(&round(5), 4, Micros(20)));
+        assert!(progress.record_ack(&round(6), 5, Micros(20)));
+        assert!(!progress.record_ack(&round(4), 3, Micros(30)), "an old answer");
+        assert_eq!((progress.matched, progress.acked_round), (5, 6));
     }
 
     #[test]

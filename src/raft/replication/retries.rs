@@ -28,9 +28,9 @@ const CORRELATED_SUSPICION_WINDOW: u64 = 64;
 enum RetryAction {
     Nothing,
     /// One more follower for the batch that waits.
-    Substitute,
+    SendToAnotherFollower,
     /// Resend along the chain that the silent member was in.
-    Chain,
+    ResendAlongChain,
 }
 
 impl Leader {
@@ -40,14 +40,15 @@ impl Leader {
     pub fn overdue_at(&self, core: &Core, member: Member, needs_any_reply: bool) -> Option<Micros> {
         let pending = self.progress[member.rank()].pending_reply?;
         let timeout = core.resend_timeout(member, pending.hops).0;
-        let is_patient = self.is_lossy(core) && !self.progress[member.rank()].suspect;
+        let is_patient = self.is_lossy(core) && !self.progress[member.rank()].is_suspected;
         let steady =
             if needs_any_reply || is_patient { self.timeouts_explained_by_loss(2) } else { 0 };
         let doublings = pending.attempts.saturating_sub(steady);
-        let max_doublings = if self.is_spare(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
+        let max_doublings =
+            if self.is_unneeded_suspect(core, member) { 16 } else { MAX_BACKOFF_DOUBLINGS };
         let most = self.probe_interval(core, member);
         let backoff = (timeout << doublings.min(max_doublings)).min(most.0);
-        Some(pending.since + Micros(backoff))
+        Some(pending.waiting_since + Micros(backoff))
     }
 
     /// How many consecutive failures of an exchange of `messages` loss can explain. More suggest a
@@ -63,7 +64,7 @@ impl Leader {
     /// The longest time between two messages to `member`. It exceeds the heartbeat interval only
     /// for a suspect that no quorum needs.
     pub fn probe_interval(&self, core: &Core, member: Member) -> Micros {
-        if self.is_spare(core, member) {
+        if self.is_unneeded_suspect(core, member) {
             core.tuning.probe_interval()
         } else {
             core.tuning.heartbeat_interval()
@@ -71,9 +72,9 @@ impl Leader {
     }
 
     /// Whether `member` is a suspect, and others are enough for a quorum.
-    fn is_spare(&self, core: &Core, member: Member) -> bool {
-        let is_suspect = self.progress[member.rank()].suspect;
-        is_suspect && self.healthy(core).len() >= core.followers_for_quorum()
+    fn is_unneeded_suspect(&self, core: &Core, member: Member) -> bool {
+        let is_suspect = self.progress[member.rank()].is_suspected;
+        is_suspect && self.healthy_followers(core).len() >= core.followers_for_quorum()
     }
 
     /// Resends to followers whose replies are overdue. The resend is direct, because any hop of a
@@ -87,13 +88,13 @@ impl Leader {
         for member in self.take_overdue(context) {
             match self.on_overdue(context, member) {
                 RetryAction::Nothing => {}
-                RetryAction::Substitute => substitute_wanted = true,
-                RetryAction::Chain => broken.push(member),
+                RetryAction::SendToAnotherFollower => substitute_wanted = true,
+                RetryAction::ResendAlongChain => broken.push(member),
             }
         }
         self.resend_chains(context, broken);
         if substitute_wanted {
-            self.maybe_substitute(context);
+            self.maybe_send_to_another_follower(context);
         }
         self.maybe_add_receivers(context);
     }
@@ -107,23 +108,24 @@ impl Leader {
         let is_overdue = |member: &Member| {
             self.overdue_at(core, *member, needs_any_reply).is_some_and(|at| context.now >= at)
         };
-        let mut overdue: Vec<Member> = core.others().iter().filter(is_overdue).collect();
+        let mut overdue: Vec<Member> = core.other_voters().iter().filter(is_overdue).collect();
         if needs_any_reply {
-            let lacking = core.followers_for_quorum() - self.healthy(core).len();
-            let is_suspect = |member: &Member| self.progress[member.rank()].suspect;
+            let lacking = core.followers_for_quorum() - self.healthy_followers(core).len();
+            let is_suspect = |member: &Member| self.progress[member.rank()].is_suspected;
             if overdue.iter().any(is_suspect) {
                 overdue.retain(|member| !is_suspect(member));
                 let is_asked = |member: &Member| {
                     is_suspect(member) && self.progress[member.rank()].pending_reply.is_some()
                 };
-                let mut suspects: Vec<Member> = core.others().iter().filter(is_asked).collect();
-                suspects.sort_by_key(|member| self.progress[member.rank()].addressed_at);
+                let mut suspects: Vec<Member> =
+                    core.other_voters().iter().filter(is_asked).collect();
+                suspects.sort_by_key(|member| self.progress[member.rank()].last_sent_at);
                 let waiting = suspects.split_off(lacking.min(suspects.len()));
                 context.mark_if(!waiting.is_empty(), Mark::SuspectsAskedInTurn);
                 for member in waiting {
                     if let Some(pending) = &mut self.progress[member.rank()].pending_reply {
                         pending.attempts = pending.attempts.saturating_add(1);
-                        pending.since = context.now;
+                        pending.waiting_since = context.now;
                     }
                 }
                 overdue.extend(suspects);
@@ -141,7 +143,7 @@ impl Leader {
             return RetryAction::Nothing;
         };
         pending.attempts = pending.attempts.saturating_add(1);
-        pending.since = context.now;
+        pending.waiting_since = context.now;
         pending.resend_round = self.rounds.newest + 1;
         let attempt = pending.attempts;
         let place = pending.hop_index;
@@ -150,28 +152,32 @@ impl Leader {
         let chains = pending.chain_timeouts;
         context.mark_if(in_chain, Mark::RelayOverdue);
         let waits = !self.batches.is_empty() && progress.matched < oldest && progress.next > oldest;
-        if !progress.suspect {
+        if !progress.is_suspected {
             // The silence of a suspect says nothing about the links to the others.
-            progress.loss.lost();
+            progress.loss.record_lost();
             // A broken chain counts as one loss, however many hops it has.
             if place == 0 {
-                self.loss.lost();
+                self.loss.record_lost();
             }
         }
         context.emit(Event::ResendTimeout { member, attempt, batch_waits: waits });
-        let is_suspect = progress.suspect;
+        let is_suspect = progress.is_suspected;
         let is_lossy = self.is_lossy(context.core);
         if !is_suspect && is_lossy && in_chain && attempt < self.chain_attempts(context.core) {
             context.mark(Mark::ChainSentAgain);
-            return RetryAction::Chain;
+            return RetryAction::ResendAlongChain;
         }
         if !is_suspect && !self.seems_crashed(context, attempt, chains) {
             self.resend_to(context, &[member]);
             // Where messages are often lost, silence does not show that a member is dead.
             let is_first = attempt == 1 && (waits || needed) && !is_lossy;
-            return if is_first { RetryAction::Substitute } else { RetryAction::Nothing };
+            return if is_first {
+                RetryAction::SendToAnotherFollower
+            } else {
+                RetryAction::Nothing
+            };
         }
-        self.suspect(context, member);
+        self.mark_suspected(context, member);
         let progress = &mut self.progress[member.rank()];
         if !needed {
             // Nothing waits for this answer. The next heartbeat asks again.
@@ -189,7 +195,7 @@ impl Leader {
     /// Whether progress depends on a reply. Silent followers are then asked again.
     pub fn needs_replies(&self, core: &Core, now: Micros) -> bool {
         let stale = self.lease.renewed_at() + core.tuning.heartbeat_interval();
-        self.has_work(core) || self.contact_wanted || now > stale
+        self.has_work(core) || self.needs_quorum_contact || now > stale
     }
 
     /// Sends along the hops of broken chains again, in the opposite order. The last hop is visited
@@ -283,13 +289,13 @@ impl Leader {
     }
 
     /// Treats a silent member as crashed until it replies.
-    pub fn suspect(&mut self, context: &mut Context<'_>, member: Member) {
-        if !std::mem::replace(&mut self.progress[member.rank()].suspect, true) {
+    pub fn mark_suspected(&mut self, context: &mut Context<'_>, member: Member) {
+        if !std::mem::replace(&mut self.progress[member.rank()].is_suspected, true) {
             context.emit(Event::Suspected { member });
             *self.suspected_at = context.now;
             // The round that a quorum owes may need this member's answer. On streams, nothing else
             // would ask another member before the next request (rule R90).
-            self.confirm_wanted |=
+            self.needs_read_index_round |=
                 context.core.policies.has_streams() && self.lease.is_reply_pending();
         }
     }
@@ -297,15 +303,15 @@ impl Leader {
     /// `member` has lost its log. It stays out of quorums until it is readmitted (rule R39).
     pub fn on_log_lost(&mut self, context: &mut Context<'_>, member: Member) {
         self.progress[member.rank()].pending_reply = None;
-        self.suspect(context, member);
+        self.mark_suspected(context, member);
     }
 
     /// Probes the other suspects after one has replied, because a partition may have healed. One
     /// message each is cheaper than the elections they would start.
     pub fn ask_other_suspects(&mut self, context: &mut Context<'_>) {
-        for member in context.core.others().iter() {
+        for member in context.core.other_voters().iter() {
             let progress = &self.progress[member.rank()];
-            if progress.suspect && progress.pending_reply.is_none() {
+            if progress.is_suspected && progress.pending_reply.is_none() {
                 context.mark(Mark::OtherSuspectsAsked);
                 self.probe(context, member, Cause::Probe);
             }
@@ -313,10 +319,10 @@ impl Leader {
     }
 
     /// Sends the batch to one more follower, of those that owe no answer.
-    fn maybe_substitute(&mut self, context: &mut Context<'_>) {
-        let responsive = self.responsive(context.core);
+    fn maybe_send_to_another_follower(&mut self, context: &mut Context<'_>) {
+        let responsive = self.responsive_followers(context.core);
         let spare = self
-            .healthy(context.core)
+            .healthy_followers(context.core)
             .iter()
             .filter(|member| self.progress[member.rank()].pending_reply.is_none())
             .min_by_key(|member| self.rotation_key(responsive, *member));
@@ -340,15 +346,15 @@ impl Leader {
             self.progress[member.rank()].matched >= oldest
                 || self.will_acknowledge(core, *member, oldest)
         };
-        let covered = core.others().iter().filter(holds).count();
+        let covered = core.other_voters().iter().filter(holds).count();
         let missing = self.batch_receivers(core).saturating_sub(covered);
         if missing == 0 {
             return;
         }
         let lacks =
             |member: &Member| !holds(member) && self.could_help_commit(core, *member, oldest);
-        let mut spare: Vec<Member> = self.healthy(core).iter().filter(lacks).collect();
-        let responsive = self.responsive(core);
+        let mut spare: Vec<Member> = self.healthy_followers(core).iter().filter(lacks).collect();
+        let responsive = self.responsive_followers(core);
         spare.sort_by_key(|member| self.rotation_key(responsive, *member));
         context.mark_if(!spare.is_empty(), Mark::QuorumWidened);
         for member in spare.into_iter().take(missing) {

@@ -1,6 +1,6 @@
 //! What a leader does differently if its connections are streams (rules R52 to R54).
 
-use super::flow_control::Successor;
+use super::flow_control::SuccessorReadiness;
 use super::leader::{AppendPlan, Leader};
 use crate::message::{Cause, Route};
 use crate::state::{Context, Core};
@@ -25,7 +25,7 @@ impl Leader {
         let is_stream = core.policies.has_streams() && what.route.len() == 1;
         let Some(member) = what.route.first().filter(|_| is_stream) else { return what };
         let progress = &self.progress[member.rank()];
-        // An empty append may name an acknowledged entry: see `confirm_with`.
+        // An empty append may name an acknowledged entry: see `request_read_confirmation`.
         let is_empty = what.first > what.last;
         let names_acknowledged_entry = is_empty && what.last == progress.matched;
         if !names_acknowledged_entry {
@@ -44,7 +44,7 @@ impl Leader {
     /// gets it too, because it may only be waiting for a large entry to arrive.
     pub fn fill_window(&mut self, context: &mut Context<'_>, member: Member) {
         let progress = &self.progress[member.rank()];
-        if !progress.answered || progress.probing || progress.stream.is_closed {
+        if !progress.has_replied || progress.probing || progress.stream.is_closed {
             return;
         }
         while self.lags(context.core, member) && self.has_window_space(context.core, member) {
@@ -54,14 +54,14 @@ impl Leader {
         let is_reply_due = progress.pending_reply.is_some() || progress.stream.is_stalled;
         let is_full = !self.has_window_space(context.core, member);
         // Only an acknowledgement opens the window, so one must be on its way.
-        if is_full && !is_reply_due && !progress.suspect {
+        if is_full && !is_reply_due && !progress.is_suspected {
             self.probe(context, member, Cause::Probe);
         }
     }
 
     /// Asks `member` to confirm this leader for a read. An idle follower is asked only about the
     /// entries that it has acknowledged, so that its answer needs no sync.
-    pub fn confirm_with(&mut self, context: &mut Context<'_>, member: Member) {
+    pub fn request_read_confirmation(&mut self, context: &mut Context<'_>, member: Member) {
         let core = &context.core;
         let progress = &self.progress[member.rank()];
         let last = progress.matched;
@@ -120,7 +120,7 @@ impl Leader {
     ///
     /// An append that wants no answer postpones a heartbeat, but not check-quorum. So such appends
     /// may use up only a third of the time that a quorum has for its answer (rule R15).
-    pub fn renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
+    pub fn lease_renewal_between(&self, core: &Core, from: Micros, to: Micros) -> Option<Micros> {
         if !core.policies.has_streams() {
             return None;
         }
@@ -133,7 +133,7 @@ impl Leader {
         }
 
         let is_reply_due = |member: Member| self.progress[member.rank()].pending_reply.is_some();
-        let is_asked_already = self.healthy(core).iter().any(is_reply_due);
+        let is_asked_already = self.healthy_followers(core).iter().any(is_reply_due);
         (!is_asked_already).then_some(due_at)
     }
 
@@ -142,16 +142,22 @@ impl Leader {
         &mut self,
         context: &mut Context<'_>,
         candidates: MemberSet,
-    ) -> Successor {
+    ) -> SuccessorReadiness {
         let last = context.core.log.last_index();
-        let mut best = Successor::Unreachable;
-        for member in context.core.others().iter().filter(|member| candidates.contains(*member)) {
+        let mut best = SuccessorReadiness::Unreachable;
+        for member in
+            context.core.other_voters().iter().filter(|member| candidates.contains(*member))
+        {
             let progress = &self.progress[member.rank()];
             if progress.stream.is_closed {
                 continue;
             }
             let has_all = progress.is_healthy() && progress.matched == last;
-            best = best.max(if has_all { Successor::Ready } else { Successor::CatchingUp });
+            best = best.max(if has_all {
+                SuccessorReadiness::Ready
+            } else {
+                SuccessorReadiness::CatchingUp
+            });
             let can_ask = progress.is_healthy() && progress.pending_reply.is_none();
             if can_ask && progress.matched < self.batched_through {
                 self.send_append_to(context, member, Cause::CatchUp, true);

@@ -48,7 +48,7 @@ impl RoundTrip {
         self.sampled_at = now;
         self.recent[self.samples % WINDOW] = took;
         self.samples += 1;
-        let sample = self.typical();
+        let sample = self.median();
         let has_shifted =
             sample > Micros(self.smoothed.0 * 2) || self.smoothed > Micros(sample.0 * 2);
         if self.samples < WINDOW || has_shifted {
@@ -63,7 +63,7 @@ impl RoundTrip {
 
     /// The median of the latest samples. With only two of them, the smaller one: the third is zero
     /// then.
-    fn typical(&self) -> Micros {
+    fn median(&self) -> Micros {
         let [one, other, third] = self.recent;
         match self.samples {
             0 | 1 => one,
@@ -120,7 +120,7 @@ pub struct Loss {
 
 impl Loss {
     /// An estimate inherited from the previous leader.
-    pub const fn reported(parts_per_million: u64) -> Loss {
+    pub const fn from_reported(parts_per_million: u64) -> Loss {
         Loss {
             short_term_ppm: parts_per_million,
             long_term_ppm: parts_per_million,
@@ -129,7 +129,7 @@ impl Loss {
     }
 
     /// Notes that `messages` messages arrived.
-    pub fn arrived(&mut self, messages: usize) {
+    pub fn record_delivered(&mut self, messages: usize) {
         for _ in 0..messages {
             self.short_term_ppm -= self.short_term_ppm / SHORT_WINDOW;
             self.long_term_ppm -= self.next_sample_weight(self.long_term_ppm);
@@ -137,7 +137,7 @@ impl Loss {
     }
 
     /// Notes that a message was lost.
-    pub fn lost(&mut self) {
+    pub fn record_lost(&mut self) {
         self.short_term_ppm += (1_000_000 - self.short_term_ppm.min(1_000_000)) / SHORT_WINDOW;
         self.long_term_ppm +=
             self.next_sample_weight(1_000_000 - self.long_term_ppm.min(1_000_000));
@@ -309,7 +309,7 @@ mod tests {
     fn the_upper_loss_estimate_is_two_standard_deviations_above_the_average() {
         let mut loss = Loss::default();
         for message in 0..100 {
-            if message % 10 == 9 { loss.lost() } else { loss.arrived(1) }
+            if message % 10 == 9 { loss.record_lost() } else { loss.record_delivered(1) }
         }
         let expected = per_message_loss(100_000 + 2 * 30_000 + 20_000);
         assert!(loss.upper_bound_ppm().abs_diff(expected) < 500, "{}", loss.upper_bound_ppm());
@@ -332,9 +332,9 @@ mod tests {
     #[test]
     fn the_upper_loss_estimate_rises_soon_but_not_with_each_message() {
         let mut loss = Loss { sample_count: LONG_WINDOW_MESSAGES, ..Loss::default() };
-        (0..2).for_each(|_| loss.lost());
+        (0..2).for_each(|_| loss.record_lost());
         assert!(loss.upper_bound_ppm() < 10_000, "{}", loss.upper_bound_ppm());
-        (0..30).for_each(|_| loss.lost());
+        (0..30).for_each(|_| loss.record_lost());
         assert!(loss.upper_bound_ppm() > 150_000, "{}", loss.upper_bound_ppm());
         // Half of twice 64 messages: a standard deviation is 4.4 %.
         let half =
@@ -348,7 +348,7 @@ mod tests {
         assert!(loss.upper_bound_ppm() >= 30_000, "nothing is known");
         let mut bound = |messages| {
             for message in 0..messages {
-                if message % 5 == 0 { loss.lost() } else { loss.arrived(1) }
+                if message % 5 == 0 { loss.record_lost() } else { loss.record_delivered(1) }
             }
             loss.upper_bound_ppm()
         };
@@ -361,7 +361,7 @@ mod tests {
     fn loss_follows_what_is_lost() {
         let mut loss = Loss::default();
         for message in 0..2_000 {
-            if message % 5 == 0 { loss.lost() } else { loss.arrived(1) }
+            if message % 5 == 0 { loss.record_lost() } else { loss.record_delivered(1) }
         }
         assert!((150_000..250_000).contains(&loss.parts_per_million()), "{loss:?}");
     }
@@ -402,10 +402,10 @@ mod tests {
             ..Loss::default()
         };
         let mut loss = full;
-        loss.arrived(1);
+        loss.record_delivered(1);
         assert_eq!(loss.long_term_ppm, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES);
         let mut loss = Loss { sample_count: LONG_WINDOW_MESSAGES - 1, ..full };
-        loss.arrived(1);
+        loss.record_delivered(1);
         assert_eq!(
             (loss.sample_count, loss.long_term_ppm),
             (LONG_WINDOW_MESSAGES, 1_000_000 - 1_000_000 / LONG_WINDOW_MESSAGES)

@@ -29,7 +29,7 @@ impl Fragment {
     /// The fragment's entries after the end of `log`, which is committed up to `commit`. `None`
     /// unless the two certainly agree up to there: both have the same entry, or both have a
     /// committed one.
-    pub fn continuing(&self, log: &Log, commit: Index) -> Option<&[Entry]> {
+    pub fn entries_after(&self, log: &Log, commit: Index) -> Option<&[Entry]> {
         let last = log.last();
         let known = last.index.checked_sub(self.after)? as usize;
         let (before, rest) = self.entries.split_at_checked(known)?;
@@ -66,9 +66,9 @@ pub(crate) enum LogIntegrity {
     Lost {
         loss: Loss,
         /// The latest term whose leader has answered the report; 0: none.
-        answered_in: Term,
+        acknowledged_in_term: Term,
         /// The loss is not reported again before this time.
-        reports_from: Micros,
+        next_report_at: Micros,
     },
 }
 
@@ -77,18 +77,18 @@ pub(crate) enum LogIntegrity {
 pub(crate) struct VoteRestriction {
     /// Whether the member has dropped a last write that it may have acknowledged, because that
     /// write was torn.
-    pub is_in_doubt: bool,
+    pub has_dropped_torn_write: bool,
     /// The end of the longest log of another voter.
-    pub longest: Position,
+    pub longest_log_end: Position,
     /// When the member has last heard of another member or of a longer log.
     pub progress_at: Micros,
     /// When another member last confirmed this start.
-    pub answered_at: Micros,
+    pub confirmed_at: Micros,
 }
 
 /// Entries that a leader has announced to a member, and that this member lacked at its next start.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct LostAnnouncement {
+pub(crate) struct LostEarlyCommit {
     pub through: Position,
     /// When the leader's objection arrived (rule R93).
     pub since: Micros,

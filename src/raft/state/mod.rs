@@ -8,7 +8,7 @@ pub(crate) mod storage;
 pub(crate) mod unhashed;
 
 use self::estimate::RoundTrip;
-use self::loss::{LogIntegrity, LostAnnouncement, VoteRestriction};
+use self::loss::{LogIntegrity, LostEarlyCommit, VoteRestriction};
 use self::mark::{Mark, Marks};
 use self::random::Random;
 use self::storage::Persistence;
@@ -19,7 +19,7 @@ use crate::log::configuration::Configuration;
 use crate::message::incarnation::Incarnations;
 use crate::message::{AppendReply, Message, PreVote, Repeated};
 use crate::tuning::policy::Policies;
-use crate::tuning::{NON_WATCHER_TIMEOUT, ResendFrom, Tuning};
+use crate::tuning::{NO_HEARTBEAT_ELECTION_TIMEOUT, ResendFrom, Tuning};
 use crate::types::{Index, Member, MemberSet, Micros, RecentRounds, Round, Term};
 
 /// State that outlives a change of role.
@@ -28,7 +28,7 @@ pub(crate) struct Core {
     /// This replica's rank.
     pub me: Member,
     /// Number of members that this one knows, itself included.
-    pub count: usize,
+    pub member_count: usize,
     /// Number of initial members. They have the lowest ranks.
     pub initial_members: usize,
     /// The tuning in force.
@@ -40,24 +40,24 @@ pub(crate) struct Core {
     /// The state that is valid only in `term`.
     pub term_state: TermState,
     /// When a leader was last heard, in microseconds.
-    pub heard_at: Micros,
+    pub leader_heard_at: Micros,
     /// Counts appends with a new round. A change shows that a leader was heard (rule R5).
-    pub times_heard: Unhashed<u64>,
+    pub appends_received: Unhashed<u64>,
     /// The log.
     pub log: Log,
     /// Highest index known to be committed and held here.
     pub commit: Index,
     /// Highest commit index heard of (rule R11), held here or not.
-    pub heard_commit: Index,
+    pub highest_known_commit: Index,
     /// No vote, pre-vote or candidacy before this time (rule R7). Only rises.
-    pub promise_until: Micros,
+    pub no_vote_until: Micros,
     /// When to start an election, unless a leader is heard first.
     pub election_at: Micros,
     /// An earlier time to start an election, because a member with a shorter log has tried (rule
     /// R18). It is cancelled if another member starts first.
     pub early_candidacy_at: Option<Micros>,
     /// After its start, this member begins no election before this time.
-    pub silent_until: Micros,
+    pub startup_silence_until: Micros,
     /// The loss that the newest append of any term reported, in parts per million (rule R29).
     /// `None`: no leader was heard yet.
     pub reported_loss_ppm: Option<u64>,
@@ -80,7 +80,7 @@ pub(crate) struct Core {
     pub integrity: LogIntegrity,
     /// `None` once a managed member has caught up with a leader, and for any other member.
     pub vote_restriction: Option<VoteRestriction>,
-    pub lost_announcement: Option<LostAnnouncement>,
+    pub lost_early_commit: Option<LostEarlyCommit>,
     /// Whether the leader lacks entries that are committed here (rule R81).
     pub has_diverged: bool,
     /// The last non-member that asked for a vote. A new leader notifies it of its removal (rule
@@ -102,10 +102,10 @@ pub(crate) struct TermState {
     /// The leader of this term, if it is known. A pre-candidate goes on naming it (rule R18).
     pub leader: Option<Member>,
     /// Newest round received in this term. Only a newer one resets the election timer (rule R21).
-    pub heard_round: Round,
+    pub last_received_round: Round,
     /// Newest round accepted in this term: the promises of this round and of all earlier ones are
     /// given.
-    pub promised_round: Round,
+    pub last_accepted_round: Round,
     /// The rounds that this member relayed along a chain (rule R14). The model checker
     /// ignores them, because the network may duplicate any message anyway.
     pub relayed_rounds: Unhashed<RecentRounds>,
@@ -118,12 +118,12 @@ pub(crate) struct TermState {
     /// none (rule R29).
     pub advised_timeout: Micros,
     /// The number of inquiries that the newest append asked for (rule R29); zero: none.
-    pub advised_inquiries: u64,
+    pub advised_leader_checks: u64,
     /// When each question of the latest inquiry was sent. The reply then gives the round trip to
     /// the leader.
-    pub inquired_at: Vec<Micros>,
+    pub leader_checks_sent_at: Vec<Micros>,
     /// The question to a silent leader that is in progress (rule R28).
-    pub inquiry: Option<Inquiry>,
+    pub leader_check: Option<LeaderCheck>,
     /// Whether the leader has left the inquiries unanswered since it was last heard.
     pub leader_timed_out: bool,
     /// The members known to be reachable since an election attempt or a lost quorum (rule R28).
@@ -157,14 +157,14 @@ impl Core {
     /// The largest value that `k` of the others have reached: their k-th largest. They are so few
     /// that counting costs less than sorting.
     pub fn kth_largest(&self, k: usize, value: impl Fn(Member) -> u64) -> u64 {
-        let others = self.others();
+        let others = self.other_voters();
         let reached = |least: u64| others.iter().filter(|member| value(*member) >= least).count();
         others.iter().map(&value).filter(|least| reached(*least) >= k).max().unwrap_or(0)
     }
 
     /// Everyone but this member, whether it belongs to the cluster now or not.
     pub fn peers(&self) -> MemberSet {
-        MemberSet::all(self.count).without(MemberSet::only(self.me))
+        MemberSet::all(self.member_count).without(MemberSet::only(self.me))
     }
 
     /// The voters of the latest configuration.
@@ -209,7 +209,7 @@ impl Core {
     }
 
     /// Whether `members` has enough voters to work.
-    pub fn is_viable(&self, members: &Configuration) -> bool {
+    pub fn has_enough_voters(&self, members: &Configuration) -> bool {
         let min_voters = if self.policies.caller_decides_members() { 1 } else { 2 };
         members.voters.len() >= min_voters
     }
@@ -221,7 +221,7 @@ impl Core {
     }
 
     /// The other voters.
-    pub fn others(&self) -> MemberSet {
+    pub fn other_voters(&self) -> MemberSet {
         self.voters().without(MemberSet::only(self.me))
     }
 
@@ -300,7 +300,7 @@ impl Core {
         let least = Micros(self.tuning.resend_timeout_us * 2);
         self.term_state.advised_timeout = match advised_timeout.0 {
             0 => advised_timeout,
-            _ => advised_timeout.clamp(least, NON_WATCHER_TIMEOUT),
+            _ => advised_timeout.clamp(least, NO_HEARTBEAT_ELECTION_TIMEOUT),
         };
     }
 
@@ -324,7 +324,7 @@ impl Core {
     /// When a member that does not lead has to be woken: at once, if an acknowledgement is pending.
     pub fn deadline(&self) -> Micros {
         let inquiry =
-            self.term_state.inquiry.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
+            self.term_state.leader_check.as_ref().map_or(Micros::NEVER, |inquiry| inquiry.next_at);
         let next =
             self.candidacy_at().min(inquiry).min(self.join_request_at).min(self.disk_check_at());
         if self.term_state.pending_ack.is_some() { Micros(0) } else { next }
@@ -332,7 +332,7 @@ impl Core {
 
     /// When to start an election. None starts during an inquiry.
     pub fn candidacy_at(&self) -> Micros {
-        if self.term_state.inquiry.is_some() {
+        if self.term_state.leader_check.is_some() {
             return Micros::NEVER;
         }
         self.election_at.min(self.early_candidacy_at.unwrap_or(Micros::NEVER))
@@ -341,32 +341,32 @@ impl Core {
     /// Until when this member must not vote or start an election. It may be bound by a promise
     /// (rule R7), or the check of its disk may be incomplete (rule R43).
     pub fn vote_blocked_until(&self) -> Micros {
-        self.promise_until.max(self.incarnations.unconfirmed_until())
+        self.no_vote_until.max(self.incarnations.unconfirmed_until())
     }
 
     /// Whether this member must not vote or start an election now.
-    pub fn is_promised(&self, now: Micros) -> bool {
+    pub fn is_vote_blocked(&self, now: Micros) -> bool {
         now < self.vote_blocked_until()
     }
 
     /// Extends the promise. A promise that would end earlier changes nothing (rule R7).
-    pub fn promise(&mut self, now: Micros, length: Micros) {
-        self.promise_until = self.promise_until.max(now + length);
+    pub fn promise_not_to_vote(&mut self, now: Micros, length: Micros) {
+        self.no_vote_until = self.no_vote_until.max(now + length);
         self.persistence.iter_mut().for_each(|persistence| persistence.promise(length));
     }
 
     /// The last index at which this member's own copy counts towards a quorum: the last synced one
     /// (rule R35).
     pub fn own_match_index(&self) -> Index {
-        self.persistence.as_ref().map_or(self.log.last_index(), Persistence::through)
+        self.persistence.as_ref().map_or(self.log.last_index(), Persistence::synced_through)
     }
 }
 
 /// A follower's check that its silent leader is alive (rule R28).
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Inquiry {
+pub(crate) struct LeaderCheck {
     /// How often the leader has been asked.
-    pub asked: u64,
+    pub attempts: u64,
     /// When to ask again, or to give up on the leader.
     pub next_at: Micros,
     /// Pre-vote requests that arrived meanwhile, one for each sender. They are answered when the
@@ -374,7 +374,7 @@ pub(crate) struct Inquiry {
     pub deferred_pre_votes: Vec<(Member, PreVote)>,
     /// The first pre-candidate with a shorter log. It was refused at once, and this member starts
     /// an election instead when the inquiry ends (rule R18).
-    pub replaces: Option<Member>,
+    pub outdated_pre_candidate: Option<Member>,
 }
 
 /// What a step works with: the state, the time, and the list of outputs.
@@ -432,7 +432,7 @@ impl Context<'_> {
             // R40).
             self.core.persistence.iter_mut().for_each(|persistence| persistence.is_dirty = true);
         }
-        self.core.heard_commit = self.core.heard_commit.max(through);
+        self.core.highest_known_commit = self.core.highest_known_commit.max(through);
         self.out.push(Output::Commit { through });
         self.emit(Event::Committed { through });
         true

@@ -73,11 +73,11 @@ pub(crate) struct Persistence {
     /// Term, vote and longest promise as they were stored last, or are being stored.
     last_written_state: (Term, Option<Member>, Micros),
     /// The first entry that no write has included.
-    next: Index,
+    first_unwritten: Index,
     /// The last entry of the write in progress; `None`: there is no such write.
-    in_flight: Option<Index>,
+    write_in_flight_through: Option<Index>,
     /// The log is stored up to here.
-    through: Index,
+    synced_through: Index,
     /// Whether a snapshot, an admission or another member's new incarnation is not written yet.
     pub is_dirty: bool,
     /// Whether the write in progress changes more than the log.
@@ -92,14 +92,14 @@ impl Persistence {
 
     /// The log was truncated from `first` on, so the synced entries there no longer count.
     pub fn truncate_from(&mut self, first: Index) {
-        self.next = self.next.min(first);
-        self.through = self.through.min(first - 1);
-        self.in_flight = self.in_flight.map(|last| last.min(first - 1));
+        self.first_unwritten = self.first_unwritten.min(first);
+        self.synced_through = self.synced_through.min(first - 1);
+        self.write_in_flight_through = self.write_in_flight_through.map(|last| last.min(first - 1));
     }
 
     /// The log is stored up to here.
-    pub const fn through(&self) -> Index {
-        self.through
+    pub const fn synced_through(&self) -> Index {
+        self.synced_through
     }
 
     /// The state after reading `stored`, whose log ends at `last`.
@@ -111,9 +111,9 @@ impl Persistence {
         Persistence {
             longest_promise,
             last_written_state: taken,
-            next,
-            in_flight: None,
-            through,
+            first_unwritten: next,
+            write_in_flight_through: None,
+            synced_through: through,
             is_dirty: false,
             writes_state: Unhashed { value: false },
         }
@@ -121,7 +121,7 @@ impl Persistence {
 
     /// Whether a write is in progress.
     pub const fn is_write_in_flight(&self) -> bool {
-        self.in_flight.is_some()
+        self.write_in_flight_through.is_some()
     }
 
     /// Whether this state differs from the last write.
@@ -131,7 +131,7 @@ impl Persistence {
         voted_for: Option<Member>,
         last: Index,
     ) -> bool {
-        self.next <= last
+        self.first_unwritten <= last
             || self.last_written_state != (term, voted_for, self.longest_promise)
             || self.is_dirty
     }
@@ -142,28 +142,33 @@ impl Persistence {
     }
 
     /// A snapshot up to `last` replaced the log after `commit`. The next write stores it.
-    pub fn replace(&mut self, commit: Index, last: Index) {
+    pub fn replace_with_snapshot(&mut self, commit: Index, last: Index) {
         self.truncate_from(commit + 1);
-        self.next = last + 1;
+        self.first_unwritten = last + 1;
         self.is_dirty = true;
     }
 
     /// Starts a write of this state. Returns its first entry and the longest promise.
-    pub fn take(&mut self, term: Term, voted_for: Option<Member>, last: Index) -> (Index, Micros) {
-        assert!(self.in_flight.is_none(), "two writes are in progress");
+    pub fn begin_write(
+        &mut self,
+        term: Term,
+        voted_for: Option<Member>,
+        last: Index,
+    ) -> (Index, Micros) {
+        assert!(self.write_in_flight_through.is_none(), "two writes are in progress");
         assert!(term >= self.last_written_state.0, "the stored term would go back");
         *self.writes_state = !self.has_state(term, voted_for);
         self.last_written_state = (term, voted_for, self.longest_promise);
-        self.in_flight = Some(last);
+        self.write_in_flight_through = Some(last);
         self.is_dirty = false;
-        (std::mem::replace(&mut self.next, last + 1), self.longest_promise)
+        (std::mem::replace(&mut self.first_unwritten, last + 1), self.longest_promise)
     }
 
     /// Completes the write in progress. Returns false if there is none.
-    pub fn finish(&mut self) -> bool {
+    pub fn finish_write(&mut self) -> bool {
         *self.writes_state = false;
-        let stored = self.in_flight.take();
-        self.through = self.through.max(stored.unwrap_or(0));
+        let stored = self.write_in_flight_through.take();
+        self.synced_through = self.synced_through.max(stored.unwrap_or(0));
         stored.is_some()
     }
 }

@@ -16,7 +16,7 @@ use super::*;
 use crate::Entry;
 use crate::replication::progress::{RoundPosition, SentRound};
 use crate::tuning::{
-    Control, FanOut, HeartbeatTo, NON_WATCHER_TIMEOUT, Reads, ResendFrom, inquiry_gap,
+    Control, FanOut, HeartbeatTo, NO_HEARTBEAT_ELECTION_TIMEOUT, Reads, ResendFrom, inquiry_gap,
 };
 use driven::Driven;
 
@@ -84,7 +84,7 @@ fn a_wait_that_a_leader_has_stated_ends_with_its_term_and_the_own_one_does_not()
     core.election_at = ms(7) + own;
     core.end_advised_timeout(ms(7));
     assert_eq!(core.election_at, ms(7) + own);
-    core.election_at = NON_WATCHER_TIMEOUT;
+    core.election_at = NO_HEARTBEAT_ELECTION_TIMEOUT;
     core.end_advised_timeout(ms(7));
     let least = ms(7) + core.tuning.election_timeout_min();
     assert!(core.election_at >= least && core.election_at <= ms(7) + own);
@@ -97,7 +97,7 @@ fn a_leader_is_believed_in_for_the_timeout_that_it_stated_but_no_longer_than_the
     assert_eq!(core.leader_trust_period(), own);
     core.term_state.advised_timeout = ms(500);
     assert_eq!(core.leader_trust_period(), ms(500));
-    core.term_state.advised_timeout = NON_WATCHER_TIMEOUT;
+    core.term_state.advised_timeout = NO_HEARTBEAT_ELECTION_TIMEOUT;
     assert_eq!(core.leader_trust_period(), own);
 }
 
@@ -115,7 +115,7 @@ fn a_replica_that_yields_waits_two_resends_at_least() {
 fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
     let asked = |inquiries| {
         let tuning = Tuning { inquiries, control: Control::Static, ..course() };
-        (core(tuning.clone()).longest_inquiry(), core(tuning).inquiries_to_advise())
+        (core(tuning.clone()).longest_leader_check(), core(tuning).leader_checks_to_advise())
     };
     let gap = inquiry_gap(ms(3), 3, 1);
     assert_eq!(asked(0), (Micros(0), 0));
@@ -123,13 +123,13 @@ fn inquiries_take_a_timeout_and_the_gaps_before_the_last_one() {
     assert_eq!(asked(3), (ms(3) + gap + gap, 0));
     let adaptive = Tuning { inquiries: 3, control: Control::Adaptive, ..course() };
     let mut core = core(adaptive);
-    assert_eq!(core.inquiries_to_advise(), 3, "where knobs follow what is measured");
+    assert_eq!(core.leader_checks_to_advise(), 3, "where knobs follow what is measured");
     (1..5).for_each(|rank| sample(&mut core, Member(rank), 100, Micros(100)));
     let least = Micros(1_500);
     let gap = inquiry_gap(least, 3, 1);
-    assert_eq!(core.longest_inquiry(), least + gap + gap, "half a resend timeout at least");
+    assert_eq!(core.longest_leader_check(), least + gap + gap, "half a resend timeout at least");
     (core.tuning.inquiries, core.tuning.resend_timeout_us) = (1, 20_000);
-    assert_eq!(core.longest_inquiry(), ms(10));
+    assert_eq!(core.longest_leader_check(), ms(10));
 }
 
 /// A leader of `core` at time 0, whom each follower has answered, and which lacks nothing.
@@ -138,7 +138,7 @@ fn leader(core: &mut Core) -> Leader {
     leader.batches.clear();
     for rank in 1..5 {
         let round = SentRound { number: 1, ..SentRound::default() };
-        leader.progress[rank].accept(&round, 0, Micros(0));
+        leader.progress[rank].record_ack(&round, 0, Micros(0));
     }
     leader
 }
@@ -147,7 +147,7 @@ fn leader(core: &mut Core) -> Leader {
 fn a_quorum_is_in_touch_for_two_resend_timeouts_of_the_slowest_that_counts() {
     let mut core = core(Tuning { resend_from: ResendFrom::RoundTrip, ..course() });
     let mut leader = leader(&mut core);
-    leader.lease.ask(1, ms(10));
+    leader.lease.record_quorum_request(1, ms(10));
     let in_touch =
         |leader: &Leader, core: &Core, after| leader.has_quorum_contact(core, ms(10) + after);
     assert!(in_touch(&leader, &core, Micros(5_999)) && !in_touch(&leader, &core, ms(6)));
@@ -166,10 +166,10 @@ fn a_chain_falls_apart_where_it_would_seldom_get_through() {
     core.tuning.chain_length = 9;
     assert_eq!(leader.chain_length(&core), 2, "no longer than a quorum");
     // Three messages in a row arrive once in ten times where a little more than half are lost.
-    (0..48).for_each(|_| leader.loss.lost());
+    (0..48).for_each(|_| leader.loss.record_lost());
     assert_eq!(leader.chain_length(&core), 2);
-    leader.loss.lost();
-    leader.loss.lost();
+    leader.loss.record_lost();
+    leader.loss.record_lost();
     assert_eq!(leader.chain_length(&core), 1);
     core.tuning.fan_out = FanOut::Thrifty;
     assert_eq!(leader.chain_length(&core), 1);
@@ -204,7 +204,7 @@ fn followers_that_take_more_than_twice_as_long_as_a_quorum_do_not_count() {
             core.round_trips[rank] = Default::default();
             sample(&mut core, Member(rank as u8), 3, Micros(trip_us));
         }
-        leader.responsive(&core).iter().map(|member| member.0).collect::<Vec<_>>()
+        leader.responsive_followers(&core).iter().map(|member| member.0).collect::<Vec<_>>()
     };
     let slack = 5_000;
     assert_eq!(responsive([10_000, 10_000, 10_000, 20_000 + slack]), [1, 2, 3, 4]);
@@ -221,26 +221,29 @@ fn a_quorum_is_lost_an_election_timeout_and_its_inquiries_after_something_waits(
     let mut leader = leader(&mut core);
     assert!(core.tuning.is_sparse());
     leader.waiting_since = Some(ms(100));
-    let lost_at = ms(100) + core.tuning.election_timeout_min() + core.longest_inquiry();
+    let lost_at = ms(100) + core.tuning.election_timeout_min() + core.longest_leader_check();
     assert_eq!(leader.quorum_lost_at(&core), lost_at);
     let half = Micros(core.tuning.election_timeout_min_us / 2);
     leader.maybe_check_quorum(&core, lost_at - half - Micros(1), lost_at);
-    assert!(!leader.quorum_check.wanted, "not yet");
+    assert!(!leader.quorum_check.is_requested, "not yet");
     leader.maybe_check_quorum(&core, lost_at - half, lost_at);
-    assert!(leader.quorum_check.wanted, "half a timeout before");
-    (leader.quorum_check.wanted, leader.contact_wanted, leader.confirm_wanted) =
-        (false, false, false);
+    assert!(leader.quorum_check.is_requested, "half a timeout before");
+    (
+        leader.quorum_check.is_requested,
+        leader.needs_quorum_contact,
+        leader.needs_read_index_round,
+    ) = (false, false, false);
     leader.waiting_since = None;
     assert_eq!(leader.quorum_lost_at(&core), Micros::NEVER);
     (core.tuning.heartbeat_to, core.tuning.quiet) = (HeartbeatTo::Everyone, false);
     assert!(!core.tuning.is_sparse());
-    let lost_at = core.tuning.election_timeout_min() + core.longest_inquiry();
+    let lost_at = core.tuning.election_timeout_min() + core.longest_leader_check();
     assert_eq!(leader.quorum_lost_at(&core), lost_at, "it counts from the last lease");
     let join_request_at = core.tuning.election_timeout_min() - core.tuning.resend_timeout();
     leader.maybe_check_quorum(&core, join_request_at - Micros(1), lost_at);
-    assert!(!leader.contact_wanted);
+    assert!(!leader.needs_quorum_contact);
     leader.maybe_check_quorum(&core, join_request_at, lost_at);
-    assert!(leader.contact_wanted && leader.confirm_wanted);
+    assert!(leader.needs_quorum_contact && leader.needs_read_index_round);
 }
 
 #[test]
@@ -249,11 +252,11 @@ fn a_leader_that_is_out_of_touch_asks_for_a_client_only_if_no_heartbeat_is_near(
         let mut core = core(Tuning { heartbeat_interval_us: heartbeat_us, ..course() });
         let mut leader = leader(&mut core);
         if pending_ack {
-            leader.lease.ask(1, Micros(0));
+            leader.lease.record_quorum_request(1, Micros(0));
         }
-        leader.contact_wanted = wanted;
+        leader.needs_quorum_contact = wanted;
         leader.on_leader_wanted(&mut core, ms(50));
-        leader.confirm_wanted
+        leader.needs_read_index_round
     };
     let soon = 3_000 << 6;
     assert!(asks(soon + 1, true, false));
@@ -268,15 +271,20 @@ fn a_suspect_is_spare_only_while_others_are_a_quorum() {
     let mut leader = leader(&mut core);
     let overdue = |leader: &Leader, core: &Core| leader.overdue_at(core, OTHER, false);
     assert_eq!(overdue(&leader, &core), None, "nothing is awaited");
-    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, hop_index: 0 }, 1, true, ms(10));
+    leader.progress[1].record_sent(
+        RoundPosition { round: 2, hops: 1, hop_index: 0 },
+        1,
+        true,
+        ms(10),
+    );
     assert_eq!(overdue(&leader, &core), Some(ms(13)));
     leader.progress[1].pending_reply.as_mut().unwrap().attempts = 40;
     let often = Micros(3_000 << 6);
     assert_eq!(overdue(&leader, &core), Some(ms(10) + often));
-    leader.progress[1].suspect = true;
+    leader.progress[1].is_suspected = true;
     let seldom = Micros(3_000u64 << 16).min(core.tuning.probe_interval());
     assert_eq!(overdue(&leader, &core), Some(ms(10) + seldom));
-    (leader.progress[2].suspect, leader.progress[3].suspect) = (true, true);
+    (leader.progress[2].is_suspected, leader.progress[3].is_suspected) = (true, true);
     assert_eq!(overdue(&leader, &core), Some(ms(10) + often), "it is needed");
 }
 
@@ -319,7 +327,7 @@ fn a_leader_tells_its_name_and_what_it_has_measured() {
     assert_eq!(leading.raft.status().role.name(), "leader");
     let unknown = crate::state::estimate::Loss::default().upper_bound_ppm();
     assert_eq!(leading.raft.loss_at_most_ppm(), Some(unknown));
-    leading.leader().loss.lost();
+    leading.leader().loss.record_lost();
     assert!(leading.raft.loss_at_most_ppm().is_some_and(|ppm| ppm > unknown));
 }
 
@@ -338,7 +346,7 @@ fn a_window_is_full_with_as_many_batches_as_it_holds() {
 fn a_heartbeat_follows_from_the_timeout_that_was_stated() {
     let mut core = core(course());
     let mut leader = leader(&mut core);
-    leader.progress[1].addressed_at = ms(50);
+    leader.progress[1].last_sent_at = ms(50);
     let interval = core.tuning.heartbeat_interval();
     assert_eq!(leader.heartbeat_at(&core, OTHER), ms(50) + interval, "none was stated");
     leader.progress[1].advised_timeout = core.tuning.election_timeout_min() + ms(650);
@@ -354,9 +362,9 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
     let mut core = core(tuning);
     let mut leader = leader(&mut core);
     leader.proposed_at = ms(1_000);
-    leader.progress[1].suspect = true;
+    leader.progress[1].is_suspected = true;
     let mut asked_at = |addressed_at| {
-        leader.progress[1].addressed_at = addressed_at;
+        leader.progress[1].last_sent_at = addressed_at;
         leader.heartbeat_at(&core, OTHER)
     };
     let last = ms(1_000 + 4 * 4_000);
@@ -368,12 +376,17 @@ fn in_the_quiet_the_silent_are_asked_for_five_probes_after_the_last_work() {
 fn where_much_is_lost_the_living_are_asked_steadily_and_suspects_are_not() {
     let mut core = core(Tuning { silence_is_loss_above_per_mille: 40, ..course() });
     let mut leader = leader(&mut core);
-    leader.progress[1].sent(RoundPosition { round: 2, hops: 1, hop_index: 0 }, 1, true, ms(10));
+    leader.progress[1].record_sent(
+        RoundPosition { round: 2, hops: 1, hop_index: 0 },
+        1,
+        true,
+        ms(10),
+    );
     leader.progress[1].pending_reply.as_mut().unwrap().attempts = 2;
     let overdue = |leader: &Leader| leader.overdue_at(&core, OTHER, false);
     assert_eq!(overdue(&leader), Some(ms(10 + 4 * 3)), "two doublings");
-    (0..30).for_each(|_| leader.loss.lost());
+    (0..30).for_each(|_| leader.loss.record_lost());
     assert_eq!(overdue(&leader), Some(ms(10 + 3)), "loss explains it");
-    leader.progress[1].suspect = true;
+    leader.progress[1].is_suspected = true;
     assert_eq!(overdue(&leader), Some(ms(10 + 4 * 3)));
 }

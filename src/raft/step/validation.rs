@@ -19,7 +19,7 @@ const MAX_ELECTION_TIMEOUT: Micros = Micros::from_seconds(120);
 
 /// Whether a correct member could have sent `message` to this one.
 pub(crate) fn is_plausible(core: &Core, from: Member, message: &Message) -> bool {
-    if from == core.me || from.rank() >= core.count {
+    if from == core.me || from.rank() >= core.member_count {
         return false;
     }
     if message.term() > core.term.saturating_add(MAX_TERMS_AHEAD) || message.term() == 0 {
@@ -50,7 +50,7 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
     let to_me = append.route.first().is_none_or(|first| first == core.me);
     let members = to_me
         && append.leader != core.me
-        && append.leader.rank() < core.count
+        && append.leader.rank() < core.member_count
         && route.is_subset_of(all)
         && append.accepted.is_subset_of(all)
         && !route.contains(append.leader)
@@ -65,7 +65,7 @@ fn is_plausible_append(core: &Core, from: Member, append: &Append, reachable: In
     // A configuration must not name an unknown member. This replica must first be restarted with
     // that member's ID (rule R41).
     let knows = |entry: &Entry| {
-        Configuration::decode(&entry.command).is_none_or(|found| found.ranks() <= core.count)
+        Configuration::decode(&entry.command).is_none_or(|found| found.ranks() <= core.member_count)
     };
     let newest = append.entries.last().map_or(previous.term, |entry| entry.term);
     members

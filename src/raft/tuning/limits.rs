@@ -29,7 +29,7 @@ macro_rules! knob {
 }
 
 /// The settings that may have any value in their range.
-const INDEPENDENT: &[SettingRange] = &[
+const INDEPENDENT_SETTINGS: &[SettingRange] = &[
     knob!(heartbeat_interval_us, 1_000, 10_000_000),
     knob!(message_price_us, 0, 1_000_000),
     knob!(detection_target_us, 50_000, MINUTE),
@@ -56,7 +56,7 @@ const INDEPENDENT: &[SettingRange] = &[
 ];
 
 /// The settings whose range other settings narrow ([`Tuning::check`]).
-const DEPENDENT: &[SettingRange] = &[
+const DEPENDENT_SETTINGS: &[SettingRange] = &[
     knob!(election_timeout_min_us, 2_000, MINUTE),
     knob!(election_timeout_max_us, 3_000, 2 * MINUTE),
     knob!(election_timeout_under_load_us, 0, MINUTE),
@@ -69,7 +69,8 @@ const DEPENDENT: &[SettingRange] = &[
 
 /// The range of the setting `key`, if it is a number with limits.
 pub fn limits_of(key: &str) -> Option<(u64, u64)> {
-    let range = INDEPENDENT.iter().chain(DEPENDENT).find(|range| range.key == key)?;
+    let range =
+        INDEPENDENT_SETTINGS.iter().chain(DEPENDENT_SETTINGS).find(|range| range.key == key)?;
     Some((range.min, range.max))
 }
 
@@ -100,7 +101,7 @@ impl Tuning {
         };
         let limits = |key| limits_of(key).unwrap_or_default();
         self.check_limits()?;
-        for range in INDEPENDENT {
+        for range in INDEPENDENT_SETTINGS {
             within(range.key, (range.get)(self), range.min, range.max)?;
         }
         // With inquiries, a lost heartbeat causes no election.

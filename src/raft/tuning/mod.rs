@@ -10,13 +10,13 @@ use crate::types::Micros;
 
 /// The election timeout for followers that are not watchers. It is finite, so that such a follower
 /// eventually checks on its leader.
-pub(crate) const NON_WATCHER_TIMEOUT: Micros = Micros::from_seconds(120);
+pub(crate) const NO_HEARTBEAT_ELECTION_TIMEOUT: Micros = Micros::from_seconds(120);
 
 /// Most inquiries that a member can be told to make (R28).
 pub const MAX_INQUIRIES: u64 = 20;
 
 /// Inquiries leave no closer together than this.
-const MIN_INQUIRY_GAP: Micros = Micros(3_000);
+const MIN_LEADER_CHECK_GAP: Micros = Micros(3_000);
 
 /// No resend timeout is shorter.
 pub(crate) const MIN_RESEND_TIMEOUT: Micros = Micros(1_000);
@@ -25,21 +25,21 @@ pub(crate) const MIN_RESEND_TIMEOUT: Micros = Micros(1_000);
 pub const MIN_INQUIRY_TIMEOUT: Micros = Micros(1_500);
 
 /// With at most this many inquiries, the second one is sent early.
-const FEW_INQUIRIES: u64 = 2;
+const FEW_LEADER_CHECKS: u64 = 2;
 
 /// The pause after inquiry number `asked` of `inquiries`, if the leader has `timeout` to reply
 /// (R28). Waiting for each reply would be too slow on a long link. Many inquiries imply high loss
 /// and mostly false suspicions. The first one then gets the usual reply time, and the rest follow
 /// quickly.
 pub fn inquiry_gap(timeout: Micros, inquiries: u64, asked: u64) -> Micros {
-    let gap = if inquiries <= FEW_INQUIRIES {
+    let gap = if inquiries <= FEW_LEADER_CHECKS {
         timeout.0 / 4
     } else if asked == 1 {
         timeout.0 * 7 / 10
     } else {
         (timeout.0 / 6 / (inquiries - 2)).min(timeout.0 / 16)
     };
-    Micros(gap).max(MIN_INQUIRY_GAP).min(timeout)
+    Micros(gap).max(MIN_LEADER_CHECK_GAP).min(timeout)
 }
 
 /// The time until the last of `inquiries` times out (R28).

@@ -17,7 +17,7 @@ pub enum Transport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CatchUp {
     /// The log keeps the entries that still matter, and those are sent as usual (rule R37).
-    CleanedLog,
+    CompactedLog,
     /// The log keeps none, and the caller sends a snapshot (rules R45 and R46).
     Snapshots,
 }
@@ -44,7 +44,7 @@ impl Policies {
     /// For a caller that only passes datagrams and commands.
     pub const SELF_CONTAINED: Policies = Policies {
         transport: Transport::Datagrams,
-        catch_up: CatchUp::CleanedLog,
+        catch_up: CatchUp::CompactedLog,
         membership: Membership::ByCore,
     };
 

@@ -54,7 +54,7 @@ fn introduction(report: &Report, goals: &Goals) -> Vec<String> {
     let mut paragraphs = vec!["A profile for `laconic serve`, from `laconic budget`.".to_owned()];
     let about_settings = report.findings.iter().filter(|finding| finding.goals.is_some());
     paragraphs.extend(about_settings.map(|finding| finding.words.clone()));
-    let are_timers_pinned = goals.pin_timers();
+    let are_timers_pinned = goals.has_pinned_timers();
     let timers = if are_timers_pinned {
         "A profile cannot pin timers, so keep --heartbeat-interval and --election-timeout."
     } else {

@@ -1,5 +1,5 @@
 //! The minimum of messages, as all reports show it. The members count its parts, which
-//! [`laconic_mvcc::measure::Minimum`] defines.
+//! [`laconic_mvcc::measure::CostLowerBound`] defines.
 //!
 //! One member can count a minimum that others pay, but each counts only what it spends. So a report
 //! must leave out the part of the minimum that its missing members may have paid.

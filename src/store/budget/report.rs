@@ -284,7 +284,7 @@ impl Report {
     /// The finding `pinned_timers` for a report without [`Report::replay`], which takes several
     /// times as long. Returns `None` too if a replay fails.
     pub fn pinned_timers(&self, evidence: &Evidence) -> Option<Finding> {
-        if evidence.etcd.is_some() || !self.settings.goals.pin_timers() {
+        if evidence.etcd.is_some() || !self.settings.goals.has_pinned_timers() {
             return None;
         }
         let all = evidence.observations(self.diagnosis.verdict.period);

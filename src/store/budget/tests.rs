@@ -8,7 +8,7 @@ use laconic_history::{
     Detail, Evidence, MemberHistory, Operation, Period, ServedRequest, Slice, Stage, StatedBudget,
     Usage,
 };
-use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Purpose, Timeline};
+use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Purpose, RequestTimeline};
 use laconic_raft::{Cause, Disposition, Kind, Member, Micros, To, Why};
 use laconic_records::{Fact, Record};
 
@@ -120,15 +120,15 @@ fn a_slow_request_names_its_longest_stage_and_what_it_waited_behind() {
         origin: Member(2),
         operation: Operation::Delete,
         key,
-        keys: 9_000,
+        changed_keys: 9_000,
         bytes: 20,
     };
-    served.add_write(Timeline {
-        agreement: Micros(9_000),
-        awaited: Bottleneck::Follower(Member(1)),
-        apply: Micros(90_000),
-        behind: Some(heavy.into()),
-        ..Timeline::default()
+    served.add_write(RequestTimeline {
+        consensus_time: Micros(9_000),
+        bottleneck: Bottleneck::Follower(Member(1)),
+        apply_time: Micros(90_000),
+        delayed_by: Some(heavy.into()),
+        ..RequestTimeline::default()
     });
     assert_eq!(
         served.explain(name),

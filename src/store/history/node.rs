@@ -34,7 +34,7 @@ pub struct NodeReading {
 
 fn sent(node: &Node) -> Vec<Sent> {
     let mut rows = Vec::new();
-    for (&(purpose, kind, why), traffic) in &node.costs().sent {
+    for (&(purpose, kind, why), traffic) in &node.costs().sent_messages {
         let sent = Sent {
             purpose,
             kind: type_name(kind, why).into(),
@@ -50,16 +50,16 @@ fn sent(node: &Node) -> Vec<Sent> {
 
 fn spent(node: &Node) -> Spent {
     let costs = node.costs();
-    let minimum = costs.minimum;
+    let minimum = costs.lower_bound;
     Spent {
         commits: costs.commits,
-        overlaps: costs.overlaps,
+        overlaps: costs.overlapping_writes,
         spare_messages: costs.spare_messages,
         third_copy_messages: costs.third_copy_messages,
         log_syncs: costs.syncs,
         log_sync_us: costs.sync_time.0,
         syncs: costs.syncs,
-        bytes_written: costs.written,
+        bytes_written: costs.log_bytes_written,
         min_quorum_messages: minimum.quorum_messages,
         min_follower_messages: minimum.follower_messages,
         min_notice_messages: minimum.notice_messages,
@@ -86,11 +86,11 @@ fn observe(node: &Node, now: Micros) -> Observation {
         has_lease_reads: raft.tuning().reads == Reads::Lease,
         timeout: raft.tuning().election_timeout_min(),
         heartbeat: raft.tuning().heartbeat_interval(),
-        plan: node.plan(),
+        plan: node.timer_plan(),
         balances: node
             .budget_controller()
             .into_iter()
-            .flat_map(BudgetController::balances)
+            .flat_map(BudgetController::compliance)
             .collect(),
         is_leader: raft.is_leader(),
         is_leaderless: raft.trusted_leader().is_none(),
@@ -116,12 +116,14 @@ impl NodeReading {
                 .alarms
                 .list(alarm::CORRUPT)
                 .iter()
-                .any(|it| *it != AlarmMember::CLOSED),
+                .any(|it| *it != AlarmMember::CLOSED_FOR_MIGRATION),
             is_closed: state.alarms.is_closed(),
             expired_leases: node.costs().expired_leases,
-            lapsed_leases: node.costs().lapsed_leases,
-            lapsed_without_keys: node.costs().lapsed_without_keys,
-            batch_wait: node.budget_controller().map_or(Micros(0), BudgetController::wait),
+            lapsed_leases: node.costs().expired_renewed_leases,
+            lapsed_without_keys: node.costs().expired_renewed_without_keys,
+            batch_wait: node
+                .budget_controller()
+                .map_or(Micros(0), BudgetController::max_batch_wait),
             levels: [state.size(), history as u64, keys.count() as u64, state.leases.len() as u64],
         }
     }

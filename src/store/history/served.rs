@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_mvcc::Operation;
 use laconic_mvcc::api::Bytes;
-use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, Timeline};
+use laconic_mvcc::measure::{Bottleneck, ExpensiveWrite, RequestTimeline};
 use laconic_raft::{Member, Micros};
 use laconic_util::words::{bytes, counted, time};
 
@@ -106,7 +106,7 @@ pub struct ServedRequest {
 }
 
 /// One request's part of the messages that it shared with others.
-fn millionths_of_batch(timeline: &Timeline) -> u64 {
+fn millionths_of_batch(timeline: &RequestTimeline) -> u64 {
     1_000_000_u64.checked_div(timeline.shared_by.into()).unwrap_or(0)
 }
 
@@ -124,7 +124,7 @@ impl ServedRequest {
     }
 
     /// Adds a write that the member has made for it.
-    pub fn add_write(&mut self, timeline: Timeline) {
+    pub fn add_write(&mut self, timeline: RequestTimeline) {
         if timeline.is_agreed {
             self.tally.commits += 1;
             self.tally.batch_parts += millionths_of_batch(&timeline);
@@ -133,7 +133,7 @@ impl ServedRequest {
     }
 
     /// Adds a read that the leader has confirmed for it.
-    pub fn add_read(&mut self, timeline: Timeline) {
+    pub fn add_read(&mut self, timeline: RequestTimeline) {
         if timeline.is_agreed {
             self.tally.reads += 1;
             self.tally.confirmation_parts += millionths_of_batch(&timeline);
@@ -141,15 +141,15 @@ impl ServedRequest {
         self.add_stages(timeline);
     }
 
-    fn add_stages(&mut self, timeline: Timeline) {
-        self.spend(Stage::Queue, timeline.queue);
-        self.spend(Stage::Agreement(timeline.awaited), timeline.agreement);
-        self.spend(Stage::Apply, timeline.apply);
+    fn add_stages(&mut self, timeline: RequestTimeline) {
+        self.spend(Stage::Queue, timeline.queue_time);
+        self.spend(Stage::Agreement(timeline.bottleneck), timeline.consensus_time);
+        self.spend(Stage::Apply, timeline.apply_time);
         if timeline.saw_election {
             self.saw_election = true;
         }
-        if timeline.behind.is_some() {
-            self.behind_write = timeline.behind;
+        if timeline.delayed_by.is_some() {
+            self.behind_write = timeline.delayed_by;
         }
     }
 
@@ -232,8 +232,14 @@ impl ServedRequest {
         if let Some((stage, spent)) = self.stages.iter().max_by_key(|(_, spent)| *spent) {
             line += &format!("; {} took {}", stage.words(&name), shown(*spent));
         }
-        if let Some(ExpensiveWrite { origin, operation, key, keys, bytes: size, .. }) =
-            self.behind_write.as_deref()
+        if let Some(ExpensiveWrite {
+            origin,
+            operation,
+            key,
+            changed_keys: keys,
+            bytes: size,
+            ..
+        }) = self.behind_write.as_deref()
         {
             let size = match keys {
                 2.. => format!(" of {}", counted(*keys, "key", "keys")),

@@ -259,10 +259,10 @@ fn operations_keep_their_released_names() {
 fn an_operation_of_a_later_version_keeps_its_name() {
     let later: Operation = serde_json::from_value("lease transfer".into()).unwrap();
     assert_eq!(serde_json::to_value(later).unwrap(), "lease transfer");
-    assert_ne!(later, Operation::named("lease split"));
+    assert_ne!(later, Operation::from_name("lease split"));
 
     // An overlong name is cut between two characters.
-    let overlong = Operation::named(&format!("x{}", "é".repeat(100)));
+    let overlong = Operation::from_name(&format!("x{}", "é".repeat(100)));
     assert_eq!(overlong.name(), format!("x{}", "é".repeat(14)));
 }
 

@@ -273,7 +273,7 @@ impl Usage {
             let row = |tally| UsageRow { tally, ..UsageRow::default() };
             let operations = self.operations.take_recent();
             slice.operations = operations
-                .map(|(name, it)| UsageRow { operation: Operation::named(&name), ..row(it) })
+                .map(|(name, it)| UsageRow { operation: Operation::from_name(&name), ..row(it) })
                 .collect();
             slice.clients =
                 self.clients.take_recent().map(|(who, it)| UsageRow { who, ..row(it) }).collect();

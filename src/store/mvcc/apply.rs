@@ -9,7 +9,7 @@ use prost::Message;
 
 use crate::api::Bytes;
 use crate::command::{Command, Origin, RequestId, Write};
-use crate::error::{ApplyError, Blocked, Error};
+use crate::error::{ApplyError, BlockedOnValue, Error};
 use crate::measure::ExpensiveWrite;
 use crate::state::{ClientLocation, LostValuePolicy, Outcome, Revision, State};
 use crate::values::{SourceEntry, Version};
@@ -22,8 +22,8 @@ const EXPENSIVE_KEYS: u64 = 1_000;
 /// How many compacted versions a job frees at least.
 const MIN_SWEEP_STEPS: usize = 1_000;
 /// A quick job has at most this many entries, of this size together.
-const QUICK_ENTRIES: usize = 128;
-const QUICK_BYTES: usize = 256 << 10;
+const MAX_INLINE_ENTRIES: usize = 128;
+const MAX_INLINE_BYTES: usize = 256 << 10;
 
 /// The digests of the latest states, to compare with the one in each command (rule R51).
 #[derive(Debug, Default)]
@@ -90,7 +90,7 @@ impl DecodedEntry {
     /// Whether the check of its caller's permissions takes little time in `state`.
     fn is_quick_to_authorize(&self, state: &State) -> bool {
         let DecodedEntry::Write(write, command, _) = self else { return true };
-        state.permit_if_quick(command.caller.as_deref(), write.need()).is_some()
+        state.authorize_if_quick(command.caller.as_deref(), write.permission()).is_some()
     }
 
     /// Whether the entry can concern many keys or wait for the disk, although it has few bytes.
@@ -116,12 +116,12 @@ fn decode(after: Index, entries: &[Entry]) -> impl Iterator<Item = DecodedEntry>
 #[derive(Debug)]
 pub struct ApplyJob {
     /// The result so far. Its state is the one before the entries.
-    applied: Applied,
+    applied: ApplyResult,
     entries: Arc<[Entry]>,
-    /// The decoded entries, if [`ApplyJob::is_quick`] has needed them.
+    /// The decoded entries, if [`ApplyJob::can_run_inline`] has needed them.
     decoded: Option<Vec<DecodedEntry>>,
     /// The history before this revision may be freed.
-    release: Option<Revision>,
+    free_history_before: Option<Revision>,
 }
 
 /// The result of one of this member's own writes.
@@ -134,20 +134,20 @@ pub(crate) struct OwnResult {
 
 /// The result of an [`ApplyJob`].
 #[derive(Debug)]
-pub struct Applied {
+pub struct ApplyResult {
     pub(crate) state: State,
     pub(crate) digests: Digests,
     /// This member, if it has clients. Only they need results.
     me: Option<Origin>,
     pub(crate) results: Vec<OwnResult>,
     /// The IDs of the leases that may have been granted or deleted.
-    pub(crate) leases: Vec<i64>,
+    pub(crate) changed_leases: Vec<i64>,
     /// Whether this member's state differs from another's, or an entry could not be decoded.
     pub(crate) has_diverged: bool,
     /// The last expensive write.
     pub(crate) last_expensive_write: Option<ExpensiveWrite>,
     /// The version whose value the next entry needs. The job has ended before that entry.
-    pub(crate) blocked: Option<Version>,
+    pub(crate) blocked_on_value: Option<Version>,
     /// The entries up to this index do without values that cannot be read.
     skips_lost_values_through: Index,
 }
@@ -155,7 +155,12 @@ pub struct Applied {
 impl ApplyJob {
     /// A job for a member without clients, as at its start. `entries` follow `state`.
     pub(crate) fn new(state: State, entries: Arc<[Entry]>, release: Option<Revision>) -> ApplyJob {
-        ApplyJob { applied: Applied::new(state), entries, decoded: None, release }
+        ApplyJob {
+            applied: ApplyResult::new(state),
+            entries,
+            decoded: None,
+            free_history_before: release,
+        }
     }
 
     /// Makes the job build results for the clients of `me`, and go on with these `digests`.
@@ -174,11 +179,11 @@ impl ApplyJob {
     /// Whether running the job is surely quicker than passing it to another thread. Such a job
     /// never touches the disk (rule R64). This may decode the entries, and keeps the result for
     /// [`ApplyJob::run`].
-    pub fn is_quick(&mut self) -> bool {
+    pub fn can_run_inline(&mut self) -> bool {
         let state = &self.applied.state;
         let bytes: usize = self.entries.iter().map(|entry| entry.command.len()).sum();
-        let is_large = self.entries.len() > QUICK_ENTRIES || bytes > QUICK_BYTES;
-        let sweeps = state.keys.needs_sweep() || self.release.is_some();
+        let is_large = self.entries.len() > MAX_INLINE_ENTRIES || bytes > MAX_INLINE_BYTES;
+        let sweeps = state.keys.needs_sweep() || self.free_history_before.is_some();
         if is_large || sweeps {
             return false;
         }
@@ -188,10 +193,10 @@ impl ApplyJob {
 
     /// Applies the entries, and frees some of what is compacted. It stops before an entry that
     /// needs a damaged value.
-    pub fn run(self) -> Applied {
-        let ApplyJob { mut applied, entries, decoded, release } = self;
+    pub fn run(self) -> ApplyResult {
+        let ApplyJob { mut applied, entries, decoded, free_history_before: release } = self;
         let first_index = applied.state.index;
-        let changes_before = applied.state.keys.changes();
+        let changes_before = applied.state.keys.history_len();
         match decoded {
             Some(decoded) => applied.apply_all(decoded),
             None => applied.apply_all(decode(first_index, &entries)),
@@ -202,25 +207,25 @@ impl ApplyJob {
             keys.release_history(revision);
         }
         // A change takes two steps to sweep. At this pace, no load can outrun the sweep.
-        let new_changes = keys.changes() - changes_before;
+        let new_changes = keys.history_len() - changes_before;
         keys.sweep(MIN_SWEEP_STEPS + 2 * new_changes);
-        keys.values_mut().settle(*index);
+        keys.values_mut().locate_and_evict(*index);
         keys.assert_consistent();
         applied
     }
 }
 
-impl Applied {
-    fn new(state: State) -> Applied {
-        Applied {
+impl ApplyResult {
+    fn new(state: State) -> ApplyResult {
+        ApplyResult {
             state,
             digests: Digests::default(),
             me: None,
             results: Vec::new(),
-            leases: Vec::new(),
+            changed_leases: Vec::new(),
             has_diverged: false,
             last_expensive_write: None,
-            blocked: None,
+            blocked_on_value: None,
             skips_lost_values_through: 0,
         }
     }
@@ -233,9 +238,9 @@ impl Applied {
                 DecodedEntry::Internal => {}
                 DecodedEntry::Unknown => self.has_diverged = true,
                 DecodedEntry::Write(write, command, source) => {
-                    if let Err(Blocked(version, _)) = self.apply(write, &command, source) {
+                    if let Err(BlockedOnValue(version, _)) = self.apply(write, &command, source) {
                         self.state.index -= 1;
-                        self.blocked = Some(version);
+                        self.blocked_on_value = Some(version);
                         return;
                     }
                 }
@@ -248,10 +253,10 @@ impl Applied {
         write: Write,
         command: &Command,
         source: SourceEntry,
-    ) -> Result<(), Blocked> {
+    ) -> Result<(), BlockedOnValue> {
         assert_eq!(source.index, self.state.index, "an entry is applied at the wrong index");
         // Members of 0.1.3 skipped such an entry, so its replay must skip it too.
-        if !command.is_deep && write.is_deep() {
+        if !command.is_deep && write.is_deeply_nested() {
             return Ok(());
         }
         if self.digests.conflicts_with(command, self.me) {
@@ -259,7 +264,7 @@ impl Applied {
         }
         let is_own = self.me.is_some_and(|me| command.is_from(me));
         let client = if is_own { ClientLocation::Here } else { ClientLocation::Elsewhere };
-        let result = match self.state.permit(command.caller.as_deref(), write.need()) {
+        let result = match self.state.authorize(command.caller.as_deref(), write.permission()) {
             Ok(()) => self.apply_authorized(write, command, source, client)?,
             Err(denial) => Err(denial),
         };
@@ -277,9 +282,9 @@ impl Applied {
         command: &Command,
         source: SourceEntry,
         client: ClientLocation,
-    ) -> Result<Result<Outcome, Error>, Blocked> {
+    ) -> Result<Result<Outcome, Error>, BlockedOnValue> {
         if let Some(id) = write.lease_id() {
-            self.leases.push(id);
+            self.changed_leases.push(id);
         }
         let (operation, key) = write.summary();
         let is_compaction = matches!(write, Write::Compact(_));
@@ -307,7 +312,7 @@ impl Applied {
                 operation,
                 // A slice would keep the whole entry in memory.
                 key: Bytes::copy_from_slice(&key),
-                keys,
+                changed_keys: keys,
                 bytes,
             });
         }
@@ -320,7 +325,8 @@ impl Applied {
 /// cannot be read.
 pub fn replay(state: State, entries: Arc<[Entry]>) -> State {
     let decoded = decode(state.index, &entries);
-    let mut applied = Applied { skips_lost_values_through: Index::MAX, ..Applied::new(state) };
+    let mut applied =
+        ApplyResult { skips_lost_values_through: Index::MAX, ..ApplyResult::new(state) };
     applied.apply_all(decoded);
     applied.state
 }

@@ -43,7 +43,8 @@ pub struct Command {
     /// The change to make.
     #[prost(oneof = "Write", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 18, 20, 21")]
     pub write: Option<Write>,
-    /// Set if [`Write::is_deep`]. Without it, such a write is from 0.1.3, which skipped it.
+    /// Set if [`Write::is_deeply_nested`]. Without it, such a write is from 0.1.3, which skipped
+    /// it.
     #[prost(bool, tag = "17")]
     pub is_deep: bool,
     /// Who asked for it; `None` while authentication is off at the origin.
@@ -236,8 +237,11 @@ impl Write {
     }
 
     /// Whether the write is a transaction that members of 0.1.3 cannot decode.
-    pub fn is_deep(&self) -> bool {
-        matches!(self, Write::Keys(RequestOp { request: Some(request) }) if request.is_deep())
+    pub fn is_deeply_nested(&self) -> bool {
+        matches!(
+            self,
+            Write::Keys(RequestOp { request: Some(request) }) if request.is_deeply_nested()
+        )
     }
 }
 

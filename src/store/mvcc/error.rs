@@ -5,7 +5,7 @@ use crate::values::{Unavailable, Version};
 /// The effect of an entry depends on the value of this version, which cannot be read. The other
 /// members may be able to, so this one must wait for its repair (rule R61).
 #[derive(Clone, Debug)]
-pub struct Blocked(pub Version, pub Unavailable);
+pub struct BlockedOnValue(pub Version, pub Unavailable);
 
 /// Why a write has no outcome.
 #[derive(Clone, Debug)]
@@ -13,7 +13,7 @@ pub enum ApplyError {
     /// The write's client gets this error.
     Client(Error),
     /// The write has changed nothing, and must be applied again.
-    Blocked(Blocked),
+    Blocked(BlockedOnValue),
 }
 
 impl From<Error> for ApplyError {
@@ -22,8 +22,8 @@ impl From<Error> for ApplyError {
     }
 }
 
-impl From<Blocked> for ApplyError {
-    fn from(blocked: Blocked) -> ApplyError {
+impl From<BlockedOnValue> for ApplyError {
+    fn from(blocked: BlockedOnValue) -> ApplyError {
         ApplyError::Blocked(blocked)
     }
 }
@@ -31,10 +31,10 @@ impl From<Blocked> for ApplyError {
 impl ApplyError {
     /// The error of a request that ran on a view. No other member runs it, so only its client
     /// suffers from a value that cannot be read.
-    pub fn on_a_view(self) -> Error {
+    pub fn into_read_error(self) -> Error {
         match self {
             ApplyError::Client(error) => error,
-            ApplyError::Blocked(Blocked(_, unavailable)) => unavailable.into(),
+            ApplyError::Blocked(BlockedOnValue(_, unavailable)) => unavailable.into(),
         }
     }
 }
@@ -43,7 +43,7 @@ impl Error {
     /// This error, if it has struck the response of a write that took effect. The client must not
     /// take that for a refusal, and repeat the write.
     #[must_use]
-    pub const fn after_effect(self) -> Error {
+    pub const fn for_applied_write(self) -> Error {
         match self {
             Error::ReadsTooMuch => Error::ResponseTooLarge,
             _ => Error::ResponseUnreadable,

@@ -34,7 +34,7 @@ pub struct KeyRange {
 
 impl KeyRange {
     /// Whether the range has no key but its start.
-    pub fn is_single(&self) -> bool {
+    pub fn is_single_key(&self) -> bool {
         matches!(&self.end, RangeEnd::Before(end) if end.strip_suffix(&[0]) == Some(&self.start))
     }
 

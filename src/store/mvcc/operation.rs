@@ -27,7 +27,7 @@ macro_rules! operations {
             }
 
             /// The operation with this `name`.
-            pub fn named(name: &str) -> Operation {
+            pub fn from_name(name: &str) -> Operation {
                 match name {
                     $($name => Operation::$variant,)*
                     _ => Operation::Unknown(UnknownName::new(name)),
@@ -115,7 +115,7 @@ impl Serialize for Operation {
 
 impl<'de> Deserialize<'de> for Operation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Operation, D::Error> {
-        String::deserialize(deserializer).map(|name| Operation::named(&name))
+        String::deserialize(deserializer).map(|name| Operation::from_name(&name))
     }
 }
 

@@ -13,11 +13,11 @@ use crate::api::{Request, User};
 use crate::command::{Caller, Write};
 use crate::error::Error;
 use crate::key_range::RangeEnd;
-use crate::state::{Access, Auth, Coverage, ROOT, State, in_range};
+use crate::state::{Access, Auth, ROOT, State, UserPermissions, in_range};
 
 /// The most searches in a user's permissions that count as little work. The largest usual
 /// transaction needs fewer.
-const QUICK_STEPS: u64 = 1_000;
+const MAX_QUICK_CHECK_STEPS: u64 = 1_000;
 
 /// What a request needs while authentication is on. The role `root` has all of it.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ pub enum RequiredPermission<'a> {
     /// The role `root`.
     Root,
     /// To be the user with this name.
-    Named(&'a str),
+    OwnUser(&'a str),
     /// The role with this name.
     Role(&'a str),
     /// Every permission that any branch of this request could use.
@@ -46,7 +46,7 @@ pub enum RequiredPermission<'a> {
 
 impl Write {
     /// What the write's caller needs.
-    pub fn need(&self) -> RequiredPermission<'_> {
+    pub fn permission(&self) -> RequiredPermission<'_> {
         match self {
             Write::Keys(op) => {
                 op.request.as_ref().map_or(RequiredPermission::Root, RequiredPermission::Keys)
@@ -70,7 +70,7 @@ impl User {
 
 impl Auth {
     /// The caller of a member's own writes. While authentication is off, entries name none.
-    pub fn member(&self) -> Option<Caller> {
+    pub fn internal_caller(&self) -> Option<Caller> {
         self.is_enabled.then(|| Caller { is_member: true, ..Caller::default() })
     }
 }
@@ -81,17 +81,21 @@ impl State {
     /// # Errors
     /// As in etcd.
     #[inline]
-    pub fn permit(&self, caller: Option<&Caller>, need: RequiredPermission) -> Result<(), Error> {
+    pub fn authorize(
+        &self,
+        caller: Option<&Caller>,
+        need: RequiredPermission,
+    ) -> Result<(), Error> {
         let Some(user) = self.user_to_check(caller, need)? else { return Ok(()) };
-        let known = self.auth.known_coverage(user);
-        let coverage = known.unwrap_or_else(|| self.auth.compute_coverage(user));
+        let known = self.auth.cached_permissions(user);
+        let coverage = known.unwrap_or_else(|| self.auth.compute_permissions(user));
         PermissionCheck::new(self, coverage, u64::MAX).verdict(need)
     }
 
-    /// The result of [`State::permit`], if it takes little time (rule R69). It does not for a
+    /// The result of [`State::authorize`], if it takes little time (rule R69). It does not for a
     /// user's first request after a change of users or roles, or for keys that need very many
     /// different permissions.
-    pub fn permit_if_quick(
+    pub fn authorize_if_quick(
         &self,
         caller: Option<&Caller>,
         need: RequiredPermission,
@@ -101,7 +105,8 @@ impl State {
             Ok(None) => return Some(Ok(())),
             Err(error) => return Some(Err(error)),
         };
-        let rights = PermissionCheck::new(self, self.auth.known_coverage(user)?, QUICK_STEPS);
+        let rights =
+            PermissionCheck::new(self, self.auth.cached_permissions(user)?, MAX_QUICK_CHECK_STEPS);
         let verdict = rights.verdict(need);
         (rights.steps_left.get() > 0).then_some(verdict)
     }
@@ -133,19 +138,19 @@ impl State {
             // A trusted certificate is enough for this, as in etcd.
             (_, RequiredPermission::User) => Ok(None),
             (Some(user), _) if user.has_role(ROOT) => Ok(None),
-            (Some(user), RequiredPermission::Named(name)) if user.name == name => Ok(None),
+            (Some(user), RequiredPermission::OwnUser(name)) if user.name == name => Ok(None),
             (Some(user), RequiredPermission::Role(role)) if user.has_role(role) => Ok(None),
             (
                 Some(_),
                 RequiredPermission::Root
-                | RequiredPermission::Named(_)
+                | RequiredPermission::OwnUser(_)
                 | RequiredPermission::Role(_),
             ) => Err(Error::PermissionDenied),
             (Some(user), _) => Ok(Some(user)),
             (
                 None,
                 RequiredPermission::Root
-                | RequiredPermission::Named(_)
+                | RequiredPermission::OwnUser(_)
                 | RequiredPermission::Role(_),
             ) => Err(Error::UserNotFound),
             (None, _) => Err(Error::PermissionDenied),
@@ -156,13 +161,13 @@ impl State {
 /// One check of the permissions of a user without the role `root`.
 struct PermissionCheck<'a> {
     state: &'a State,
-    coverage: Coverage,
+    coverage: UserPermissions,
     /// How many more searches it may make. Without any, it denies everything.
     steps_left: Cell<u64>,
 }
 
 impl<'a> PermissionCheck<'a> {
-    const fn new(state: &'a State, coverage: Coverage, steps: u64) -> PermissionCheck<'a> {
+    const fn new(state: &'a State, coverage: UserPermissions, steps: u64) -> PermissionCheck<'a> {
         PermissionCheck { state, coverage, steps_left: Cell::new(steps) }
     }
 
@@ -178,7 +183,7 @@ impl<'a> PermissionCheck<'a> {
             RequiredPermission::Nothing
             | RequiredPermission::User
             | RequiredPermission::Root
-            | RequiredPermission::Named(_)
+            | RequiredPermission::OwnUser(_)
             | RequiredPermission::Role(_) => {
                 unreachable!("only a need for keys depends on permissions")
             }
@@ -229,8 +234,8 @@ impl<'a> PermissionCheck<'a> {
         // All keys of the lease before this one are allowed.
         let mut next: &[u8] = &[];
         while self.take_step() {
-            let Some(key) = self.state.keys.of_lease(id, next).next() else { return true };
-            match self.coverage.reach(access, key) {
+            let Some(key) = self.state.keys.keys_of_lease(id, next).next() else { return true };
+            match self.coverage.allowed_range_end(access, key) {
                 None => return false,
                 Some(RangeEnd::Unbounded) => return true,
                 Some(RangeEnd::Before(end)) => next = end,
@@ -244,7 +249,7 @@ impl<'a> PermissionCheck<'a> {
         // All keys of the range before this one are allowed.
         let mut next = key;
         while self.take_step() {
-            match self.coverage.reach(access, next) {
+            match self.coverage.allowed_range_end(access, next) {
                 None => return false,
                 Some(RangeEnd::Before(reached)) if in_range(reached, key, end) => next = reached,
                 Some(_) => return true,

@@ -26,7 +26,7 @@ pub enum QuotaDecision {
 }
 
 /// Judges a write of `bytes`. Only a confirmed state can refuse it.
-pub fn judge(state: &State, freshness: Freshness, bytes: u64, quota: u64) -> QuotaDecision {
+pub fn check_quota(state: &State, freshness: Freshness, bytes: u64, quota: u64) -> QuotaDecision {
     // Only a later revision can free these deletions, so they must not prevent it.
     let size = state.size() - state.keys.compacted_deletion_bytes();
     let has_alarm = state.has_alarm(alarm::NO_SPACE);

@@ -10,7 +10,7 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::apply::replay;
-use crate::disk::{Disk, Recovered, WriteJob, empty_write, failed, keep_all};
+use crate::disk::{Disk, RecoveredState, WriteJob, empty_write, failed, quarantine_all_data};
 use crate::snapshot::Snapshot;
 use crate::state::{Alarms, Members, State};
 
@@ -24,7 +24,7 @@ pub fn with_whole_log(state: State, mut log: Log) -> Snapshot {
 
 /// The keys, leases, users and limits of `backup`, as the first snapshot of a cluster of `members`.
 /// A store that was closed for a move stays closed.
-pub fn restored(backup: State, members: &Members) -> Snapshot {
+pub fn snapshot_from_backup(backup: State, members: &Members) -> Snapshot {
     let State { index, keys, leases, auth, limits, alarms, .. } = backup;
     let alarms = Alarms::closed_if(alarms.is_closed());
     // The index goes on, because leases are told apart by the index of their grant.
@@ -36,7 +36,7 @@ pub fn restored(backup: State, members: &Members) -> Snapshot {
 }
 
 /// Identifies the state from which a cluster starts. It is never 0.
-pub fn origin(state: &State) -> u64 {
+pub fn initial_state_hash(state: &State) -> u64 {
     let mut numbers = vec![state.index, state.keys.digest(), state.keys.compacted() as u64];
     for used in state.limits.all() {
         numbers.push(xxh3_64(&used.limit.encode_to_vec()));
@@ -55,7 +55,7 @@ pub fn origin(state: &State) -> u64 {
 
 /// The next snapshot of the member with this `id` and `term`: its `whole` log, then the removal of
 /// all others. `None` if the log does not list it as a member.
-pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
+pub fn single_member_snapshot(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
     let Snapshot { mut base, mut state } = whole;
     let (me, _) = state.members.find(id).ok()?;
     state.index += 1;
@@ -69,7 +69,7 @@ pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
     }
     let voters = MemberSet::only(me);
     let gone = MemberSet::all(slots.len()).without(voters);
-    let since = slots.iter().map(|slot| slot.since).collect();
+    let since = slots.iter().map(|slot| slot.first_incarnation).collect();
     let command = Configuration { voters, learner: None, gone, since }.encode();
     base.push_row(state.index, Entry { term: term + 1, command });
     Some(Snapshot { base, state })
@@ -83,11 +83,11 @@ pub fn alone(whole: Snapshot, id: u64, term: Term) -> Option<Snapshot> {
 pub fn start_from<F: Files>(
     snapshot: Snapshot,
     disk: &mut Disk<F>,
-    recovered: &mut Recovered,
+    recovered: &mut RecoveredState,
 ) -> Result<Option<String>, StoreError> {
     let mut kept_in = None;
     if recovered.loss.is_some() {
-        let kept = keep_all(disk.files());
+        let kept = quarantine_all_data(disk.files());
         kept_in = Some(kept.map_err(|source| failed(disk.files(), "", source))?);
     }
     let last = snapshot.base.last();

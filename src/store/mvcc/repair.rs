@@ -6,15 +6,15 @@ use laconic_raft::Member;
 
 use crate::api::Bytes;
 use crate::disk::{check_files, versions_in};
-use crate::frame::{Copy, FetchRequest, FetchResponse};
+use crate::frame::{FetchRequest, FetchResponse, ValueCopy};
 use crate::state::{Revision, State};
-use crate::values::{FileId, Storage, Version};
+use crate::values::{FileId, ValueStorage, Version};
 
 /// What the operator must learn about this member's disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DamageEvent {
     /// A file is damaged. The text names it, and says how.
-    Found(String),
+    DamageFound(String),
     /// A member has had good copies. It is this one if they were in its memory.
     Repaired {
         /// The member's rank.
@@ -23,26 +23,26 @@ pub enum DamageEvent {
         values: u64,
     },
     /// No member that answered has the value of this version.
-    Lost {
+    ValueLost {
         /// The version's key.
         key: Vec<u8>,
         /// The version's revision.
         revision: Revision,
     },
     /// An entry is applied without a lost value that it depends on.
-    AppliedWithout {
+    AppliedWithoutValue {
         /// The entry.
         index: u64,
         /// The key of the value.
         key: Vec<u8>,
     },
     /// An entry needs a value that nobody has any more, so another member's state is taken.
-    TookState {
+    InstalledPeerState {
         /// The member's rank.
         from: u8,
     },
     /// Another member has an outdated directory.
-    Refused {
+    PeerOutdated {
         /// The member's rank.
         rank: u8,
     },
@@ -65,9 +65,9 @@ pub(crate) struct ScrubStep {
 #[derive(Debug)]
 pub(crate) enum RepairJobKind {
     /// Read the values that another member has asked for.
-    Serve(Member, FetchRequest),
+    ServeCopies(Member, FetchRequest),
     /// Check all values in these damaged files.
-    Check(BTreeSet<FileId>),
+    CheckFiles(BTreeSet<FileId>),
     Scrub(ScrubStep),
 }
 
@@ -95,8 +95,8 @@ impl RepairJob {
     /// What the job does; `None` for a step of the scrub, which is routine.
     pub const fn repair_task(&self) -> Option<&'static str> {
         match self.task {
-            RepairJobKind::Serve(..) => Some("serve_copies"),
-            RepairJobKind::Check(_) => Some("check_files"),
+            RepairJobKind::ServeCopies(..) => Some("serve_copies"),
+            RepairJobKind::CheckFiles(_) => Some("check_files"),
             RepairJobKind::Scrub(_) => None,
         }
     }
@@ -106,10 +106,10 @@ impl RepairJob {
         let keys = &self.state.keys;
         let storage = keys.values().storage().expect("a member's state has files");
         RepairResult(match &self.task {
-            RepairJobKind::Serve(member, fetch) => {
+            RepairJobKind::ServeCopies(member, fetch) => {
                 TaskResult::Served(*member, self.copies_for(fetch))
             }
-            RepairJobKind::Check(files) => {
+            RepairJobKind::CheckFiles(files) => {
                 let versions = versions_in(keys, files).into_iter().map(|(_, version)| version);
                 storage.check_all(versions.collect());
                 TaskResult::Checked
@@ -120,17 +120,21 @@ impl RepairJob {
 
     fn copies_for(&self, fetch: &FetchRequest) -> FetchResponse {
         let keys = &self.state.keys;
-        let copies = fetch.wanted.iter().filter_map(|wanted| {
+        let copies = fetch.versions.iter().filter_map(|wanted| {
             let version = keys.find(&wanted.key, wanted.revision, wanted.digest)?;
             let value = keys.values().read(version).ok()?;
-            Some(Copy { revision: wanted.revision, digest: wanted.digest, value })
+            Some(ValueCopy { revision: wanted.revision, digest: wanted.digest, value })
         });
-        FetchResponse { round: fetch.round, applied: self.state.index, copies: copies.collect() }
+        FetchResponse {
+            round: fetch.round,
+            applied_index: self.state.index,
+            copies: copies.collect(),
+        }
     }
 
     /// Returns the key at which the next step begins.
-    fn scrub(&self, storage: &Storage, step: &ScrubStep) -> Bytes {
-        let (versions, next) = self.state.keys.slice(&step.start, step.keys);
+    fn scrub(&self, storage: &ValueStorage, step: &ScrubStep) -> Bytes {
+        let (versions, next) = self.state.keys.versions_of_keys(&step.start, step.keys);
         let files = versions.iter().filter_map(|version| Some(version.location()?.file()));
         // A deleted file can still be read while it is open, but not after the next start.
         for file in BTreeSet::from_iter(files) {

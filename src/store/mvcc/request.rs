@@ -99,7 +99,7 @@ impl Request {
     }
 
     /// Whether the request has a put or a deletion.
-    pub fn writes(&self) -> bool {
+    pub fn has_write(&self) -> bool {
         self.any(|operation| !matches!(operation, Request::Range(_)))
     }
 

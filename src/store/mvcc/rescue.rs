@@ -10,12 +10,12 @@ use prost::Message;
 
 use crate::api::{Bytes, PutRequest, Request, RequestOp};
 use crate::command::{Command, Write};
-use crate::values::{Damage, Version};
+use crate::values::{DamageTracker, Version};
 
 /// Repairs each value that `damage` wants and that one of `entries` puts. An entry need not be
 /// committed, because the version's checksum decides.
-pub fn from_entries<'a>(damage: &Damage, entries: impl Iterator<Item = &'a Entry>) {
-    let wanted = damage.wanted(|_| true);
+pub fn from_entries<'a>(damage: &DamageTracker, entries: impl Iterator<Item = &'a Entry>) {
+    let wanted = damage.versions_to_fetch(|_| true);
     let mut by_key: BTreeMap<&[u8], Vec<&Version>> = BTreeMap::new();
     for version in &wanted {
         by_key.entry(version.key()).or_default().push(version);

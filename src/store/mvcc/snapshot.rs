@@ -31,7 +31,7 @@ pub struct Snapshot {
 
 /// What the log keeps of the dropped entries up to an index: their term, and a configuration.
 #[derive(Clone, PartialEq, Message)]
-struct Row {
+struct CompactedRun {
     #[prost(uint64, tag = "1")]
     through: u64,
     #[prost(uint64, tag = "2")]
@@ -44,7 +44,7 @@ struct Row {
 #[derive(Clone, PartialEq, Message)]
 struct SnapshotHeader {
     #[prost(message, repeated, tag = "1")]
-    rows: Vec<Row>,
+    rows: Vec<CompactedRun>,
     #[prost(message, required, tag = "2")]
     members: Members,
     #[prost(message, repeated, tag = "3")]
@@ -85,7 +85,7 @@ fn encode_version(version: &Version, whole: Option<KeyValue>, body: &mut Vec<u8>
     }
     let mut fields = version.with_value(Bytes::new()).encode_to_vec();
     let left_out =
-        OmittedValue { value_bytes: version.numbers().value_bytes, digest: version.digest() };
+        OmittedValue { value_bytes: version.metadata().value_bytes, digest: version.digest() };
     fields.extend(left_out.encode_to_vec());
     prost::encoding::bytes::encode(1, &fields, body);
 }
@@ -105,7 +105,7 @@ fn decode_version(fields: Bytes, keys: &mut Restorer) -> io::Result<()> {
 
 impl PinnedView for Snapshot {
     fn files(&self) -> BTreeSet<FileId> {
-        self.state.keys.usage().into_keys().collect()
+        self.state.keys.bytes_by_file().into_keys().collect()
     }
 }
 
@@ -150,13 +150,19 @@ impl Snapshot {
             encode_version(version, load(version)?, body);
             Ok(())
         };
-        chunks::write(MAGIC, &self.head(), self.state.keys.in_order(), encode, out)
+        chunks::write(
+            MAGIC,
+            &self.encode_header(),
+            self.state.keys.versions_by_revision(),
+            encode,
+            out,
+        )
     }
 
     /// The first chunk.
-    pub(crate) fn head(&self) -> Vec<u8> {
+    pub(crate) fn encode_header(&self) -> Vec<u8> {
         let State { keys, leases, members, auth, limits, .. } = &self.state;
-        let rows = self.base.cleaned().map(|(through, entry)| Row {
+        let rows = self.base.cleaned().map(|(through, entry)| CompactedRun {
             through,
             term: entry.term,
             command: entry.command.to_vec(),
@@ -214,7 +220,7 @@ impl Snapshot {
         let head = SnapshotHeader::decode(&*chunks.next()?.unwrap_or_default())?;
         let mut keys = Restorer::new(head.compacted, files)?;
         let mut base = Log::default();
-        for Row { through, term, command } in head.rows {
+        for CompactedRun { through, term, command } in head.rows {
             let is_in_range = through <= MAX_NUMBER && term <= MAX_NUMBER;
             if !is_in_range || through <= base.last_index() {
                 return Err(invalid("the snapshot's log is out of order"));

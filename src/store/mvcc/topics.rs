@@ -12,7 +12,7 @@ use crate::key_range::{KeyRange, RangeEnd};
 use crate::lock::locked;
 
 /// The size of a summary. Each bit stands for one topic.
-const BYTES: usize = 512;
+const TOPIC_SET_BYTES: usize = 512;
 /// A prefix ends within this many bytes, so that a long key costs no more than a usual one.
 const MAX_PREFIX_BYTES: usize = 128;
 /// The constants of the hash FNV-1a.
@@ -27,7 +27,7 @@ impl Topic {
     const EVERYTHING: Topic = Topic::of_hash(FNV_BASIS);
 
     const fn of_hash(hash: u32) -> Topic {
-        Topic(((hash ^ hash >> 16) % (8 * BYTES as u32)) as u16)
+        Topic(((hash ^ hash >> 16) % (8 * TOPIC_SET_BYTES as u32)) as u16)
     }
 
     /// The length and the topic of each prefix of `key`, from the empty one on.
@@ -58,17 +58,17 @@ impl Topic {
 
 /// A set of topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Topics([u8; BYTES]);
+pub struct Topics([u8; TOPIC_SET_BYTES]);
 
 impl Default for Topics {
     fn default() -> Topics {
-        Topics([0; BYTES])
+        Topics([0; TOPIC_SET_BYTES])
     }
 }
 
 impl Topics {
     /// Whether a watcher may be waiting for a change of `key`.
-    pub fn concern(&self, key: &[u8]) -> bool {
+    pub fn matches_key(&self, key: &[u8]) -> bool {
         Topic::of_prefixes(key).any(|(_, topic)| self.has(topic))
     }
 
@@ -131,14 +131,14 @@ pub struct TopicCounts(Arc<Mutex<CountsByTopic>>);
 
 /// One watcher in the [`TopicCounts`]. Dropping it takes the watcher out.
 #[derive(Debug)]
-pub struct TopicShare {
+pub struct TopicRegistration {
     counts: TopicCounts,
     topic: Topic,
 }
 
 impl TopicCounts {
     /// Counts a watcher of `range`.
-    pub fn add(&self, range: &KeyRange) -> TopicShare {
+    pub fn add(&self, range: &KeyRange) -> TopicRegistration {
         let topic = Topic::of_range(range);
         let CountsByTopic { watchers, topics } = &mut *locked(&self.0);
         let count = watchers.entry(topic).or_default();
@@ -146,7 +146,7 @@ impl TopicCounts {
             Arc::make_mut(topics).toggle(topic);
         }
         *count += 1;
-        TopicShare { counts: self.clone(), topic }
+        TopicRegistration { counts: self.clone(), topic }
     }
 
     /// The topics that have a watcher now.
@@ -155,7 +155,7 @@ impl TopicCounts {
     }
 }
 
-impl Drop for TopicShare {
+impl Drop for TopicRegistration {
     fn drop(&mut self) {
         let CountsByTopic { watchers, topics } = &mut *locked(&self.counts.0);
         let count = watchers.get_mut(&self.topic).expect("a share is counted");
@@ -190,7 +190,7 @@ mod tests {
             for end in &keys {
                 let topics = topics_of(start, end);
                 let mut watched = keys.iter().filter(|key| in_range(key, start, end));
-                assert!(watched.all(|key| topics.concern(key)), "from {start:?} to {end:?}");
+                assert!(watched.all(|key| topics.matches_key(key)), "from {start:?} to {end:?}");
             }
         }
     }
@@ -199,8 +199,8 @@ mod tests {
     fn a_prefix_and_a_key_below_it_match_no_other_prefix() {
         let pods = topics_of(b"/registry/pods/", b"/registry/pods0");
         assert_eq!(pods, topics_of(b"/registry/pods/web", b""));
-        assert!(pods.concern(b"/registry/pods/default/web"));
-        assert!(!pods.concern(b"/registry/leases/n1"));
+        assert!(pods.matches_key(b"/registry/pods/default/web"));
+        assert!(!pods.matches_key(b"/registry/leases/n1"));
         // A member of another version must find the same bit.
         assert_eq!(Topic::of_prefixes(b"/").last(), Some((1, Topic(0xD52))));
     }
@@ -213,7 +213,7 @@ mod tests {
             counts.add(&range)
         });
         drop(one);
-        assert!(counts.topics().concern(b"a/2"));
+        assert!(counts.topics().matches_key(b"a/2"));
         drop(other);
         assert!(counts.topics().is_empty());
     }

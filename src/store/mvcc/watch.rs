@@ -19,7 +19,7 @@ use crate::state::{Keys, Revision, in_range};
 pub use crate::topics::Topics;
 use crate::watch_index::{FiredTrigger, Listener};
 pub use crate::watch_index::{Subscription, WatchIndex, WatchInterest};
-pub use crate::watch_response::{NO_WATCH, refusal};
+pub use crate::watch_response::{NO_WATCH, create_failed};
 use crate::watch_response::{fragments, response};
 pub use crate::watcher::{HasMemory, PollError};
 use crate::watcher::{PollContext, RESPONSE_BYTES, RevisionRange, WaitPolicy, Watcher};
@@ -28,8 +28,8 @@ use crate::watcher::{PollContext, RESPONSE_BYTES, RevisionRange, WaitPolicy, Wat
 const HEADER_BYTES: u64 = 64;
 /// A poll is quick if at most this many watchers have new events, and each is at most this many
 /// changes behind.
-const QUICK_WATCHERS: usize = 256;
-const QUICK_CHANGES: usize = 256;
+const MAX_QUICK_POLL_WATCHERS: usize = 256;
+const MAX_QUICK_POLL_CHANGES: usize = 256;
 
 /// Why [`Watchers`] has refused or ended a watcher. The text is the response's `cancel_reason`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,19 +53,19 @@ pub struct Watchers {
     index: WatchIndex,
     listener: Arc<Listener>,
     /// The fired triggers that are not set again yet.
-    hits: Vec<FiredTrigger>,
+    fired_triggers: Vec<FiredTrigger>,
     /// The watchers that may have something to send, by ID.
-    due: BTreeMap<i64, RevisionRange>,
+    unsynced: BTreeMap<i64, RevisionRange>,
     watchers: BTreeMap<i64, Watcher>,
     /// The first revision and the ID of each watcher.
-    starts: BTreeSet<(Revision, i64)>,
+    start_revisions: BTreeSet<(Revision, i64)>,
     /// Where the search for a free ID begins.
     next_id: i64,
     /// The watcher that was served last. The next search starts after it, so that a busy watcher
     /// cannot starve the others.
-    served: i64,
+    last_served_id: i64,
     /// The revision at the time of an unanswered progress request.
-    progress_wanted: Option<Revision>,
+    progress_requested_at: Option<Revision>,
     /// Whether the next poll schedules the periodic notifications.
     has_ticked: bool,
     fragment_bytes: usize,
@@ -84,13 +84,13 @@ impl Watchers {
         Watchers {
             index: index.clone(),
             listener: Listener::new(wake),
-            hits: Vec::new(),
-            due: BTreeMap::new(),
+            fired_triggers: Vec::new(),
+            unsynced: BTreeMap::new(),
             watchers: BTreeMap::new(),
-            starts: BTreeSet::new(),
+            start_revisions: BTreeSet::new(),
             next_id: 0,
-            served: 0,
-            progress_wanted: None,
+            last_served_id: 0,
+            progress_requested_at: None,
             has_ticked: false,
             fragment_bytes,
             steps: Cell::new(0),
@@ -109,8 +109,8 @@ impl Watchers {
     }
 
     /// How many watchers have events that no poll has returned yet.
-    pub fn behind(&self) -> usize {
-        self.due.len()
+    pub fn unsynced_count(&self) -> usize {
+        self.unsynced.len()
     }
 
     /// The causes of the responses with a `cancel_reason` since the last call.
@@ -120,7 +120,7 @@ impl Watchers {
 
     fn refuse(&mut self, keys: &Keys, error: WatchError) -> WatchResponse {
         self.errors.push(error);
-        refusal(keys, &error.to_string())
+        create_failed(keys, &error.to_string())
     }
 
     /// Creates a watcher, and returns the response to send first.
@@ -152,8 +152,8 @@ impl Watchers {
 
         let range = Arc::new(KeyRange::new(&request.key, &request.range_end));
         let trigger = self.index.set(&self.listener, id, &range);
-        self.add_due(id, RevisionRange { first, last: trigger.after });
-        self.starts.insert((first, id));
+        self.add_unsynced(id, RevisionRange { first, last: trigger.after });
+        self.start_revisions.insert((first, id));
         let shares = (share, self.index.topic_counts().add(&range));
         self.watchers.insert(id, Watcher::new(request, range, shares, trigger, keys.compacted()));
         WatchResponse { created: true, ..response(id, keys.revision()) }
@@ -173,14 +173,14 @@ impl Watchers {
     pub fn cancel(&mut self, keys: &Keys, id: i64) -> Option<WatchResponse> {
         let watcher = self.watchers.remove(&id)?;
         self.index.remove(watcher.trigger, &watcher.range);
-        self.starts.remove(&(watcher.request.start_revision, id));
-        self.due.remove(&id);
+        self.start_revisions.remove(&(watcher.request.start_revision, id));
+        self.unsynced.remove(&id);
         Some(WatchResponse { canceled: true, ..response(id, keys.revision()) })
     }
 
     /// The last revision before the latest start of a watcher.
     pub fn before_latest_start(&self) -> Revision {
-        self.starts.last().map_or(0, |(first, _)| first - 1)
+        self.start_revisions.last().map_or(0, |(first, _)| first - 1)
     }
 
     /// The ID, the key and the range's end of each watcher.
@@ -190,7 +190,7 @@ impl Watchers {
 
     /// Asks for a progress notification. It follows all events up to the revision of `keys`.
     pub fn request_progress(&mut self, keys: &Keys) {
-        self.progress_wanted = Some(keys.revision());
+        self.progress_requested_at = Some(keys.revision());
     }
 
     /// Schedules a notification for each idle watcher that asked for periodic ones.
@@ -209,7 +209,7 @@ impl Watchers {
         keys: &Keys,
         has_memory: HasMemory,
     ) -> Result<Vec<WatchResponse>, PollError> {
-        let through = self.collect_hits(keys);
+        let through = self.collect_fired_triggers(keys);
         self.respond(keys, through, WaitPolicy::WaitForDisk, has_memory)
     }
 
@@ -227,28 +227,31 @@ impl Watchers {
         keys: &Keys,
         has_memory: HasMemory,
     ) -> Option<Vec<WatchResponse>> {
-        let through = self.collect_hits(keys);
+        let through = self.collect_fired_triggers(keys);
 
         let ticking = if self.has_ticked { self.watchers.len() } else { 0 };
         // A watcher that is still due catches up, and may read old values from the disk.
-        if !self.due.is_empty() || self.hits.len() + ticking > QUICK_WATCHERS {
+        if !self.unsynced.is_empty()
+            || self.fired_triggers.len() + ticking > MAX_QUICK_POLL_WATCHERS
+        {
             return None;
         }
 
-        let oldest = self.hits.iter().map(|hit| hit.first).min();
-        let is_far_behind = oldest.is_some_and(|first| keys.changes_since(first) > QUICK_CHANGES);
+        let oldest = self.fired_triggers.iter().map(|hit| hit.first).min();
+        let is_far_behind =
+            oldest.is_some_and(|first| keys.changes_since(first) > MAX_QUICK_POLL_CHANGES);
         if is_far_behind {
             return None;
         }
 
-        self.respond(keys, through, WaitPolicy::None, has_memory).ok()
+        self.respond(keys, through, WaitPolicy::NoWait, has_memory).ok()
     }
 
     /// Takes the stream's new hits. Returns the last revision that they and `keys` both cover.
-    fn collect_hits(&mut self, keys: &Keys) -> Revision {
+    fn collect_fired_triggers(&mut self, keys: &Keys) -> Revision {
         // This comes first, so that no hit up to it can be missing.
         let noted = self.index.fired_through();
-        self.hits.append(&mut self.listener.take_hits());
+        self.fired_triggers.append(&mut self.listener.take_fired_triggers());
         noted.min(keys.revision())
     }
 
@@ -264,8 +267,8 @@ impl Watchers {
         let mut responses = Vec::new();
         let mut bytes = 0;
         // Each watcher gets at most one response in a call.
-        for _ in 0..self.due.len() {
-            let Some((id, span)) = self.next_due() else { break };
+        for _ in 0..self.unsynced.len() {
+            let Some((id, span)) = self.next_unsynced() else { break };
             let watcher = self.watchers.get_mut(&id).expect("a watcher that is due exists");
             let cache = self.index.event_cache();
             let has_memory = &|more| has_memory(bytes + more);
@@ -285,11 +288,14 @@ impl Watchers {
             };
 
             let may_split = watcher.request.fragment;
-            self.served = id;
-            if watcher.next > span.last {
-                self.due.remove(&id);
+            self.last_served_id = id;
+            if watcher.next_revision > span.last {
+                self.unsynced.remove(&id);
             } else {
-                self.due.insert(id, RevisionRange { first: span.first.max(watcher.next), ..span });
+                self.unsynced.insert(
+                    id,
+                    RevisionRange { first: span.first.max(watcher.next_revision), ..span },
+                );
             }
 
             let Some(response) = response else { continue };
@@ -310,7 +316,7 @@ impl Watchers {
         if responses.is_empty() {
             responses.extend(self.progress(keys, through));
         }
-        let has_work_left = !self.due.is_empty() || self.progress_wanted.is_some();
+        let has_work_left = !self.unsynced.is_empty() || self.progress_requested_at.is_some();
         if responses.is_empty() && has_work_left {
             self.index.wake_after(through, &self.listener);
         }
@@ -319,7 +325,7 @@ impl Watchers {
 
     /// Makes the watchers due that have a hit or a periodic notification.
     fn schedule(&mut self) {
-        for FiredTrigger { id, serial, first } in std::mem::take(&mut self.hits) {
+        for FiredTrigger { id, serial, first } in std::mem::take(&mut self.fired_triggers) {
             // The watcher may be cancelled, and another may have its ID.
             let Some(watcher) = self.watchers.get_mut(&id) else { continue };
             if watcher.trigger.serial != serial {
@@ -327,26 +333,28 @@ impl Watchers {
             }
 
             watcher.trigger = self.index.set(&self.listener, id, &watcher.range);
-            let span =
-                RevisionRange { first: first.max(watcher.next), last: watcher.trigger.after };
-            self.add_due(id, span);
+            let span = RevisionRange {
+                first: first.max(watcher.next_revision),
+                last: watcher.trigger.after,
+            };
+            self.add_unsynced(id, span);
         }
 
         if std::mem::take(&mut self.has_ticked) {
             for (id, watcher) in &mut self.watchers {
-                watcher.owes_progress = watcher.request.progress_notify && !watcher.is_active;
+                watcher.is_progress_due = watcher.request.progress_notify && !watcher.is_active;
                 watcher.is_active = false;
-                if watcher.owes_progress {
-                    self.due.entry(*id).or_insert(RevisionRange::EMPTY);
+                if watcher.is_progress_due {
+                    self.unsynced.entry(*id).or_insert(RevisionRange::EMPTY);
                 }
             }
         }
     }
 
     /// Adds a span that ends after all earlier ones of this watcher.
-    fn add_due(&mut self, id: i64, later: RevisionRange) {
+    fn add_unsynced(&mut self, id: i64, later: RevisionRange) {
         if later.first <= later.last {
-            let span = self.due.entry(id).or_insert(RevisionRange::EMPTY);
+            let span = self.unsynced.entry(id).or_insert(RevisionRange::EMPTY);
             span.first = span.first.min(later.first);
             span.last = later.last;
         }
@@ -356,24 +364,24 @@ impl Watchers {
     fn progress(&mut self, keys: &Keys, through: Revision) -> Option<WatchResponse> {
         // A client resumes after the notified revision, so that must not precede a watcher's start.
         let before_latest_start = self.before_latest_start();
-        let wanted = self.progress_wanted?.max(before_latest_start);
+        let wanted = self.progress_requested_at?.max(before_latest_start);
         if before_latest_start > keys.revision() {
             // As in etcd, the request then stays unanswered.
-            self.progress_wanted = None;
+            self.progress_requested_at = None;
             return None;
         }
         if through < wanted {
             return None;
         }
 
-        self.progress_wanted = None;
+        self.progress_requested_at = None;
         Some(response(NO_WATCH, through))
     }
 
     /// The watcher whose turn it is.
-    fn next_due(&self) -> Option<(i64, RevisionRange)> {
-        let after_served = self.due.range((Excluded(self.served), Unbounded)).next();
-        let (id, span) = after_served.or(self.due.first_key_value())?;
+    fn next_unsynced(&self) -> Option<(i64, RevisionRange)> {
+        let after_served = self.unsynced.range((Excluded(self.last_served_id), Unbounded)).next();
+        let (id, span) = after_served.or(self.unsynced.first_key_value())?;
         Some((*id, *span))
     }
 }

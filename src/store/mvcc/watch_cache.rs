@@ -18,9 +18,9 @@ const MAX_BYTES: usize = 64 << 10;
 pub struct EventQuery {
     pub revisions: RangeInclusive<Revision>,
     /// The events after this revision show their previous versions; `None`: none does.
-    pub shows_old_after: Option<Revision>,
-    pub hides_puts: bool,
-    pub hides_deletions: bool,
+    pub prev_kv_after: Option<Revision>,
+    pub filters_puts: bool,
+    pub filters_deletions: bool,
     pub range: Arc<KeyRange>,
 }
 

@@ -15,41 +15,41 @@ use crate::api::Bytes;
 use crate::key_range::KeyRange;
 use crate::lock::locked;
 use crate::state::{Keys, Revision};
-use crate::topics::{TopicCounts, TopicShare, Topics};
+use crate::topics::{TopicCounts, TopicRegistration, Topics};
 use crate::watch_cache::EventCache;
 use crate::watch_keys::KeyBudget;
 use crate::watch_ranges::RangeMap;
 
 /// The most changes, new triggers and fired triggers that count as little work, each.
-const QUICK_STEPS: usize = 128;
+const MAX_QUICK_ADVANCE_STEPS: usize = 128;
 
 /// Tells a trigger from all others of its index.
-pub(crate) type Serial = u64;
+pub(crate) type TriggerId = u64;
 
 /// A trigger that has fired.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FiredTrigger {
     /// The ID of its watcher.
     pub id: i64,
-    pub serial: Serial,
+    pub serial: TriggerId,
     /// No change in its range came before this revision.
     pub first: Revision,
 }
 
 /// Receives the hits of one stream.
 pub(crate) struct Listener {
-    hits: Mutex<Vec<FiredTrigger>>,
+    fired_triggers: Mutex<Vec<FiredTrigger>>,
     wake: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Listener {
     pub fn new(wake: impl Fn() + Send + Sync + 'static) -> Arc<Listener> {
-        Arc::new(Listener { hits: Mutex::default(), wake: Box::new(wake) })
+        Arc::new(Listener { fired_triggers: Mutex::default(), wake: Box::new(wake) })
     }
 
     /// The hits since the last call.
-    pub fn take_hits(&self) -> Vec<FiredTrigger> {
-        std::mem::take(&mut locked(&self.hits))
+    pub fn take_fired_triggers(&self) -> Vec<FiredTrigger> {
+        std::mem::take(&mut locked(&self.fired_triggers))
     }
 }
 
@@ -62,7 +62,7 @@ struct TriggerOwner {
 /// A trigger as its owner knows it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trigger {
-    pub serial: Serial,
+    pub serial: TriggerId,
     /// The trigger fires for the changes after this revision. The owner must look for earlier ones
     /// itself.
     pub after: Revision,
@@ -76,14 +76,14 @@ enum TriggerChange {
 /// What the streams and the index tell each other. Each use takes a moment.
 #[derive(Default)]
 struct Inbox {
-    edits: BTreeMap<Serial, TriggerChange>,
-    last_serial: Serial,
+    edits: BTreeMap<TriggerId, TriggerChange>,
+    last_serial: TriggerId,
     /// The index has taken the edits for all changes up to this revision.
-    claimed: Revision,
+    claimed_through: Revision,
     /// The index has fired the triggers for all changes up to this one.
     fired_through: Revision,
     /// The latest of them that has fired a trigger.
-    woken_at: Revision,
+    last_woken_revision: Revision,
     /// The streams to wake when `fired_through` grows.
     waiting: Vec<Arc<Listener>>,
 }
@@ -91,11 +91,11 @@ struct Inbox {
 /// The triggers that are set. Those with the same range share one entry.
 #[derive(Default)]
 struct Triggers {
-    ranges: RangeMap<BTreeMap<Serial, TriggerOwner>>,
+    ranges: RangeMap<BTreeMap<TriggerId, TriggerOwner>>,
     /// The streams that have new hits. They are woken when all hits of a revision are there.
     to_wake: Vec<Arc<Listener>>,
     /// The latest revision that has fired a trigger.
-    woken_at: Revision,
+    last_woken_revision: Revision,
     steps: u64,
 }
 
@@ -114,7 +114,7 @@ pub struct WatchInterest {
     /// What the watchers wait for.
     pub topics: Arc<Topics>,
     /// The latest revision that has woken one of them.
-    pub woken_at: Revision,
+    pub last_woken_revision: Revision,
 }
 
 /// The triggers of all streams of one member. Clones share them.
@@ -136,8 +136,8 @@ impl WatchIndex {
 
     /// The watchers as they are now. This never waits for [`WatchIndex::advance`].
     pub fn interest(&self) -> WatchInterest {
-        let woken_at = locked(&self.0.inbox).woken_at;
-        WatchInterest { topics: self.0.topic_counts.topics(), woken_at }
+        let woken_at = locked(&self.0.inbox).last_woken_revision;
+        WatchInterest { topics: self.0.topic_counts.topics(), last_woken_revision: woken_at }
     }
 
     /// Wakes the streams that have events in the new revisions of `keys`. They get no event of a
@@ -154,7 +154,8 @@ impl WatchIndex {
     pub fn advance_if_quick(&self, keys: &Keys) -> bool {
         let Ok(mut triggers) = self.0.triggers.try_lock() else { return false };
         let inbox = locked(&self.0.inbox);
-        let has_much_mail = inbox.edits.len() > QUICK_STEPS || inbox.waiting.len() > QUICK_STEPS;
+        let has_much_mail = inbox.edits.len() > MAX_QUICK_ADVANCE_STEPS
+            || inbox.waiting.len() > MAX_QUICK_ADVANCE_STEPS;
         drop(inbox);
         if has_much_mail {
             return false;
@@ -175,7 +176,7 @@ impl WatchIndex {
         if first > keys.revision() {
             return None;
         }
-        inbox.claimed = inbox.claimed.max(keys.revision());
+        inbox.claimed_through = inbox.claimed_through.max(keys.revision());
         let edits = std::mem::take(&mut inbox.edits);
         drop(inbox);
         for (serial, edit) in edits {
@@ -187,7 +188,7 @@ impl WatchIndex {
     fn finish(&self, triggers: &mut Triggers, keys: &Keys) {
         let mut inbox = locked(&self.0.inbox);
         inbox.fired_through = keys.revision();
-        inbox.woken_at = triggers.woken_at;
+        inbox.last_woken_revision = triggers.last_woken_revision;
         let waiting = std::mem::take(&mut inbox.waiting);
         drop(inbox);
         for listener in std::mem::take(&mut triggers.to_wake).into_iter().chain(waiting) {
@@ -238,7 +239,7 @@ impl WatchIndex {
         inbox.last_serial += 1;
         let serial = inbox.last_serial;
         inbox.edits.insert(serial, edit);
-        Trigger { serial, after: inbox.claimed }
+        Trigger { serial, after: inbox.claimed_through }
     }
 
     /// Removes a trigger, which may have fired already.
@@ -260,14 +261,14 @@ pub struct Subscription {
     listener: Arc<Listener>,
     range: Arc<KeyRange>,
     trigger: Trigger,
-    _topic_share: TopicShare,
+    _topic_share: TopicRegistration,
 }
 
 impl Subscription {
     /// The first revision that may have changed its range, if there is one. The caller must then
     /// look at the latest view, because only changes after that one wake it again.
     pub fn take(&mut self) -> Option<Revision> {
-        let hit = self.listener.take_hits().pop()?;
+        let hit = self.listener.take_fired_triggers().pop()?;
         self.trigger = self.index.set(&self.listener, SUBSCRIBER, &self.range);
         Some(hit.first)
     }
@@ -280,7 +281,7 @@ impl Drop for Subscription {
 }
 
 impl Triggers {
-    fn edit(&mut self, serial: Serial, edit: TriggerChange) {
+    fn edit(&mut self, serial: TriggerId, edit: TriggerChange) {
         match edit {
             TriggerChange::Set(range, owner) => {
                 self.ranges.entry(range).insert(serial, owner);
@@ -299,8 +300,8 @@ impl Triggers {
         for (serial, TriggerOwner { listener, id }) in self.ranges.remove(range).unwrap_or_default()
         {
             self.steps += 1;
-            self.woken_at = self.woken_at.max(first);
-            locked(&listener.hits).push(FiredTrigger { id, serial, first });
+            self.last_woken_revision = self.last_woken_revision.max(first);
+            locked(&listener.fired_triggers).push(FiredTrigger { id, serial, first });
             let is_listed = self.to_wake.last().is_some_and(|last| Arc::ptr_eq(last, &listener));
             if !is_listed {
                 self.to_wake.push(listener);
@@ -321,7 +322,7 @@ impl Triggers {
                 break;
             }
             self.steps += 1;
-            let around = self.ranges.around(change.new.key());
+            let around = self.ranges.ranges_containing(change.new.key());
             for range in Vec::from_iter(around.map(|(range, _)| range.clone())) {
                 self.fire(&range, change.revision());
             }
@@ -339,17 +340,17 @@ impl Triggers {
         if self.ranges.is_empty() {
             return Some(found);
         }
-        if first < keys.history_from() || keys.changes_since(first) > QUICK_STEPS {
+        if first < keys.history_from() || keys.changes_since(first) > MAX_QUICK_ADVANCE_STEPS {
             return None;
         }
         let mut fired = 0;
         for change in keys.history(first) {
-            for (range, owners) in self.ranges.around(change.new.key()) {
+            for (range, owners) in self.ranges.ranges_containing(change.new.key()) {
                 if found.iter().any(|(earlier, _)| Arc::ptr_eq(earlier, range)) {
                     continue;
                 }
                 fired += owners.len();
-                if fired > QUICK_STEPS {
+                if fired > MAX_QUICK_ADVANCE_STEPS {
                     return None;
                 }
                 found.push((range.clone(), change.revision()));

@@ -44,7 +44,7 @@ impl<T: Default> RangeMap<T> {
 
     /// The value of `range`, which is added if it is missing.
     pub fn entry(&mut self, range: Arc<KeyRange>) -> &mut T {
-        if range.is_single() {
+        if range.is_single_key() {
             let entry = self.single.entry(range.start.clone());
             let (_, value) = entry.or_insert_with(|| (range, T::default()));
             return value;
@@ -56,7 +56,7 @@ impl<T: Default> RangeMap<T> {
     }
 
     pub fn remove(&mut self, range: &KeyRange) -> Option<T> {
-        if range.is_single() {
+        if range.is_single_key() {
             let (_, value) = self.single.remove(&range.start)?;
             self.single.shrink_to(MIN_CAPACITY.max(4 * self.single.len()));
             return Some(value);
@@ -68,7 +68,10 @@ impl<T: Default> RangeMap<T> {
     }
 
     /// The ranges that have `key`, with their values.
-    pub fn around<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a Arc<KeyRange>, &'a T)> {
+    pub fn ranges_containing<'a>(
+        &'a self,
+        key: &'a [u8],
+    ) -> impl Iterator<Item = (&'a Arc<KeyRange>, &'a T)> {
         let single = self.single.get(key).map(|(range, value)| (range, value));
         let (begun, _) = self.searchable.search(|range| *range.start <= *key);
         let candidates = self.searchable.marked(0..begun, |end| end.is_after(key));

@@ -18,7 +18,7 @@ pub fn compacted(watch_id: i64, keys: &Keys) -> WatchResponse {
 }
 
 /// The response to a create request that fails.
-pub fn refusal(keys: &Keys, reason: &str) -> WatchResponse {
+pub fn create_failed(keys: &Keys, reason: &str) -> WatchResponse {
     let cancel_reason = reason.to_owned();
     WatchResponse {
         created: true,

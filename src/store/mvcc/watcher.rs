@@ -9,7 +9,7 @@ use crate::api::{Event, KeyValue, SharedEvent, WatchCreateRequest, WatchResponse
 use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::state::{Change, Keys, Revision, Version, returned_bytes};
-use crate::topics::TopicShare;
+use crate::topics::TopicRegistration;
 use crate::watch_cache::{EventCache, EventQuery};
 use crate::watch_index::Trigger;
 use crate::watch_keys::KeyShare;
@@ -55,17 +55,17 @@ impl RevisionRange {
 pub struct Watcher {
     pub request: WatchCreateRequest,
     pub range: Arc<KeyRange>,
-    _shares: (KeyShare, TopicShare),
+    _shares: (KeyShare, TopicRegistration),
     /// The watcher's latest trigger in the index.
     pub trigger: Trigger,
     /// The first revision whose events it may still get.
-    pub next: Revision,
+    pub next_revision: Revision,
     /// The compacted revision at its creation. Nothing before it may be sent.
     compacted: Revision,
     /// Whether the watcher got events since the last tick.
     pub is_active: bool,
     /// Whether the watcher's periodic progress notification is due.
-    pub owes_progress: bool,
+    pub is_progress_due: bool,
 }
 
 /// What one poll reads.
@@ -84,7 +84,7 @@ pub struct PollContext<'a> {
 #[derive(Clone, Copy)]
 pub enum WaitPolicy {
     /// A value counts as being repaired if it is not at hand, or would make the response large.
-    None,
+    NoWait,
     WaitForDisk,
 }
 
@@ -97,16 +97,16 @@ struct PlannedEvent<'a> {
 impl<'a> PlannedEvent<'a> {
     /// The event for `change`, if that event is `wanted`.
     fn of(change: &'a Change, wanted: &EventQuery) -> Option<PlannedEvent<'a>> {
-        let numbers = change.new.numbers();
+        let numbers = change.new.metadata();
         let is_hidden =
-            if numbers.is_deletion() { wanted.hides_deletions } else { wanted.hides_puts };
+            if numbers.is_deletion() { wanted.filters_deletions } else { wanted.filters_puts };
         if is_hidden {
             return None;
         }
 
         // A transaction can delete a key and create it again. The new key has no previous version.
         let is_creation = numbers.version == 1;
-        let shows_old = wanted.shows_old_after.is_some_and(|after| change.revision() > after);
+        let shows_old = wanted.prev_kv_after.is_some_and(|after| change.revision() > after);
         let old = change.old.as_ref().filter(|_| shows_old && !is_creation);
         Some(PlannedEvent { new: &change.new, old })
     }
@@ -159,12 +159,12 @@ impl PollContext<'_> {
             Some(Err(Error::Unreadable)) => None,
             loaded => loaded.transpose()?,
         };
-        Ok(Event { is_delete: planned.new.numbers().is_deletion(), kv, prev_kv }.into())
+        Ok(Event { is_delete: planned.new.metadata().is_deletion(), kv, prev_kv }.into())
     }
 
     fn load(&self, version: &Version) -> Result<KeyValue, Error> {
         match self.wait_policy {
-            WaitPolicy::None => self.keys.load_if_quick(version).ok_or(Error::Repairing),
+            WaitPolicy::NoWait => self.keys.load_if_quick(version).ok_or(Error::Repairing),
             WaitPolicy::WaitForDisk => self.keys.load(version),
         }
     }
@@ -174,19 +174,19 @@ impl Watcher {
     pub const fn new(
         request: WatchCreateRequest,
         range: Arc<KeyRange>,
-        shares: (KeyShare, TopicShare),
+        shares: (KeyShare, TopicRegistration),
         trigger: Trigger,
         compacted: Revision,
     ) -> Watcher {
         Watcher {
-            next: request.start_revision,
+            next_revision: request.start_revision,
             request,
             range,
             _shares: shares,
             trigger,
             compacted,
             is_active: false,
-            owes_progress: false,
+            is_progress_due: false,
         }
     }
 
@@ -198,7 +198,7 @@ impl Watcher {
     ) -> Result<Option<WatchResponse>, PollError> {
         let keys = reading.keys;
         let id = self.request.watch_id;
-        let span = RevisionRange { first: span.first.max(self.next), ..span };
+        let span = RevisionRange { first: span.first.max(self.next_revision), ..span };
         let oldest = self.compacted.max(keys.history_from());
         let may_have_lost_events = span.first <= span.last && span.first < oldest;
         if may_have_lost_events {
@@ -214,14 +214,14 @@ impl Watcher {
         if !events.is_empty() {
             self.is_active = true;
         }
-        let is_up_to_date = self.next == reading.through + 1;
-        let notifies = self.owes_progress && is_up_to_date;
-        self.owes_progress = false;
+        let is_up_to_date = self.next_revision == reading.through + 1;
+        let notifies = self.is_progress_due && is_up_to_date;
+        self.is_progress_due = false;
         if events.is_empty() && !notifies {
             return Ok(None);
         }
         // Some clients resume after the header's revision, so it never exceeds what was delivered.
-        Ok(Some(WatchResponse { events, ..response(id, self.next - 1) }))
+        Ok(Some(WatchResponse { events, ..response(id, self.next_revision - 1) }))
     }
 
     /// Reads the events in `span` that fit into one response, and moves on behind them. The
@@ -236,23 +236,23 @@ impl Watcher {
         let WatchCreateRequest { key, range_end, filters, prev_kv, .. } = &self.request;
         let wanted = EventQuery {
             revisions: span.first..=span.last.min(through),
-            shows_old_after: prev_kv.then_some(oldest),
-            hides_puts: filters.contains(&filter::NO_PUT),
-            hides_deletions: filters.contains(&filter::NO_DELETE),
+            prev_kv_after: prev_kv.then_some(oldest),
+            filters_puts: filters.contains(&filter::NO_PUT),
+            filters_deletions: filters.contains(&filter::NO_DELETE),
             range: self.range.clone(),
         };
         // The index has noted nothing else for it, so it is up to date after these events.
-        let up_to_date = self.next.max(through + 1);
+        let up_to_date = self.next_revision.max(through + 1);
         if let Some(events) = cache.get(&wanted) {
             reading.reserve(events.iter().map(|event| event.encoded_len() as u64).sum())?;
-            self.next = up_to_date;
+            self.next_revision = up_to_date;
             return Ok(events);
         }
 
         let changes = keys.history_of(key, range_end, wanted.revisions.clone(), steps);
         let plan = ResponsePlan::of(changes, &wanted);
         // One revision can have any size, and copying a large one would delay other clients.
-        if plan.bytes > RESPONSE_BYTES && matches!(reading.wait_policy, WaitPolicy::None) {
+        if plan.bytes > RESPONSE_BYTES && matches!(reading.wait_policy, WaitPolicy::NoWait) {
             return Err(Error::Repairing.into());
         }
         reading.reserve(plan.bytes)?;
@@ -262,7 +262,7 @@ impl Watcher {
         if plan.rest_from.is_none() {
             cache.keep(wanted, &events);
         }
-        self.next = plan.rest_from.unwrap_or(up_to_date);
+        self.next_revision = plan.rest_from.unwrap_or(up_to_date);
         Ok(events)
     }
 }

@@ -3,7 +3,7 @@
 
 use laconic_campaign::SharedFiles;
 use laconic_mvcc::disk::{
-    Disk, IntactPrefix, Recovered, RecoveryStep, Restart, StartupFailure, TermBound,
+    Disk, IntactPrefix, RecoveredState, RecoveryStep, Restart, StartupFailure, TermBound,
 };
 use laconic_mvcc::recovery;
 use laconic_raft::Micros;
@@ -21,7 +21,7 @@ impl Cluster {
     pub fn open_repairing(
         &mut self,
         host: usize,
-    ) -> Option<Result<(Disk<SharedFiles>, Recovered), laconic_wal::StoreError>> {
+    ) -> Option<Result<(Disk<SharedFiles>, RecoveredState), laconic_wal::StoreError>> {
         let own = &self.hosts[host];
         // The server knows this from its identity file.
         let has_run = self.damaged_host == Some(host) || !own.files.list(TERM).is_empty();
@@ -31,9 +31,9 @@ impl Cluster {
         let initial = &self.hosts[0].known;
         let restart = Restart {
             me: own.rank,
-            since: own.since,
-            initial,
-            is_last: false,
+            first_incarnation: own.since,
+            initial_members: initial,
+            is_last_member: false,
             accepts_loss: false,
         };
         let values = value_files(&own.files);
@@ -84,7 +84,7 @@ impl Cluster {
         for (other, machine) in self.hosts.iter().enumerate() {
             if other != host && !machine.is_retired {
                 let raft = machine.process.as_ref()?.node.raft();
-                all = all.joined_with(TermBound::of(raft, self.hosts[host].rank));
+                all = all.merge(TermBound::of(raft, self.hosts[host].rank));
             }
         }
         Some(all)
@@ -114,9 +114,9 @@ impl Cluster {
         let open = |accepts_loss| {
             let restart = Restart {
                 me: own.rank,
-                since: 0,
-                initial: &own.known,
-                is_last: false,
+                first_incarnation: 0,
+                initial_members: &own.known,
+                is_last_member: false,
                 accepts_loss,
             };
             Disk::open_repairing(|| Ok(own.files.clone()), &value_files(&own.files), restart)
@@ -125,9 +125,9 @@ impl Cluster {
         let said = match open(false) {
             Ok((_, recovered)) => {
                 // Only the very last write can pass for a torn one, and that is never silent.
-                return recovered.torn.is_none().then(|| recovered.stored.log.last_index());
+                return recovered.torn_write.is_none().then(|| recovered.stored.log.last_index());
             }
-            Err(StartupFailure::NoCopy { intact, .. }) => intact,
+            Err(StartupFailure::LostOnlyCopy { intact, .. }) => intact,
             Err(other) => panic!("a lone member names no way to start it: {other:?}"),
         };
         let directory = match open(true) {
@@ -148,7 +148,7 @@ impl Cluster {
 /// Carries out `--force-new-cluster`. Returns the directory with the old files.
 fn force(
     mut disk: Disk<SharedFiles>,
-    mut recovered: Recovered,
+    mut recovered: RecoveredState,
     id: u64,
     said: IntactPrefix,
 ) -> String {
@@ -157,7 +157,8 @@ fn force(
     let keys = &whole.state.keys;
     let is_as_said = keys.count() == said.keys && keys.revision() == said.revision;
     assert!(is_as_said, "a recovery keeps something else than {said:?}");
-    let alone = recovery::alone(whole, id, recovered.stored.term).expect("it is a member");
+    let alone =
+        recovery::single_member_snapshot(whole, id, recovered.stored.term).expect("it is a member");
     let kept_in = recovery::start_from(alone, &mut disk, &mut recovered).expect("the disk works");
     kept_in.expect("a recovery keeps no old files")
 }

@@ -18,10 +18,10 @@ impl Balance {
     pub fn of(node: &Node) -> Balance {
         let costs = node.costs();
         Balance {
-            messages: costs.sent.values().map(|traffic| traffic.messages).sum(),
-            min_messages: costs.minimum.messages(),
+            messages: costs.sent_messages.values().map(|traffic| traffic.messages).sum(),
+            min_messages: costs.lower_bound.messages(),
             syncs: costs.syncs,
-            min_syncs: costs.minimum.syncs,
+            min_syncs: costs.lower_bound.syncs,
         }
     }
 

@@ -220,6 +220,9 @@ fn check_alone(cluster: &mut Cluster, host: usize) {
     cluster.must_write(host, replace_if(damaged, compare_result::EQUAL));
     cluster.must_compact(host);
     cluster.run_for(Micros::from_seconds(2));
-    assert!(cluster.node(host).state().keys.lost().is_empty(), "a replaced value stays lost");
+    assert!(
+        cluster.node(host).state().keys.lost_versions().is_empty(),
+        "a replaced value stays lost"
+    );
     cluster.check_files_are_whole();
 }

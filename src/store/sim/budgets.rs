@@ -121,7 +121,7 @@ impl Cluster {
     /// How the leader sees its first limit.
     pub fn first_balance(&self) -> LimitCompliance {
         let controller = self.leader().and_then(|leader| self.node(leader).budget_controller());
-        controller.and_then(|it| it.balances().next()).expect("a leader has a budget")
+        controller.and_then(|it| it.compliance().next()).expect("a leader has a budget")
     }
 
     fn check_budget(&mut self, host: usize, writers: Writers) {

@@ -54,7 +54,8 @@ pub struct Violation {
 /// The server's settings, with all sizes divided by `factor`. A run with smaller values and slower
 /// links then behaves the same, and takes much less time.
 pub fn scaled(mut settings: Settings, factor: u64) -> Settings {
-    let Settings { tuning, snapshot_bytes, kept_bytes, backlog_bytes, .. } = &mut settings;
+    let Settings { tuning, snapshot_bytes, retained_log_bytes: kept_bytes, backlog_bytes, .. } =
+        &mut settings;
     for bytes in [&mut tuning.batch_most_bytes, snapshot_bytes, kept_bytes, backlog_bytes] {
         *bytes /= factor;
     }
@@ -76,9 +77,9 @@ impl Case {
         let settings =
             if is_pinned { Settings::new(timeout) } else { Settings::for_goals(goal, wait) };
         let mut settings = scaled(settings, factor);
-        settings.places_leader = true;
+        settings.has_leader_placement = true;
         settings.snapshot_entries = pick(&[2, 8, 24]);
-        settings.kept_entries = pick(&[1, 4, 16, 5_000]);
+        settings.retained_log_entries = pick(&[1, 4, 16, 5_000]);
         settings.goals.budget = budgets::for_faults(seed);
         let tuning = &mut settings.tuning;
         tuning.lag_most_entries = pick(&[4, tuning.lag_most_entries]);

@@ -120,7 +120,8 @@ fn check_speed(cluster: &mut Cluster) {
 
 /// Every member answers, and has dropped the old entries after enough new ones.
 fn check_space(cluster: &mut Cluster) {
-    let Settings { snapshot_entries, kept_entries, .. } = cluster.setup.settings;
+    let Settings { snapshot_entries, retained_log_entries: kept_entries, .. } =
+        cluster.setup.settings;
     let hosts = cluster.running();
     // A segment stays until a snapshot has passed all its entries, even overwritten ones.
     let puts = cluster.highest_written - cluster.judge.commit() + snapshot_entries;

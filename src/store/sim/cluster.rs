@@ -9,7 +9,7 @@ use laconic_campaign::random_stream::RandomStream;
 use laconic_mvcc::Error;
 use laconic_mvcc::control::{BudgetEvent, RequestKind};
 use laconic_mvcc::disk::Disk;
-use laconic_mvcc::measure::{LeaderChange, Timeline};
+use laconic_mvcc::measure::{LeaderChange, RequestTimeline};
 use laconic_mvcc::node::{Node, RequestId, Settings};
 use laconic_mvcc::state::{Members, RANKS};
 use laconic_mvcc::watch::WatchIndex;
@@ -206,7 +206,7 @@ pub struct Waited {
     /// How many took longer than the default latency goal.
     pub slow: u64,
     pub longest_queue: Micros,
-    pub last: Timeline,
+    pub last: RequestTimeline,
 }
 
 pub struct Event {

@@ -1,8 +1,8 @@
 //! The threads of a process that write its log and save its snapshots.
 
 use laconic_mvcc::disk::{SaveJob, SaveResult, SavedSnapshot, WriteJob};
-use laconic_mvcc::frame::DiskMeter;
-use laconic_mvcc::values::Removal;
+use laconic_mvcc::frame::DiskCounters;
+use laconic_mvcc::values::RemovalResult;
 use laconic_raft::{Index, Micros};
 use laconic_wal::{StoreError, Written};
 
@@ -29,9 +29,10 @@ impl Cluster {
         let page = self.setup.page_bytes;
         let process = self.process(host);
         process.log_bytes += (bytes.next_multiple_of(page) + page) as u64;
-        process
-            .node
-            .on_disk_counted(DiskMeter { log_bytes: process.log_bytes, ..DiskMeter::default() });
+        process.node.on_disk_counted(DiskCounters {
+            log_bytes: process.log_bytes,
+            ..DiskCounters::default()
+        });
     }
 
     pub fn write(&mut self, host: usize, job: WriteJob) {
@@ -126,25 +127,25 @@ impl Cluster {
     /// Removes the unused files, and reports the save. It waits a little for the views.
     fn end_save(&mut self, host: usize, result: SaveResult, attempts: u32) {
         let (result, removal) = match self.try_removal(host) {
-            Some(Removal::HeldBack) if attempts > 0 => {
+            Some(RemovalResult::RetainedByView) if attempts > 0 => {
                 let again =
                     move |cluster: &mut Cluster| cluster.end_save(host, result, attempts - 1);
                 return self.at_host(host, self.now + REMOVAL_PAUSE, again);
             }
             Some(removal) => (result, removal),
-            None => (SaveResult::Failed, Removal::Done),
+            None => (SaveResult::Failed, RemovalResult::Done),
         };
         self.input(host, |node, now| node.on_saved(now, result, removal));
         self.remove_unused(host);
     }
 
-    fn try_removal(&self, host: usize) -> Option<Removal> {
+    fn try_removal(&self, host: usize) -> Option<RemovalResult> {
         self.node(host).state().keys.files().expect("a member has files").remove_unused().ok()
     }
 
     /// Removes the files that no view needs, as soon as possible.
     fn remove_unused(&mut self, host: usize) {
-        if self.try_removal(host).is_some_and(|removal| removal != Removal::Done) {
+        if self.try_removal(host).is_some_and(|removal| removal != RemovalResult::Done) {
             self.count("removals that wait for a view");
             self.at_host(host, self.now + REMOVAL_PAUSE, move |cluster| {
                 cluster.remove_unused(host)

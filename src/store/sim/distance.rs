@@ -86,7 +86,8 @@ impl Cluster {
         for _ in 0..count {
             self.ask(follower, put());
         }
-        let is_announced = self.run_until(SECOND, |it| it.node(leader).announced() == last);
+        let is_announced =
+            self.run_until(SECOND, |it| it.node(leader).highest_early_commit_index() == last);
         assert!(is_announced, "a distant follower gets no announcement");
     }
 

@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 
 use laconic_campaign::random_stream::RandomStream;
-use laconic_mvcc::admission::{CompletedWrite, Flow, Gate, QueuePosition, Window, cost_of};
+use laconic_mvcc::admission::{
+    AdmissionGate, CompletedWrite, ConcurrencyLimit, Flow, QueuePosition, cost_of,
+};
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::{RequestId, Write};
 use laconic_mvcc::control::Goals;
@@ -19,7 +21,7 @@ use crate::workload::put_of;
 
 /// One seed in this many has each kind of flood.
 const EVERY: u64 = 100;
-const GREEDY: Flow = Flow { client: 1, part: 0 };
+const GREEDY: Flow = Flow { client: 1, subflow: 0 };
 const LEASE: LeaseGrantRequest = LeaseGrantRequest { id: 1, ttl: 2 };
 const STEP: Micros = Micros::from_millis(10);
 /// The quiet client writes and renews this often, in steps.
@@ -41,7 +43,7 @@ struct Put {
 /// The side of a server that faces its clients.
 struct Front {
     host: usize,
-    gate: Gate<Put>,
+    gate: AdmissionGate<Put>,
     /// The puts at the node, each with the time of its admission.
     admitted: BTreeMap<RequestId, (Put, Micros)>,
 }
@@ -71,9 +73,9 @@ impl Front {
             if !waits {
                 let took = cluster.now.since(since);
                 let batch_time = cluster.node(self.host).batch_time();
-                self.gate.on_ended(
+                self.gate.on_write_completed(
                     cluster.now,
-                    CompletedWrite { cost: cost_of(put.bytes), took, batch_time },
+                    CompletedWrite { cost: cost_of(put.bytes), latency: took, batch_time },
                 );
                 self.gate.release(cost_of(put.bytes), |put| next.push(put));
                 answered.push(put);
@@ -106,7 +108,7 @@ fn flood_slow_disks(cluster: &mut Cluster, seed: u64) {
     let old = std::mem::replace(cluster, Cluster::for_load(seed, setup));
     cluster.story = old.story.map(|story| story + "A new cluster with slow disks is flooded.\n");
 
-    let gate = Gate::new(Window::for_writes(pick(&[1, 2])));
+    let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(pick(&[1, 2])));
     let mut front = Front { host: pick(&[0, 1, 2]) as usize, gate, admitted: BTreeMap::new() };
     for _ in 0..FLOOD_STEPS / 2 {
         let waiting = Vec::from_iter((0..12).flat_map(|_| front.send(cluster, GREEDY, bytes)));
@@ -145,7 +147,7 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
     cluster.story = old.story.map(|story| story + "A new cluster is flooded.\n");
 
     let host = pick(&[0, 1, 2]) as usize;
-    let gate = Gate::new(Window::for_writes(pick(&[1, 2])));
+    let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(pick(&[1, 2])));
     let mut front = Front { host, gate, admitted: BTreeMap::new() };
     cluster.call(host, Call::Write(Write::Grant(LEASE))).expect("a calm cluster grants a lease");
     // The larger flood overfills the queue.
@@ -153,7 +155,7 @@ fn flood_slow_links(cluster: &mut Cluster, seed: u64) {
         front.send(cluster, GREEDY, bytes);
     }
     // It is another client, or another resource of the same one.
-    let quiet = Flow { client: pick(&[1, 2]), part: 1 };
+    let quiet = Flow { client: pick(&[1, 2]), subflow: 1 };
     write_quietly(cluster, &mut front, quiet);
     cluster.counts = old.counts;
     cluster.count("floods");
@@ -232,7 +234,7 @@ fn r87_a_burst_of_small_puts_takes_few_syncs_on_a_slow_disk() {
         let mut setup = Setup { page_bytes: 4_096, ..Setup::calm(members, settings) };
         setup.set_delays(Micros(300), sync);
         let mut cluster = Cluster::for_load(1, setup);
-        let gate = Gate::new(Window::for_writes(2));
+        let gate = AdmissionGate::new(ConcurrencyLimit::for_writes(2));
         let mut front = Front { host, gate, admitted: BTreeMap::new() };
         for puts in [1, 1, 1, 1, 1, 1_000] {
             let began = cluster.now;

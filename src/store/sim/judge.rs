@@ -262,23 +262,23 @@ impl Judge {
         match (&asked.call, result) {
             (Call::Read(request), ReadResult::Confirmed) => {
                 let caller = match &asked.sender {
-                    Sender::Member => state.auth.member(),
+                    Sender::Member => state.auth.internal_caller(),
                     Sender::Client(caller) => caller.clone(),
                 };
                 // The server checks a read in this way, against the state that answers it.
-                let permitted = state.permit(caller.as_ref(), RequiredPermission::Keys(request));
+                let permitted = state.authorize(caller.as_ref(), RequiredPermission::Keys(request));
                 let answer = permitted.and_then(|()| state.read(request));
                 let expected = self.model.read(state.index, caller.as_ref(), request);
                 assert_eq!(answer, expected, "the answer to {request:?} is wrong");
             }
-            (&Call::Query(Query::Renew(id) | Query::Remaining(id)), ReadResult::LeaseNotFound) => {
+            (&Call::Query(Query::Renew(id) | Query::TimeToLive(id)), ReadResult::LeaseNotFound) => {
                 assert!(during(id).any(|lease| lease.is_none()), "lease {id} is reported missing");
             }
             (&Call::Query(Query::Renew(id)), ReadResult::Renewed { ttl }) => {
                 let lease = during(id).flatten().find(|lease| lease.ttl == ttl);
                 self.promise(lease.expect("a renewed lease exists"), asked.at);
             }
-            (&Call::Query(Query::Remaining(id)), ReadResult::Remaining { .. }) => {
+            (&Call::Query(Query::TimeToLive(id)), ReadResult::TimeToLive { .. }) => {
                 assert!(during(id).any(|lease| lease.is_some()), "lease {id} is reported alive");
             }
             (call, result) => panic!("a call gets the result of another: {result:?} for {call:?}"),

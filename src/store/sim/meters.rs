@@ -7,7 +7,7 @@ use laconic_history::{
     WorkMeter,
 };
 use laconic_mvcc::Error;
-use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::measure::RequestTimeline;
 use laconic_raft::Micros;
 
 use crate::judge::Call;
@@ -30,7 +30,13 @@ pub struct Meters {
 
 impl Meters {
     /// Counts a request as the server's accounts do.
-    pub fn count(&mut self, call: &Call, took: Micros, error: Option<Error>, timeline: Timeline) {
+    pub fn count(
+        &mut self,
+        call: &Call,
+        took: Micros,
+        error: Option<Error>,
+        timeline: RequestTimeline,
+    ) {
         let is_write = matches!(call, Call::Write(_));
         let mut served = ServedRequest {
             client: "client".into(),

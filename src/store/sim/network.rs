@@ -157,7 +157,7 @@ impl Cluster {
             } else {
                 callers.remove(rank);
             }
-            cluster.input(to, |node, now| node.on_incoming(now, rank, is_open));
+            cluster.input(to, |node, now| node.on_incoming_connection(now, rank, is_open));
         });
     }
 
@@ -258,7 +258,7 @@ impl Cluster {
             if cluster.link(host, to).peer.is_none() && cluster.reports_refusals {
                 cluster.count("refused calls");
                 cluster.note(host, format_args!("is refused by {}", rank.0));
-                cluster.input(host, |node, now| node.on_refused(now, rank));
+                cluster.input(host, |node, now| node.on_connection_refused(now, rank));
             }
         });
     }
@@ -331,9 +331,10 @@ impl Cluster {
             _ => true,
         };
         assert!(is_synced, "a message reveals unsynced state: {frame:?}");
-        let announced = frame.extension.announced.map(|index| LogEnd { term: frame.term, index });
+        let announced =
+            frame.extension.early_commit_index.map(|index| LogEnd { term: frame.term, index });
         assert!(announced <= Some(process.synced), "a leader announces an unsynced entry");
-        if frame.extension.announced.is_some() {
+        if frame.extension.early_commit_index.is_some() {
             self.count("appends of announcing leaders");
         }
         if matches!(frame.body, Body::Survey(..)) {
@@ -372,9 +373,9 @@ impl Cluster {
         let arrival = (link.free_at + latency).max(link.last_arrival);
         let rank = self.hosts[host].rank;
         // The receiver of a large frame sees its bytes arrive before the frame is complete.
-        for before in (0..takes.0).step_by(Node::BYTES_NOTICE.0 as usize).skip(1) {
+        for before in (0..takes.0).step_by(Node::PARTIAL_FRAME_INTERVAL.0 as usize).skip(1) {
             self.at_host(to, arrival.since(Micros(before)), move |cluster| {
-                cluster.input(to, |node, now| node.on_bytes(now, rank));
+                cluster.input(to, |node, now| node.on_partial_frame(now, rank));
             });
         }
         self.link(host, to).last_arrival = arrival;
@@ -404,7 +405,7 @@ impl Cluster {
     ) {
         let keys = &snapshot.state.keys;
         let is_repairing = |version| keys.load(version) == Err(Error::Repairing);
-        let must_wait = self.judge.expects_damage && keys.in_order().any(is_repairing);
+        let must_wait = self.judge.expects_damage && keys.versions_by_revision().any(is_repairing);
         if let Some(left) = attempts.checked_sub(1).filter(|_| must_wait) {
             let again = move |it: &mut Cluster| it.send_snapshot(host, rank, frame, snapshot, left);
             return self.after_repair(host, again);

@@ -30,7 +30,7 @@ impl Cluster {
             self.hosts.push(Host {
                 id: member.id,
                 rank,
-                since: known.slots[rank.rank()].since,
+                since: known.slots[rank.rank()].first_incarnation,
                 known: known.clone(),
                 files,
                 rate: 1_000 + self.setup.drift * self.random.below(3) / 2,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use laconic_campaign::SharedFiles;
 use laconic_history::MemberHistory;
 use laconic_mvcc::Error;
-use laconic_mvcc::disk::{Disk, Recovered};
+use laconic_mvcc::disk::{Disk, RecoveredState};
 use laconic_mvcc::frame::{Query, ReadResult};
-use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::measure::RequestTimeline;
 use laconic_mvcc::node::{Action, ApplyJob, Node, PlacementEvent, RequestId};
 use laconic_mvcc::repair::{DamageEvent, RepairJob};
 use laconic_mvcc::state::{Outcome, ROOT, State};
@@ -39,7 +39,7 @@ pub fn value_files(files: &SharedFiles) -> Arc<ValueFiles> {
 }
 
 impl Cluster {
-    pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
+    pub fn open(&mut self, host: usize) -> Result<(Disk<SharedFiles>, RecoveredState), StoreError> {
         let Host { files, rank, since, id, .. } = &self.hosts[host];
         Disk::open(files.clone(), &value_files(files), *rank, *since, &self.hosts[0].known, *id)
     }
@@ -57,7 +57,7 @@ impl Cluster {
         }
     }
 
-    pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: Recovered) {
+    pub fn start_from(&mut self, host: usize, disk: Disk<SharedFiles>, recovered: RecoveredState) {
         let settings = self.setup.settings.clone();
         let seed = self.random.below(u64::MAX);
         self.refused.retain(|(_, to), _| *to != host);
@@ -243,7 +243,7 @@ impl Cluster {
             Action::Apply(job) => self.apply(host, *job),
             Action::Repair(job) => self.repair(host, *job),
             Action::Damage(event) => self.on_damage(host, &event),
-            Action::Written(id, result, timeline) => {
+            Action::ReplyToWrite(id, result, timeline) => {
                 if let Some(asked) =
                     self.answered(host, id, result.clone().map(|_| Reply::Written), timeline)
                 {
@@ -255,7 +255,7 @@ impl Cluster {
                     self.maybe_read_back(host);
                 }
             }
-            Action::Read(id, result, timeline) => {
+            Action::ReplyToRead(id, result, timeline) => {
                 if let Some(asked) = self.answered(host, id, result.map(Reply::Read), timeline) {
                     let state = self.node(host).state().clone();
                     let result = result.expect("a read only times out");
@@ -273,7 +273,7 @@ impl Cluster {
                 }
                 self.note(host, format_args!("{:?}", record.fact));
             }
-            Action::Adjusted(adjustment) => {
+            Action::TuningChanged(adjustment) => {
                 self.count("decisions of the controller");
                 self.note(host, format_args!("{adjustment:?}"));
             }
@@ -283,9 +283,9 @@ impl Cluster {
             }
             Action::Placement(news) => {
                 self.count(match news {
-                    PlacementEvent::Moving { .. } => "moves of the lead for speed",
-                    PlacementEvent::Measured { .. } => "measured gains of such moves",
-                    PlacementEvent::Undoing { .. } => "such moves undone",
+                    PlacementEvent::TransferStarted { .. } => "moves of the lead for speed",
+                    PlacementEvent::TransferMeasured { .. } => "measured gains of such moves",
+                    PlacementEvent::TransferReverted { .. } => "such moves undone",
                 });
                 self.note(host, format_args!("{news:?}"));
             }
@@ -307,7 +307,7 @@ impl Cluster {
     /// As in the server, a quick job runs on the core's thread, and any other on its own.
     fn apply(&mut self, host: usize, mut job: ApplyJob) {
         let applies_from = self.hosts[host].applies_from;
-        let is_quick = job.is_quick();
+        let is_quick = job.can_run_inline();
         let drawn = self.about(self.setup.apply);
         self.meter(host, |meters, now| meters.applying.begin(now));
         let time = if is_quick { Micros(0) } else { drawn };
@@ -339,16 +339,17 @@ impl Cluster {
     fn on_damage(&mut self, host: usize, event: &DamageEvent) {
         self.note(host, format_args!("{event:?}"));
         // A late announcement of an earlier process is refused too.
-        let is_expected = self.judge.expects_damage || matches!(event, DamageEvent::Refused { .. });
+        let is_expected =
+            self.judge.expects_damage || matches!(event, DamageEvent::PeerOutdated { .. });
         assert!(is_expected, "a sound disk counts as damaged: {event:?}");
         self.count(match event {
-            DamageEvent::Found(_) => "damaged files found",
+            DamageEvent::DamageFound(_) => "damaged files found",
             DamageEvent::Repaired { .. } => "repairs of values",
-            DamageEvent::Lost { .. } => "values without a copy",
-            DamageEvent::AppliedWithout { .. } => "entries applied without their value",
-            DamageEvent::TookState { .. } => "states taken",
+            DamageEvent::ValueLost { .. } => "values without a copy",
+            DamageEvent::AppliedWithoutValue { .. } => "entries applied without their value",
+            DamageEvent::InstalledPeerState { .. } => "states taken",
             DamageEvent::Diverged { .. } => "divergences",
-            DamageEvent::Refused { .. } => "folders refused",
+            DamageEvent::PeerOutdated { .. } => "folders refused",
         });
     }
 
@@ -418,7 +419,7 @@ impl Cluster {
         host: usize,
         id: RequestId,
         answer: Result<Reply, Error>,
-        timeline: Timeline,
+        timeline: RequestTimeline,
     ) -> Option<Asked> {
         let asked = self.process(host).asked.remove(&id)?;
         let is_late = answer == Err(Error::Timeout);
@@ -438,7 +439,7 @@ impl Cluster {
         self.waited.sum += took;
         self.waited.longest = self.waited.longest.max(took);
         self.waited.slow += u64::from(took > MemberHistory::DEFAULT_LATENCY_GOAL);
-        self.waited.longest_queue = self.waited.longest_queue.max(timeline.queue);
+        self.waited.longest_queue = self.waited.longest_queue.max(timeline.queue_time);
         self.waited.last = timeline;
         self.count(if is_late { "requests timed out" } else { "requests answered" });
         if is_late { None } else { Some(asked) }

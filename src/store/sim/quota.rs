@@ -2,7 +2,7 @@
 
 use laconic_mvcc::api::{DeleteRangeRequest, Request};
 use laconic_mvcc::command::Write;
-use laconic_mvcc::quota::{Freshness, QuotaDecision, judge};
+use laconic_mvcc::quota::{Freshness, QuotaDecision, check_quota};
 use laconic_raft::Micros;
 
 use crate::cluster::Cluster;
@@ -12,13 +12,13 @@ const VALUE_BYTES: u64 = 2_000;
 
 /// What `host` does with a put, in the steps of the server.
 fn verdict(cluster: &mut Cluster, host: usize, quota: u64) -> QuotaDecision {
-    let at_once = judge(cluster.node(host).state(), Freshness::Unknown, VALUE_BYTES, quota);
+    let at_once = check_quota(cluster.node(host).state(), Freshness::Unknown, VALUE_BYTES, quota);
     if at_once != QuotaDecision::CatchUp {
         return at_once;
     }
     cluster.call(host, get()).expect("a healthy member answers");
     cluster.run_until(Micros::from_seconds(1), |it| !it.node(host).state().keys.is_compacting());
-    judge(cluster.node(host).state(), Freshness::Confirmed, VALUE_BYTES, quota)
+    check_quota(cluster.node(host).state(), Freshness::Confirmed, VALUE_BYTES, quota)
 }
 
 /// Fills the store, frees it at the leader, and at once puts at any member.

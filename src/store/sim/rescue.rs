@@ -1,7 +1,7 @@
 //! What an operator does in an emergency. Each step works on a copy, beside the running cluster.
 
 use laconic_campaign::SharedFiles;
-use laconic_mvcc::disk::{self, Disk, Recovered};
+use laconic_mvcc::disk::{self, Disk, RecoveredState};
 use laconic_mvcc::recovery;
 use laconic_mvcc::snapshot::Snapshot;
 use laconic_mvcc::state::State;
@@ -28,7 +28,7 @@ impl Cluster {
         &mut self,
         host: usize,
         copy: &SharedFiles,
-    ) -> Result<(Disk<SharedFiles>, Recovered), StoreError> {
+    ) -> Result<(Disk<SharedFiles>, RecoveredState), StoreError> {
         let own = std::mem::replace(&mut self.hosts[host].files, copy.clone());
         let opened = self.open(host);
         self.hosts[host].files = own;
@@ -82,7 +82,8 @@ impl Cluster {
                 backup.index == next.judge.commit(),
                 "a backup lacks entries of its member's log"
             );
-            disk::save(&recovery::restored(backup, &next.judge.members)).expect("a new disk works");
+            disk::save(&recovery::snapshot_from_backup(backup, &next.judge.members))
+                .expect("a new disk works");
         }
         next.check_successor();
     }
@@ -97,7 +98,9 @@ impl Cluster {
         };
         let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
         let term = recovered.stored.term;
-        let Some(alone) = recovery::alone(whole, self.hosts[host].id, term) else { return };
+        let Some(alone) = recovery::single_member_snapshot(whole, self.hosts[host].id, term) else {
+            return;
+        };
         let mut next = self.successor(1, recovered.state.index, &recovered.stored.log);
         let Snapshot { base, state } = &alone;
         next.judge.inherit(base.entry(state.index));
@@ -136,7 +139,7 @@ impl Cluster {
             let flipped = content[at] ^ 1 << self.random.below(8);
             files.write(name, at, &[flipped]).expect("written");
         }
-        if let Ok((_, Recovered { stored, state, .. })) = self.open_copy(host, &files) {
+        if let Ok((_, RecoveredState { stored, state, .. })) = self.open_copy(host, &files) {
             // A damaged value is noticed when it is read.
             let expected = &self.judge.model.keys[state.keys.revision() as usize];
             let live = state.keys.range(&[], &[0], state.keys.revision());

@@ -149,9 +149,9 @@ impl Cluster {
             apply(&mut state, AuthChange::GrantPermission(grant));
         }
         let caller = Caller { user: "crowd".into(), ..Caller::default() };
-        let verdict = state.permit(Some(&caller), RequiredPermission::WriteLease(LEASE));
+        let verdict = state.authorize(Some(&caller), RequiredPermission::WriteLease(LEASE));
         assert_eq!(verdict.is_ok(), !has_gap, "the check of a lease's keys is wrong");
-        let again = state.permit_if_quick(Some(&caller), RequiredPermission::WriteLease(LEASE));
+        let again = state.authorize_if_quick(Some(&caller), RequiredPermission::WriteLease(LEASE));
         assert_eq!(again, Some(verdict), "the check of a lease takes a step for each key");
     }
 }

@@ -90,7 +90,7 @@ impl Cluster {
     /// Defragments `host`, and returns its answer.
     pub fn defragment(&mut self, host: usize) -> Result<(), laconic_mvcc::Error> {
         self.input(host, |node, _| node.defragment());
-        let result = |cluster: &Cluster| cluster.node(host).defragmented();
+        let result = |cluster: &Cluster| cluster.node(host).defragmentation_result();
         self.run_until(Micros::from_seconds(30), |cluster| result(cluster).is_some());
         result(self).expect("a defragmentation never ends")
     }

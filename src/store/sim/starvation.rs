@@ -51,6 +51,6 @@ pub fn check(cluster: &mut Cluster) {
     let leader = cluster.node(cluster.leader().expect("a starved cluster has no leader"));
     let timeout = leader.raft().tuning().election_timeout_min();
     assert!(timeout > longest, "the election timeout is shorter than a pause: {timeout} s");
-    let (_, plan) = leader.plan().expect("a leader with a goal has a plan");
+    let (_, plan) = leader.timer_plan().expect("a leader with a goal has a plan");
     assert!(plan.failover > goal, "a starved leader claims to meet its goal");
 }

@@ -44,7 +44,7 @@ impl Cluster {
             let call = match self.number(24) {
                 0..=4 => Call::Read(self.range()),
                 5..=8 => renewal(id, self.has_users),
-                9 => Call::Query(Query::Remaining(id)),
+                9 => Call::Query(Query::TimeToLive(id)),
                 10 | 11 => {
                     let ttl = 2 + self.number(LONGEST_TTL - 1);
                     Call::Write(Write::Grant(LeaseGrantRequest { id, ttl }))
@@ -100,7 +100,7 @@ impl Cluster {
         if let Some(process) = &self.hosts[host].process {
             let server = (host, self.hosts[host].starts);
             let keys = &process.node.state().keys;
-            if !keys.lost().is_empty() {
+            if !keys.lost_versions().is_empty() {
                 // It cannot reach the members with the copies. The client goes elsewhere.
                 return;
             }

@@ -77,7 +77,7 @@ fn pass_commits_back(fragments: &mut [Fragment]) {
 /// Appends `fragment` to the committed log in `stored`. Returns false if there is a gap between
 /// them. A fragment that the log contains or contradicts is obsolete, and leaves no gap.
 fn append(stored: &mut Stored, fragment: &Fragment) -> bool {
-    let Some(rest) = fragment.continuing(&stored.log, stored.commit) else {
+    let Some(rest) = fragment.entries_after(&stored.log, stored.commit) else {
         return fragment.after < stored.log.last_index();
     };
     for entry in rest {

@@ -42,7 +42,7 @@ pub const EXCLUDED_NAMES: [&str; 2] = [
     // These only format a value for people.
     "impl fmt::(Debug|Display) for",
     // These also count rare branches.
-    r"(Context<.*>::mark(_if)?|Raft::marks|Leader::mark_slow)\b",
+    r"(Context<.*>::mark(_if)?|Raft::marks|Leader::mark_slow_follower_excluded)\b",
 ];
 
 impl Subject {

@@ -20,10 +20,10 @@ fn loss(leading: &mut Driven) -> (u64, u64) {
 fn an_answer_shows_that_one_message_to_each_hop_and_one_back_have_arrived() {
     for (fan_out, messages) in [(FanOut::Thrifty, 2), (FanOut::Chain, 3)] {
         let mut leading = Driven::leading(5, Tuning { fan_out, ..direct() });
-        (0..20).for_each(|_| leading.leader().loss.lost());
+        (0..20).for_each(|_| leading.leader().loss.record_lost());
         let batch = leading.put().remove(0);
         let mut expected = leading.leader().loss;
-        expected.arrived(messages);
+        expected.record_delivered(messages);
         let expected = (expected.parts_per_million(), expected.upper_bound_ppm());
         leading.answer(&batch);
         assert_eq!(loss(&mut leading), expected, "{fan_out:?}");
@@ -36,12 +36,12 @@ fn an_answer_shows_that_one_message_to_each_hop_and_one_back_have_arrived() {
 #[test]
 fn r16_the_answer_of_a_suspect_brings_trust_and_says_nothing_of_loss() {
     let mut leading = Driven::leading(5, Tuning { fan_out: FanOut::Chain, ..direct() });
-    (0..20).for_each(|_| leading.leader().loss.lost());
+    (0..20).for_each(|_| leading.leader().loss.record_lost());
     let batch = leading.put().remove(0);
     let suspect = batch.route.first().unwrap();
-    leading.leader().progress[suspect.rank()].suspect = true;
+    leading.leader().progress[suspect.rank()].is_suspected = true;
     let mut expected = leading.leader().loss;
-    expected.arrived(2);
+    expected.record_delivered(2);
     let out = leading.answer(&batch);
     assert_eq!(leading.leader().loss.parts_per_million(), expected.parts_per_million());
     let trusted = |event: &Event| matches!(event, Event::Trusted { .. });
@@ -49,7 +49,7 @@ fn r16_the_answer_of_a_suspect_brings_trust_and_says_nothing_of_loss() {
     assert_eq!(told, [Event::Trusted { member: suspect }]);
     let batch = leading.put().remove(0);
     for hop in batch.route.iter() {
-        leading.leader().progress[hop.rank()].suspect = true;
+        leading.leader().progress[hop.rank()].is_suspected = true;
     }
     let before = loss(&mut leading);
     leading.answer(&batch);
@@ -65,7 +65,7 @@ fn r26_an_answer_to_what_was_sent_before_the_latest_resend_ends_no_row_of_timeou
         let [first, second] = &batch[..] else { panic!("f = 2: {batch:?}") };
         leading.answer(first);
         let member = second.route.first().unwrap();
-        leading.leader().progress[member.rank()].suspect = is_suspect;
+        leading.leader().progress[member.rank()].is_suspected = is_suspect;
         let again = appends(&leading.overdue(member));
         let again = again.iter().find(|append| append.route.first() == Some(member)).unwrap();
         assert_eq!(again.round, second.round + 1, "nothing was sent between the two");
@@ -103,10 +103,10 @@ fn disagreeing(terms: &[Term]) -> (Driven, [Append; 2]) {
     for progress in &mut leader.progress[1..] {
         (progress.matched, progress.next) = (0, last + 1);
     }
-    leader.progress[LAST.rank()].suspect = true;
+    leader.progress[LAST.rank()].is_suspected = true;
     let questions = [(); 2].map(|()| {
         let leader = leading.leader();
-        (leader.contact_wanted, leader.confirm_wanted) = (true, true);
+        (leader.needs_quorum_contact, leader.needs_read_index_round) = (true, true);
         let question = leading.wake(Micros(0)).pop().expect("it asks everyone");
         assert_eq!(question.route.first(), Some(LAST));
         question

@@ -124,7 +124,7 @@ fn retries_until_silent(driven: &mut Driven) {
 #[test]
 fn r28_a_leader_that_stepped_down_for_want_of_answers_asks_the_others_once() {
     let mut leading = Driven::leading(5, direct());
-    (2..5).for_each(|rank| leading.leader().progress[rank].suspect = true);
+    (2..5).for_each(|rank| leading.leader().progress[rank].is_suspected = true);
     leading.propose();
     while leading.raft.is_leader() {
         let sent = appends(&leading.next());
@@ -182,7 +182,7 @@ fn r28_a_pre_vote_for_a_term_that_has_begun_is_refused_at_once_and_names_the_lea
         panic!("{out:?}");
     };
     assert_eq!((reply.granted, reply.term, reply.leader), (false, 1, Some(OTHER)));
-    assert!(driven.raft.core.term_state.inquiry.is_none(), "its leader is not asked");
+    assert!(driven.raft.core.term_state.leader_check.is_none(), "its leader is not asked");
 }
 
 /// It has been away while others elected that one.
@@ -371,5 +371,5 @@ fn r28_a_leader_that_is_named_is_not_asked_by_who_asks_none() {
         pre_vote_reply((7, 1), false, Cause::Campaign, Some(Member(3))),
     );
     assert_eq!((driven.raft.core.term, driven.raft.leader()), (7, None));
-    assert!(driven.raft.core.term_state.inquiry.is_none());
+    assert!(driven.raft.core.term_state.leader_check.is_none());
 }

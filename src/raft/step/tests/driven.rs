@@ -26,7 +26,7 @@ impl Driven {
 
     /// The others grant its requests in turn while it has this role.
     pub fn is_granted(&mut self, while_it_is: RoleName) {
-        for rank in 1..self.raft.core.count as u8 {
+        for rank in 1..self.raft.core.member_count as u8 {
             if self.raft.status().role == while_it_is {
                 self.is_granted_by(Member(rank));
             }
@@ -53,13 +53,13 @@ impl Driven {
         let leader = leading.leader();
         let round = *leader.rounds.get(leader.rounds.newest).unwrap();
         for progress in &mut leader.progress[1..] {
-            progress.accept(&round, 1, now);
+            progress.record_ack(&round, 1, now);
             progress.pending_reply = None;
         }
         leader.batches.clear();
-        leader.lease.renew(round.number, round.at, now);
+        leader.lease.renew(round.number, round.sent_at, now);
         leader.waiting_since = None;
-        (leading.raft.core.commit, leading.raft.core.heard_commit) = (1, 1);
+        (leading.raft.core.commit, leading.raft.core.highest_known_commit) = (1, 1);
         leading
     }
 
@@ -133,7 +133,11 @@ impl Driven {
     pub fn loses(&mut self, lost: usize, of: usize) {
         let leader = self.leader();
         for message in 1..=2_400 {
-            if message % of < lost { leader.loss.lost() } else { leader.loss.arrived(1) }
+            if message % of < lost {
+                leader.loss.record_lost()
+            } else {
+                leader.loss.record_delivered(1)
+            }
         }
     }
 }

@@ -309,7 +309,7 @@ fn r28_a_leader_asks_everyone_as_often_as_it_is_to_be_asked_before_it_steps_down
     let tuning = Tuning { control: Control::Adaptive, inquiries: 6, ..course() };
     let timeout = tuning.election_timeout_min();
     let mut leading = Driven::leading(3, tuning);
-    for member in leading.raft.core.others().iter() {
+    for member in leading.raft.core.other_voters().iter() {
         for place in 0..40 {
             let began = ms(201 * place);
             leading.raft.core.round_trips[member.rank()].sample(began, began + ms(200), 2);

@@ -18,9 +18,17 @@ fn r30_a_leader_waits_for_a_quorum_while_anything_waits() {
     let now = Driven::leading(5, course()).now;
     assert_eq!(waits(&|_| ()), None);
     assert_eq!(waits(&|leading| leading.raft.core.commit = 0), Some(now), "an entry");
-    assert_eq!(waits(&|leading| leading.leader().contact_wanted = true), Some(now), "a client");
+    assert_eq!(
+        waits(&|leading| leading.leader().needs_quorum_contact = true),
+        Some(now),
+        "a client"
+    );
     assert_eq!(waits(&|leading| leading.leader().reads.push_back((1, 9))), Some(now), "a read");
-    assert_eq!(waits(&|leading| leading.leader().lease.ask(9, Micros(5))), Some(now), "a round");
+    assert_eq!(
+        waits(&|leading| leading.leader().lease.record_quorum_request(9, Micros(5))),
+        Some(now),
+        "a round"
+    );
 }
 
 #[test]
@@ -28,7 +36,7 @@ fn nothing_is_taken_for_loss_before_something_was_lost() {
     let core = core(Tuning { silence_is_loss_above_per_mille: 0, ..course() });
     let mut leader = Leader::new(&core, Micros(0));
     assert!(!leader.is_lossy(&core));
-    leader.loss.lost();
+    leader.loss.record_lost();
     assert!(leader.is_lossy(&core));
 }
 
@@ -38,12 +46,16 @@ fn of_two_followers_one_can_be_slow() {
     let mut core = Raft::new(Member(0), 3, course(), 1, Micros(0)).core;
     let mut leader = Leader::new(&core, Micros(0));
     for rank in [1, 2] {
-        leader.progress[rank].accept(&SentRound { number: 1, ..Default::default() }, 0, Micros(0));
+        leader.progress[rank].record_ack(
+            &SentRound { number: 1, ..Default::default() },
+            0,
+            Micros(0),
+        );
     }
     sample(&mut core, Member(1), 3, ms(10));
-    assert_eq!(leader.responsive(&core).len(), 2, "of one nothing is known");
+    assert_eq!(leader.responsive_followers(&core).len(), 2, "of one nothing is known");
     sample(&mut core, Member(2), 3, ms(100));
-    assert_eq!(leader.responsive(&core).iter().collect::<Vec<_>>(), [Member(1)]);
+    assert_eq!(leader.responsive_followers(&core).iter().collect::<Vec<_>>(), [Member(1)]);
 }
 
 /// A follower that lacks a single entry may lack more bytes than an append carries with the batch.
@@ -58,10 +70,10 @@ fn a_follower_that_lacks_more_than_an_append_carries_is_in_no_quorum() {
     leader.batched_through = 2;
     (1..5).for_each(|rank| leader.progress[rank].next = 3);
     leader.progress[2].next = 2;
-    let quorum = leader.choose_quorum(&core, leader.responsive(&core), 3);
+    let quorum = leader.choose_quorum(&core, leader.responsive_followers(&core), 3);
     assert_eq!(quorum, [1, 3, 4].map(Member), "two entries do not fit into one append");
     core.tuning.batch_most_bytes += 1;
-    let quorum = leader.choose_quorum(&core, leader.responsive(&core), 3);
+    let quorum = leader.choose_quorum(&core, leader.responsive_followers(&core), 3);
     assert_eq!(quorum.len(), 4);
 }
 
@@ -114,7 +126,7 @@ fn a_read_waits_until_the_first_entry_of_the_term_is_committed() {
     let mut leading = Driven::leading(5, course());
     let until = leading.now + ms(500);
     leading.leader().lease.extend(until);
-    (leading.raft.core.commit, leading.raft.core.heard_commit) = (0, 0);
+    (leading.raft.core.commit, leading.raft.core.highest_known_commit) = (0, 0);
     assert_eq!(leading.step(Input::Read { ticket: 8 }), []);
     let batch = leading.put();
     let out = leading.answer(&batch[0]);

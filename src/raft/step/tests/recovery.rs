@@ -56,7 +56,7 @@ fn r43_a_member_with_an_outdated_disk_is_refused_until_it_announces_a_new_incarn
         let last = Position::default();
         let announcement = PreVote { term: 1, last, cause: Cause::Inquiry, question };
         raft.change_members(now, OTHER, announcement, &mut Vec::new());
-        raft.refused(now).contains(OTHER)
+        raft.members_with_outdated_disk(now).contains(OTHER)
     };
     assert!(!is_refused_after(3, 5));
     assert!(is_refused_after(3, 7), "a copy of the disk repeats an incarnation");

@@ -8,7 +8,7 @@ use crate::message::{Position, PreVote};
 #[test]
 fn a_suspect_must_answer_probes_but_not_batches() {
     let mut leading = Driven::leading(5, Tuning { fan_out: FanOut::Broadcast, ..course() });
-    leading.leader().progress[1].suspect = true;
+    leading.leader().progress[1].is_suspected = true;
     for entries in [1, 2] {
         (0..entries).for_each(|_| leading.propose());
         let batch = leading.wake(Micros(0));
@@ -18,8 +18,8 @@ fn a_suspect_must_answer_probes_but_not_batches() {
         };
         assert_eq!([1, 2, 3, 4].map(|rank| awaits(rank, &mut leading)), [false, true, true, true]);
     }
-    leading.leader().contact_wanted = true;
-    leading.leader().confirm_wanted = true;
+    leading.leader().needs_quorum_contact = true;
+    leading.leader().needs_read_index_round = true;
     leading.wake(Micros(0));
     assert!(leading.leader().progress[1].pending_reply.is_some(), "it was probed");
 }
@@ -33,7 +33,7 @@ fn r28_a_follower_with_replaced_entries_is_sent_what_follows_the_common_part() {
     (0..3).for_each(|_| leading.propose());
     let leader = leading.leader();
     (leader.flush_at, leader.batched_through) = (None, 4);
-    leader.progress[3].suspect = true;
+    leader.progress[3].is_suspected = true;
     leader.progress[3].matched = 0;
     // Entry 1 is of term 1, entries 2 to 4 are of term 3.
     for (last, previous, entries) in [((1, 3), 1, 3), ((3, 9), 4, 0), ((2, 2), 3, 0)] {
@@ -68,7 +68,7 @@ fn r28_a_returning_replica_is_sent_what_its_log_lacks_and_nothing_else() {
     (0..3).for_each(|_| leading.propose());
     let leader = leading.leader();
     (leader.flush_at, leader.batched_through) = (None, 4);
-    leader.progress[3].suspect = true;
+    leader.progress[3].is_suspected = true;
     let last = Position { term: 1, index: 2 };
     let request = PreVote { term: 2, last, cause: Cause::Inquiry, question: 0 };
     let sent = appends(&leading.on_leader_heard(Member(3), Message::PreVote(request)));
@@ -86,7 +86,7 @@ fn r29_a_leader_tells_its_longest_round_trip_to_those_it_counts_on() {
             leading.raft.core.round_trips[usize::from(rank)] = Default::default();
             sample(&mut leading.raft.core, Member(rank), 3, trip);
         }
-        leading.leader().progress[3].suspect = true;
+        leading.leader().progress[3].is_suspected = true;
         leading.propose();
         leading.wake(Micros(0))[0].round_trip
     };

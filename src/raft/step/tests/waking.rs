@@ -105,10 +105,10 @@ fn r16_soon_after_a_suspicion_the_next_member_is_suspected_by_its_own_silence_al
         let leader = leading.leader();
         *leader.suspected_at = since.map_or(Micros(0), |since| now - since);
         let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
-        leader.progress[3].sent(position, 1, true, now);
-        leader.contact_wanted = true;
+        leader.progress[3].record_sent(position, 1, true, now);
+        leader.needs_quorum_contact = true;
         let mut silences = 0;
-        while !leading.leader().progress[3].suspect {
+        while !leading.leader().progress[3].is_suspected {
             leading.overdue(Member(3));
             silences += 1;
         }
@@ -143,7 +143,7 @@ fn a_timeout_says_whether_a_batch_waits_for_the_silent_one() {
             (RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 }, matched + 1);
         let progress = &mut leader.progress[1];
         (progress.matched, progress.next) = (matched, next);
-        progress.sent(position, first, true, now);
+        progress.record_sent(position, first, true, now);
         let waits = events(&leading.overdue(OTHER)).into_iter().find_map(|event| match event {
             Event::ResendTimeout { batch_waits, .. } => Some(batch_waits),
             _ => None,
@@ -165,10 +165,10 @@ fn r19_a_suspect_whose_answer_is_needed_is_sent_the_oldest_batch_as_far_as_it_wa
         (leader.flush_at, leader.batched_through) = (None, 5);
         leader.batches.extend([3, 5]);
         let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
-        leader.progress[2].suspect = true;
+        leader.progress[2].is_suspected = true;
         let progress = &mut leader.progress[1];
-        (progress.suspect, progress.next) = (true, next);
-        progress.sent(position, 2, true, now);
+        (progress.is_suspected, progress.next) = (true, next);
+        progress.record_sent(position, 2, true, now);
         let again = appends(&leading.overdue(OTHER));
         let again = again.iter().find(|append| append.route.first() == Some(OTHER)).unwrap();
         assert_eq!((again.cause, again.previous.index, again.entries.len()), (cause, 1, sent));
@@ -187,7 +187,7 @@ fn a_batch_of_one_entry_goes_to_one_more_as_soon_as_one_of_its_quorum_is_suspect
     let batch = leading.put();
     assert_eq!(receivers(&batch), [1, 2]);
     assert_eq!(leading.wake(Micros(0)), []);
-    leading.leader().progress[2].suspect = true;
+    leading.leader().progress[2].is_suspected = true;
     let more = leading.wake(Micros(0));
     assert_eq!((receivers(&more), more[0].cause), (vec![3], Cause::Replicate));
     assert_eq!(leading.wake(Micros(0)), [], "three hold it or are asked");
@@ -226,7 +226,7 @@ fn a_backlog_that_leaves_no_room_for_the_batch_goes_first() {
     for (rank, matched) in [(1, 2), (2, 5), (3, 5), (4, 5)] {
         let progress = &mut leader.progress[rank];
         (progress.matched, progress.next) = (matched, matched + 1);
-        progress.suspect = rank > 2;
+        progress.is_suspected = rank > 2;
     }
     assert_eq!(leading.wake(Micros(0)), [], "it does not lag by much");
     (0..4).for_each(|_| leading.propose());
@@ -239,7 +239,7 @@ fn a_backlog_that_leaves_no_room_for_the_batch_goes_first() {
     assert!(batch.iter().all(|append| append.entries.len() == 5), "{batch:?}");
     // If a reply is pending, the entries may still be in flight.
     let (position, now) = (RoundPosition { round: 4, hops: 1, hop_index: 0 }, asked.now);
-    asked.leader().progress[1].sent(position, 3, true, now);
+    asked.leader().progress[1].record_sent(position, 3, true, now);
     assert_eq!(asked.wake(Micros(0)), []);
 }
 
@@ -251,8 +251,8 @@ fn for_a_read_without_a_quorum_the_suspects_are_asked_and_then_a_quorum() {
     let now = leading.now;
     let leader = leading.leader();
     let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
-    (2..5).for_each(|rank| leader.progress[rank].suspect = true);
-    leader.progress[4].sent(position, 2, true, now);
+    (2..5).for_each(|rank| leader.progress[rank].is_suspected = true);
+    leader.progress[4].record_sent(position, 2, true, now);
     leading.step(Input::Read { ticket: 1 });
     assert_eq!(leading.wake(Micros(0)), []);
     let mut asked = Vec::new();
@@ -276,11 +276,11 @@ fn r06_a_leader_out_of_touch_refuses_puts_and_asks_everyone_for_a_client_that_wa
     let now = leading.now;
     let leader = leading.leader();
     let position = RoundPosition { round: leader.rounds.newest, hops: 1, hop_index: 0 };
-    leader.lease.ask(leader.rounds.newest, now);
-    leader.progress[3].suspect = true;
+    leader.lease.record_quorum_request(leader.rounds.newest, now);
+    leader.progress[3].is_suspected = true;
     leading.now += ms(6);
     let now = leading.now;
-    leading.leader().progress[4].sent(position, 2, true, now);
+    leading.leader().progress[4].record_sent(position, 2, true, now);
     assert!(!leading.raft.accepts_proposals(now));
     let command = [7u8; 10].into();
     let out = leading.step(Input::Propose { ticket: 5, command });

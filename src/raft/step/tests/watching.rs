@@ -14,22 +14,26 @@ fn r30_watchers_are_on_duty_if_each_was_told_so_and_owes_no_late_answer() {
         (own, Some(1), true, false),
         (own, Some(2), true, false),
         (own, None, false, false),
-        (NON_WATCHER_TIMEOUT - Micros(1), None, true, true),
-        (NON_WATCHER_TIMEOUT, None, true, false),
+        (NO_HEARTBEAT_ELECTION_TIMEOUT - Micros(1), None, true, true),
+        (NO_HEARTBEAT_ELECTION_TIMEOUT, None, true, false),
     ];
     for (told, timeouts, is_well, expected) in cases {
         let mut leading = Driven::leading(5, course());
         let now = leading.now;
         let leader = leading.leader();
-        assert_eq!(leader.watchers, [Member(1), Member(2)]);
+        assert_eq!(leader.heartbeat_receivers, [Member(1), Member(2)]);
         leader.progress[1].advised_timeout = own;
         let second = &mut leader.progress[2];
-        (second.advised_timeout, second.suspect) = (told, !is_well);
+        (second.advised_timeout, second.is_suspected) = (told, !is_well);
         if let Some(timeouts) = timeouts {
-            second.sent(RoundPosition { round: 9, hops: 1, hop_index: 0 }, 2, true, now);
+            second.record_sent(RoundPosition { round: 9, hops: 1, hop_index: 0 }, 2, true, now);
             second.pending_reply.as_mut().unwrap().attempts = timeouts;
         }
-        assert_eq!(leader.is_watched(), expected, "{told} {timeouts:?} {is_well}");
+        assert_eq!(
+            leader.are_heartbeat_receivers_ready(),
+            expected,
+            "{told} {timeouts:?} {is_well}"
+        );
     }
 }
 
@@ -57,8 +61,8 @@ fn watchers_that_lack_entries_or_are_not_well_are_not_sent_a_chain() {
             progress.next = 3;
         }
         // No follower can replace a watcher.
-        (leader.progress[3].suspect, leader.progress[4].suspect) = (true, true);
-        (leader.progress[2].next, leader.progress[2].suspect) = (next, !is_well);
+        (leader.progress[3].is_suspected, leader.progress[4].is_suspected) = (true, true);
+        (leader.progress[2].next, leader.progress[2].is_suspected) = (next, !is_well);
         let beats = leading.wake(ms(1_280));
         let direct = beats.iter().all(|append| append.route.len() == 1);
         assert!(direct && receivers(&beats).contains(&1), "{next} {is_well}: {beats:?}");
@@ -72,13 +76,13 @@ fn watchers_that_lack_entries_or_are_not_well_are_not_sent_a_chain() {
 #[test]
 fn r30_every_follower_watches_some_time() {
     let mut leading = Driven::leading(5, course());
-    let mut duties = vec![leading.leader().watchers.clone()];
+    let mut duties = vec![leading.leader().heartbeat_receivers.clone()];
     for _ in 0..125 {
         let due = leading.raft.deadline();
         let beats = leading.wake(due - leading.now);
         assert_eq!(beats.iter().filter(|append| append.route.len() == 2).count(), 1);
         beats.iter().for_each(|append| drop(leading.answer(append)));
-        let watchers = leading.leader().watchers.clone();
+        let watchers = leading.leader().heartbeat_receivers.clone();
         if duties.last() != Some(&watchers) {
             duties.push(watchers);
         }

@@ -205,7 +205,7 @@ fn printable_list(list: &str) -> String {
 
 fn check_alarms(client: &mut Client, report: &mut Report) -> Result<(), Failure> {
     for active in alarms(client)? {
-        if active == AlarmMember::CLOSED {
+        if active == AlarmMember::CLOSED_FOR_MIGRATION {
             report.note("the store is closed already");
         } else if active.alarm == alarm::NO_SPACE {
             report.note("the alarm NOSPACE is active; the new store starts without it");

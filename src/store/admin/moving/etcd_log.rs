@@ -122,7 +122,7 @@ pub fn changes_while_closed(directory: &Path) -> io::Result<Option<Vec<AuthChang
 fn add(changes: &mut Option<Vec<AuthChange>>, request: Request) {
     match request {
         Request::Alarm(AlarmRequest { action, member_id, alarm })
-            if (AlarmMember { member_id, alarm }) == AlarmMember::CLOSED =>
+            if (AlarmMember { member_id, alarm }) == AlarmMember::CLOSED_FOR_MIGRATION =>
         {
             if action == alarm_action::ACTIVATE {
                 changes.get_or_insert_default();

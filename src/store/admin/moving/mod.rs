@@ -180,7 +180,7 @@ impl Move {
     /// # Errors
     /// If it does not answer.
     pub fn is_closed(&self) -> Result<bool, Failure> {
-        Ok(alarms(&mut self.client()?)?.contains(&AlarmMember::CLOSED))
+        Ok(alarms(&mut self.client()?)?.contains(&AlarmMember::CLOSED_FOR_MIGRATION))
     }
 
     /// Raises or clears the alarm `CLOSED`.
@@ -188,7 +188,7 @@ impl Move {
     /// # Errors
     /// If it does not answer. The change may still have happened.
     pub fn set_closed(&self, is_closed: bool) -> Result<(), Failure> {
-        let AlarmMember { member_id, alarm } = AlarmMember::CLOSED;
+        let AlarmMember { member_id, alarm } = AlarmMember::CLOSED_FOR_MIGRATION;
         let action = if is_closed { alarm_action::ACTIVATE } else { alarm_action::DEACTIVATE };
         let request = AlarmRequest { action, member_id, alarm };
         self.client()?.call("Maintenance/Alarm", &request).map(|_: AlarmResponse| ())

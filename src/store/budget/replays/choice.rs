@@ -249,7 +249,7 @@ impl Search<'_> {
             |goal| present.with_goals(Goals { failover: Some(goal), heartbeat: None, ..goals });
         let saves = |from: &Trial, to: &Trial| to.messages() < from.messages() * (1.0 - WORTHWHILE);
 
-        let is_pinned = goals.pin_timers();
+        let is_pinned = goals.has_pinned_timers();
         let mut best = if is_pinned { Trial::of(with_goal(stated))? } else { present.clone() };
         if self.accepts_price {
             let looser = Trial::of(with_goal((stated + stated).min(Goals::MAX_FAILOVER)))?;

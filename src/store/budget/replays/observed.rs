@@ -238,7 +238,8 @@ impl Observed {
         // A pause that all members share makes no follower later than the others, but a replay
         // draws each delay by itself. It would ask spare followers that the real leader did not.
         let for_quorums = totals.messages(&[Purpose::Write, Purpose::Confirm]);
-        settings.asks_spares = part(totals.spent.spare_messages, for_quorums) >= MIN_SPARE_SHARE;
+        settings.uses_spare_followers =
+            part(totals.spent.spare_messages, for_quorums) >= MIN_SPARE_SHARE;
 
         let machine =
             |rank: &u8| Machine { name: leader.name_of(*rank), syncs: voters.syncs(*rank) };
@@ -275,7 +276,7 @@ impl Observed {
 pub fn with_goals(replay: &Replay, goals: Goals, timeout: Micros) -> Replay {
     let mut settings = Settings::with(goals, timeout);
     settings.latency_goal = replay.settings.latency_goal;
-    settings.asks_spares = replay.settings.asks_spares;
+    settings.uses_spare_followers = replay.settings.uses_spare_followers;
     settings.tuning.reads = replay.settings.tuning.reads;
     Replay { settings, ..replay.clone() }
 }

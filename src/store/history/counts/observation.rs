@@ -8,7 +8,7 @@ use laconic_model::limits::Limits;
 use laconic_model::message_times::TimeSamples;
 use laconic_mvcc::control::{Delays, Goals, LimitCompliance, TimerPlan};
 use laconic_mvcc::measure::{LeaderChange, Purpose};
-use laconic_mvcc::node::Adjustment;
+use laconic_mvcc::node::TuningChange;
 use laconic_mvcc::state::Keys;
 use laconic_raft::{Member, Micros};
 use serde::{Deserialize, Serialize};
@@ -156,7 +156,7 @@ pub enum NotableEvent {
     /// The member's process did not run for this long.
     Paused(Micros),
     /// The member's controller has decided.
-    Adjusted(Adjustment),
+    Adjusted(TuningChange),
     /// The member has found a new leader.
     LeaderChanged(LeaderChange),
     /// A request was slow, for this reason.
@@ -207,7 +207,7 @@ impl Storage {
         // A table counts tallies, so two of their counters stand for live and old bytes.
         let mut rows = Table::default();
         let mut total = Tally::default();
-        for (version, size, is_live) in keys.stored() {
+        for (version, size, is_live) in keys.stored_versions() {
             let tally = if is_live {
                 Tally { bytes_written: size, ..Tally::default() }
             } else {
@@ -317,13 +317,13 @@ pub fn mean_sync<'a>(members: impl IntoIterator<Item = &'a Observation>) -> Opti
 }
 
 /// A decision of the controller, with its reason.
-pub fn adjustment_words(adjustment: &Adjustment, goals: &Goals) -> String {
+pub fn adjustment_words(adjustment: &TuningChange, goals: &Goals) -> String {
     match *adjustment {
-        Adjustment::BatchWait(Micros(0)) => "writes no longer wait: they come alone".into(),
-        Adjustment::BatchWait(wait) => {
+        TuningChange::BatchWait(Micros(0)) => "writes no longer wait: they come alone".into(),
+        TuningChange::BatchWait(wait) => {
             format!("writes wait up to {} for others: several clients write", shown(wait))
         }
-        Adjustment::Timers(Delays { round_trip, sync, pause, .. }, plan) => {
+        TuningChange::Timers(Delays { round_trip, sync, pause, .. }, plan) => {
             let failover = shown(plan.failover);
             let mut words = format!(
                 "the election timeout is {} and the heartbeat interval {}: a round trip takes {}, \

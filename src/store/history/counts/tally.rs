@@ -108,7 +108,7 @@ counters! {
         /// The bytes that it has written to its disk: whole pages, and snapshots too.
         bytes_written,
         /// The fewest messages that could have reached a quorum for its writes and reads.
-        /// [`laconic_mvcc::measure::Minimum`] defines this minimum and the following ones.
+        /// [`laconic_mvcc::measure::CostLowerBound`] defines this minimum and the following ones.
         min_quorum_messages,
         /// The fewest messages that could have served the requests that arrived at followers.
         min_follower_messages,

@@ -4,60 +4,62 @@ use crate::api::{RangeRequest, Request};
 use crate::state::{Keys, RangeSizes};
 
 /// Each of these takes a member about as long as one small write.
-const BYTES: u64 = 6_000;
-const COMPARED_KEYS: u64 = 256;
-const CHANGED_KEYS: u64 = 4;
+const BYTES_PER_COST_UNIT: u64 = 6_000;
+const COMPARED_KEYS_PER_COST_UNIT: u64 = 256;
+const CHANGED_KEYS_PER_COST_UNIT: u64 = 4;
 
 /// A read of a range is large from this many keys on.
-const LARGE_KEYS: u64 = 100;
+const LARGE_RANGE_KEYS: u64 = 100;
 /// A read of one key is large if its value has this size.
-pub const LARGE_BYTES: u64 = 64 << 10;
+pub const LARGE_VALUE_BYTES: u64 = 64 << 10;
 /// Sorting fewer bytes takes only milliseconds.
 const LARGE_SORT_BYTES: u64 = 4 << 20;
 
 /// The memory of a decoded operation or comparison, besides its keys and values.
-const PART_BYTES: u64 = 150;
+const BYTES_PER_TXN_OP: u64 = 150;
 
 /// The memory of `request`. A transaction's parts can take far more than their encoding.
 pub fn memory_of(request: &Request) -> u64 {
-    request.encoded_len() as u64 + PART_BYTES * parts(request)
+    request.encoded_len() as u64 + BYTES_PER_TXN_OP * count_txn_ops(request)
 }
 
-fn parts(request: &Request) -> u64 {
+fn count_txn_ops(request: &Request) -> u64 {
     let Request::Txn(txn) = request else { return 1 };
-    1 + txn.compare.len() as u64 + txn.operations().map(parts).sum::<u64>()
+    1 + txn.compare.len() as u64 + txn.operations().map(count_txn_ops).sum::<u64>()
 }
 
 /// Whether ranges of these `sizes` sort so many values that they must take turns.
 pub const fn is_large_sort(sizes: RangeSizes) -> bool {
-    sizes.sorted >= LARGE_SORT_BYTES
+    sizes.sorted_bytes >= LARGE_SORT_BYTES
 }
 
 /// What a request of this size costs.
 pub const fn cost_of(bytes: u64) -> u64 {
-    1 + bytes / BYTES
+    1 + bytes / BYTES_PER_COST_UNIT
 }
 
 /// What applying `request` to `keys` adds to that. A few bytes can name many keys.
 pub fn cost_to_apply(request: &Request, keys: &Keys) -> u64 {
-    work(request, keys) / COMPARED_KEYS
+    work_in_compared_keys(request, keys) / COMPARED_KEYS_PER_COST_UNIT
 }
 
 /// In compared keys. The ranges of a write are read later, by a thread of its client.
-fn work(request: &Request, keys: &Keys) -> u64 {
-    const CHANGE: u64 = COMPARED_KEYS / CHANGED_KEYS;
+fn work_in_compared_keys(request: &Request, keys: &Keys) -> u64 {
+    const CHANGE: u64 = COMPARED_KEYS_PER_COST_UNIT / CHANGED_KEYS_PER_COST_UNIT;
     match request {
         Request::Range(_) => 1,
         Request::Put(_) => CHANGE,
-        Request::DeleteRange(deletion) => CHANGE * count(keys, &deletion.key, &deletion.range_end),
+        Request::DeleteRange(deletion) => {
+            CHANGE * count_keys(keys, &deletion.key, &deletion.range_end)
+        }
         Request::Txn(txn) => {
-            let compared = txn.compare.iter().map(|it| count(keys, &it.key, &it.range_end));
-            compared.chain(txn.operations().map(|it| work(it, keys))).sum()
+            let compared = txn.compare.iter().map(|it| count_keys(keys, &it.key, &it.range_end));
+            compared.chain(txn.operations().map(|it| work_in_compared_keys(it, keys))).sum()
         }
     }
 }
 
-fn count(keys: &Keys, start: &[u8], end: &[u8]) -> u64 {
+fn count_keys(keys: &Keys, start: &[u8], end: &[u8]) -> u64 {
     if end.is_empty() {
         return 1;
     }
@@ -66,13 +68,15 @@ fn count(keys: &Keys, start: &[u8], end: &[u8]) -> u64 {
 }
 
 /// Whether `range` probably has a large response.
-pub fn is_large(range: &RangeRequest, keys: &Keys) -> bool {
+pub fn has_large_response(range: &RangeRequest, keys: &Keys) -> bool {
     if range.count_only {
         return false;
     }
     if range.range_end.is_empty() {
-        return keys.get(&range.key).is_some_and(|it| it.numbers().value_bytes >= LARGE_BYTES);
+        return keys
+            .get(&range.key)
+            .is_some_and(|it| it.metadata().value_bytes >= LARGE_VALUE_BYTES);
     }
-    let has_low_limit = (1..LARGE_KEYS as i64).contains(&range.limit);
-    !has_low_limit && count(keys, &range.key, &range.range_end) >= LARGE_KEYS
+    let has_low_limit = (1..LARGE_RANGE_KEYS as i64).contains(&range.limit);
+    !has_low_limit && count_keys(keys, &range.key, &range.range_end) >= LARGE_RANGE_KEYS
 }

@@ -4,7 +4,7 @@ use laconic_raft::Micros;
 
 use super::cost::cost_of;
 use super::queue::{FairQueue, Flow, QueuePosition};
-use super::window::{CompletedWrite, Window};
+use super::window::{CompletedWrite, ConcurrencyLimit};
 
 /// The most requests that may wait at a gate.
 pub const MAX_WAITING: usize = 10_000;
@@ -18,31 +18,31 @@ struct WaitingRequest<T> {
 }
 
 /// Guards one resource. A waiting request is a `T`.
-pub struct Gate<T> {
-    window: Window,
+pub struct AdmissionGate<T> {
+    window: ConcurrencyLimit,
     /// The cost of the requests that were let in, and have not ended.
-    in_progress: u64,
+    cost_in_progress: u64,
     queue: FairQueue<WaitingRequest<T>>,
     waiting_bytes: u64,
 }
 
-impl<T> Gate<T> {
+impl<T> AdmissionGate<T> {
     /// An idle gate.
-    pub fn new(window: Window) -> Gate<T> {
-        Gate { window, in_progress: 0, queue: FairQueue::default(), waiting_bytes: 0 }
+    pub fn new(window: ConcurrencyLimit) -> AdmissionGate<T> {
+        AdmissionGate { window, cost_in_progress: 0, queue: FairQueue::default(), waiting_bytes: 0 }
     }
 
     /// How many requests wait.
-    pub fn waiting(&self) -> usize {
+    pub fn queue_length(&self) -> usize {
         self.queue.count()
     }
 
     /// Admits a request of this `cost`, unless it must wait.
     pub fn try_admit(&mut self, cost: u64) -> bool {
         assert!(cost > 0, "a request costs nothing");
-        let is_admitted = self.has_capacity() && self.waiting() == 0;
+        let is_admitted = self.has_capacity() && self.queue_length() == 0;
         if is_admitted {
-            self.in_progress += cost;
+            self.cost_in_progress += cost;
         }
         is_admitted
     }
@@ -63,34 +63,34 @@ impl<T> Gate<T> {
     }
 
     /// Tells the window how long an admitted write has taken.
-    pub fn on_ended(&mut self, now: Micros, ended: CompletedWrite) {
+    pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite) {
         // A queue that would fit into the window is no flood: such load gains from larger batches.
-        let waiting_cost = self.waiting() as u64 + cost_of(self.waiting_bytes);
-        self.window.on_ended(now, ended, waiting_cost > self.window.size());
+        let waiting_cost = self.queue_length() as u64 + cost_of(self.waiting_bytes);
+        self.window.on_write_completed(now, ended, waiting_cost > self.window.size());
     }
 
     /// An admitted request has turned out to have this much more `cost`.
     pub const fn charge(&mut self, cost: u64) {
-        self.in_progress += cost;
+        self.cost_in_progress += cost;
     }
 
     /// Frees the `cost` of an admitted request, and calls `admit` for those that fit now.
     pub fn release(&mut self, cost: u64, mut admit: impl FnMut(T)) {
-        self.in_progress -= cost;
+        self.cost_in_progress -= cost;
         while self.has_capacity()
             && let Some(WaitingRequest { cost, bytes, request }) = self.queue.pop()
         {
-            self.in_progress += cost;
+            self.cost_in_progress += cost;
             self.waiting_bytes -= bytes;
             admit(request);
         }
     }
 
     const fn has_capacity(&self) -> bool {
-        self.in_progress < self.window.size()
+        self.cost_in_progress < self.window.size()
     }
 
     fn is_overfull(&self) -> bool {
-        self.waiting() > MAX_WAITING || self.waiting_bytes > MAX_WAITING_BYTES
+        self.queue_length() > MAX_WAITING || self.waiting_bytes > MAX_WAITING_BYTES
     }
 }

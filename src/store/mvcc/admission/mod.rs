@@ -1,8 +1,9 @@
 //! Admission control: decides which requests a member accepts, and when. Under overload, this
 //! backpressure keeps up the throughput.
 //!
-//! A [`Gate`] lets a [`Window`] of requests in. The rest waits in a [`FairQueue`] (rule R87).
-//! [`RateLimiter`] refuses the puts beyond a prefix's limit (rule R86). None of them has a clock.
+//! A [`AdmissionGate`] lets a [`ConcurrencyLimit`] of requests in. The rest waits in a
+//! [`FairQueue`] (rule R87). [`RateLimiter`] refuses the puts beyond a prefix's limit (rule R86).
+//! None of them has a clock.
 
 mod cost;
 mod gate;
@@ -10,8 +11,10 @@ mod queue;
 mod rates;
 mod window;
 
-pub use cost::{LARGE_BYTES, cost_of, cost_to_apply, is_large, is_large_sort, memory_of};
-pub use gate::{Gate, MAX_WAITING, MAX_WAITING_BYTES};
+pub use cost::{
+    LARGE_VALUE_BYTES, cost_of, cost_to_apply, has_large_response, is_large_sort, memory_of,
+};
+pub use gate::{AdmissionGate, MAX_WAITING, MAX_WAITING_BYTES};
 pub use queue::{FairQueue, Flow, QueuePosition};
 pub use rates::RateLimiter;
-pub use window::{CompletedWrite, Window};
+pub use window::{CompletedWrite, ConcurrencyLimit};

@@ -11,19 +11,19 @@ pub struct Flow {
     /// Stands for the client.
     pub client: u64,
     /// Stands for its connection and its resource.
-    pub part: u64,
+    pub subflow: u64,
 }
 
 /// Where a request is in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueuePosition {
-    end: u64,
+    virtual_finish: u64,
     serial: u64,
 }
 
 struct QueuedRequest<T> {
     flow: Flow,
-    start: u64,
+    virtual_start: u64,
     item: T,
 }
 
@@ -32,7 +32,7 @@ struct QueuedRequest<T> {
 struct FlowBacklog {
     count: usize,
     /// The virtual time at which its last one ends.
-    end: u64,
+    virtual_finish: u64,
 }
 
 /// A queue in which a request waits behind its own flow, and hardly behind others.
@@ -40,13 +40,18 @@ pub struct FairQueue<T> {
     waiting: BTreeMap<QueuePosition, QueuedRequest<T>>,
     /// By client and part. Only flows with waiting requests are here.
     backlogs: BTreeMap<u64, BTreeMap<u64, FlowBacklog>>,
-    time: u64,
+    virtual_time: u64,
     serial: u64,
 }
 
 impl<T> Default for FairQueue<T> {
     fn default() -> FairQueue<T> {
-        FairQueue { waiting: BTreeMap::new(), backlogs: BTreeMap::new(), time: 0, serial: 0 }
+        FairQueue {
+            waiting: BTreeMap::new(),
+            backlogs: BTreeMap::new(),
+            virtual_time: 0,
+            serial: 0,
+        }
     }
 }
 
@@ -58,7 +63,7 @@ impl<T> FairQueue<T> {
 
     /// Whether any request of `flow` waits.
     fn has(&self, flow: Flow) -> bool {
-        self.backlogs.get(&flow.client).is_some_and(|parts| parts.contains_key(&flow.part))
+        self.backlogs.get(&flow.client).is_some_and(|parts| parts.contains_key(&flow.subflow))
     }
 
     /// Adds a request.
@@ -67,20 +72,20 @@ impl<T> FairQueue<T> {
         let is_new = !self.has(flow);
         let parts = self.backlogs.entry(flow.client).or_default();
         let sharers = parts.len() as u64 + u64::from(is_new);
-        let backlog = parts.entry(flow.part).or_default();
-        let start = backlog.end.max(self.time);
-        backlog.end = start + cost * sharers;
+        let backlog = parts.entry(flow.subflow).or_default();
+        let start = backlog.virtual_finish.max(self.virtual_time);
+        backlog.virtual_finish = start + cost * sharers;
         backlog.count += 1;
         self.serial += 1;
-        let place = QueuePosition { end: backlog.end, serial: self.serial };
-        self.waiting.insert(place, QueuedRequest { flow, start, item });
+        let place = QueuePosition { virtual_finish: backlog.virtual_finish, serial: self.serial };
+        self.waiting.insert(place, QueuedRequest { flow, virtual_start: start, item });
         place
     }
 
     /// Takes the request whose turn it is.
     pub fn pop(&mut self) -> Option<T> {
         let place = *self.waiting.first_key_value()?.0;
-        self.time = place.end;
+        self.virtual_time = place.virtual_finish;
         self.remove(place)
     }
 
@@ -91,16 +96,16 @@ impl<T> FairQueue<T> {
 
     /// Takes the request at `place`, if it still waits.
     pub fn remove(&mut self, place: QueuePosition) -> Option<T> {
-        let QueuedRequest { flow, start, item } = self.waiting.remove(&place)?;
+        let QueuedRequest { flow, virtual_start: start, item } = self.waiting.remove(&place)?;
         let parts = self.backlogs.get_mut(&flow.client).expect("its client has a backlog");
-        let backlog = parts.get_mut(&flow.part).expect("its flow has a backlog");
+        let backlog = parts.get_mut(&flow.subflow).expect("its flow has a backlog");
         backlog.count -= 1;
         // A flow does not pay for what was refused.
-        if backlog.end == place.end {
-            backlog.end = start;
+        if backlog.virtual_finish == place.virtual_finish {
+            backlog.virtual_finish = start;
         }
         if backlog.count == 0 {
-            parts.remove(&flow.part);
+            parts.remove(&flow.subflow);
         }
         if parts.is_empty() {
             self.backlogs.remove(&flow.client);

@@ -17,7 +17,7 @@ struct TokenBucket {
     tokens: f64,
     filled_at: Micros,
     /// The state's count of writes at that time.
-    counted: u64,
+    writes_at_refill: u64,
     /// The writes that this member has admitted, and that have not ended.
     in_progress: u64,
 }
@@ -26,11 +26,11 @@ impl TokenBucket {
     fn update(&mut self, now: Micros, used: &LimitUse) {
         let rate = used.limit.writes_per_second as f64;
         let earned = now.since(self.filled_at).as_seconds() * rate;
-        let spent = used.writes.saturating_sub(self.counted) as f64;
+        let spent = used.writes.saturating_sub(self.writes_at_refill) as f64;
         // A larger debt would be from the time of a higher limit.
         self.tokens = (self.tokens + earned - spent).clamp(-rate * MAX_MEMBERS as f64, rate);
         self.filled_at = now;
-        self.counted = used.writes;
+        self.writes_at_refill = used.writes;
     }
 }
 
@@ -41,7 +41,7 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Admits `request`, and returns the prefixes to pass to [`RateLimiter::on_ended`].
+    /// Admits `request`, and returns the prefixes to pass to [`RateLimiter::on_write_completed`].
     ///
     /// # Errors
     /// The limit that refuses it.
@@ -54,7 +54,12 @@ impl RateLimiter {
         let mut prefixes = Vec::new();
         for used in limits.limits_for(request).filter(|used| used.limit.writes_per_second > 0) {
             let tokens = used.limit.writes_per_second as f64;
-            let full = TokenBucket { tokens, filled_at: now, counted: used.writes, in_progress: 0 };
+            let full = TokenBucket {
+                tokens,
+                filled_at: now,
+                writes_at_refill: used.writes,
+                in_progress: 0,
+            };
             let bucket = self.by_prefix.entry(used.limit.prefix.clone()).or_insert(full);
             bucket.update(now, used);
             if bucket.tokens < (bucket.in_progress + 1) as f64 {
@@ -73,7 +78,7 @@ impl RateLimiter {
     }
 
     /// A write under these `prefixes` has ended. If it has put a key, the state counts it now.
-    pub fn on_ended(&mut self, prefixes: &[Bytes]) {
+    pub fn on_write_completed(&mut self, prefixes: &[Bytes]) {
         for prefix in prefixes {
             self.bucket(prefix).in_progress -= 1;
         }

@@ -9,7 +9,7 @@ const MAX_BASE_LATENCY: Micros = Micros::from_millis(10);
 const MAX_BACKLOG_TIME: Micros = Micros::from_millis(400);
 /// On a slow disk, a write needs longer than that: it waits for the sync in progress, for its own,
 /// and at times for the end of a segment. So the backlog may be this many syncs.
-const SYNCS_IN_A_ROW: u64 = 3;
+const MAX_BACKLOG_SYNCS: u64 = 3;
 /// This many small writes in progress keep a CPU busy.
 const WRITES_PER_CPU: u64 = 32;
 const MAX_WRITES: u64 = 4_096;
@@ -18,7 +18,7 @@ const MAX_WRITES: u64 = 4_096;
 /// ahead of every quiet client.
 const MAX_BULK: u64 = 1_200;
 /// The size is chosen anew after this time.
-const PERIOD: Micros = Micros::from_millis(100);
+const RESIZE_PERIOD: Micros = Micros::from_millis(100);
 /// In the smallest window, a request is assumed to take at most this many times as long as its
 /// path. Any further delay shows that the path itself has become slower.
 const MAX_SLOWDOWN: u64 = 4;
@@ -29,7 +29,7 @@ pub struct CompletedWrite {
     /// The cost of the write.
     pub cost: u64,
     /// The write's time since its admission.
-    pub took: Micros,
+    pub latency: Micros,
     /// How long a batch can now wait for more writes, plus the usual time of its sync.
     pub batch_time: Micros,
 }
@@ -42,7 +42,7 @@ pub struct CompletedWrite {
 /// has more bytes. A window that followed those times would grow on its own backlog, so it keeps
 /// the times from before the flood.
 #[derive(Debug)]
-pub struct Window {
+pub struct ConcurrencyLimit {
     min: u64,
     max: u64,
     max_bulk: u64,
@@ -54,17 +54,17 @@ pub struct Window {
     base_latency: Micros,
     batch_time: Micros,
     /// How long a write of the present flood would take in the smallest window.
-    flooded_base_latency: Micros,
+    overloaded_base_latency: Micros,
     /// The cost of the requests that have ended in this period, and their bulk.
-    ended: u64,
-    ended_bulk: u64,
+    completed_cost: u64,
+    completed_bulk: u64,
     period_began: Micros,
 }
 
-impl Window {
+impl ConcurrencyLimit {
     /// A window of a size from `min` to `max`.
-    pub const fn new(min: u64, max: u64) -> Window {
-        Window {
+    pub const fn new(min: u64, max: u64) -> ConcurrencyLimit {
+        ConcurrencyLimit {
             min,
             max,
             max_bulk: max,
@@ -72,22 +72,22 @@ impl Window {
             min_latency: Micros::NEVER,
             base_latency: Micros(0),
             batch_time: Micros(0),
-            flooded_base_latency: Micros(0),
-            ended: 0,
-            ended_bulk: 0,
+            overloaded_base_latency: Micros(0),
+            completed_cost: 0,
+            completed_bulk: 0,
             period_began: Micros(0),
         }
     }
 
     /// A window that keeps this `size`.
-    pub const fn fixed(size: u64) -> Window {
-        Window::new(size, size)
+    pub const fn fixed(size: u64) -> ConcurrencyLimit {
+        ConcurrencyLimit::new(size, size)
     }
 
     /// The window for the writes of a member with this many `cpus`.
-    pub fn for_writes(cpus: u64) -> Window {
+    pub fn for_writes(cpus: u64) -> ConcurrencyLimit {
         let min = MAX_WRITES.min(cpus * WRITES_PER_CPU);
-        Window { max_bulk: MAX_BULK, ..Window::new(min, MAX_WRITES) }
+        ConcurrencyLimit { max_bulk: MAX_BULK, ..ConcurrencyLimit::new(min, MAX_WRITES) }
     }
 
     /// The window's size now.
@@ -96,35 +96,36 @@ impl Window {
     }
 
     /// A write has ended `now`. The window `is_flooded` if more writes wait than it can hold.
-    pub fn on_ended(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
-        let CompletedWrite { cost, took, batch_time } = ended;
+    pub fn on_write_completed(&mut self, now: Micros, ended: CompletedWrite, is_flooded: bool) {
+        let CompletedWrite { cost, latency: took, batch_time } = ended;
         self.min_latency = self.min_latency.min(took);
-        self.ended += cost;
-        self.ended_bulk += cost.saturating_sub(1);
+        self.completed_cost += cost;
+        self.completed_bulk += cost.saturating_sub(1);
         let period = now.since(self.period_began);
         // Requests end in batches, so a rate needs the time of a whole request.
-        if period < PERIOD.max(self.min_latency) {
+        if period < RESIZE_PERIOD.max(self.min_latency) {
             return;
         }
         self.update_estimates(batch_time, is_flooded);
-        let path = self.base_latency.0.max(self.flooded_base_latency.0 / MAX_SLOWDOWN);
+        let path = self.base_latency.0.max(self.overloaded_base_latency.0 / MAX_SLOWDOWN);
         // A disk that is slow for many bytes must not make the window grow without end.
-        let for_syncs = SYNCS_IN_A_ROW * self.batch_time.min(MAX_BACKLOG_TIME).0;
+        let for_syncs = MAX_BACKLOG_SYNCS * self.batch_time.min(MAX_BACKLOG_TIME).0;
         let wanted = self.min.saturating_mul(path + for_syncs) / MAX_BASE_LATENCY.0;
-        let mut backlog = self.ended * MAX_BACKLOG_TIME.0.max(for_syncs) / period.0;
+        let mut backlog = self.completed_cost * MAX_BACKLOG_TIME.0.max(for_syncs) / period.0;
         if self.min_latency.0 <= for_syncs {
             // The writes wait only for syncs, so their rate shows the window's size and not the
             // cluster's speed. Assume that the cluster can finish the smallest window in a period.
-            backlog = backlog.max(self.max_bulk.min(self.min * for_syncs / PERIOD.0));
+            backlog = backlog.max(self.max_bulk.min(self.min * for_syncs / RESIZE_PERIOD.0));
         }
         // A window of this size holds `max_bulk`, if its writes are like those of this period.
-        let for_bulk =
-            (self.max_bulk * self.ended).checked_div(self.ended_bulk).unwrap_or(self.max);
+        let for_bulk = (self.max_bulk * self.completed_cost)
+            .checked_div(self.completed_bulk)
+            .unwrap_or(self.max);
         // One stall must not let a whole flood in.
         self.size = wanted.min(backlog).min(for_bulk).min(2 * self.size).clamp(self.min, self.max);
         self.min_latency = Micros::NEVER;
-        self.ended = 0;
-        self.ended_bulk = 0;
+        self.completed_cost = 0;
+        self.completed_bulk = 0;
         self.period_began = now;
     }
 
@@ -136,11 +137,11 @@ impl Window {
             |known: Micros, new: Micros| known.clamp(Micros(new.0 * self.min / self.size), new);
         if is_flooded {
             self.base_latency = self.base_latency.min(self.min_latency);
-            self.flooded_base_latency = follow(self.flooded_base_latency, self.min_latency);
+            self.overloaded_base_latency = follow(self.overloaded_base_latency, self.min_latency);
             self.batch_time = follow(self.batch_time, batch_time);
         } else {
             self.base_latency = self.min_latency;
-            self.flooded_base_latency = Micros(0);
+            self.overloaded_base_latency = Micros(0);
             self.batch_time = batch_time;
         }
     }

@@ -169,5 +169,6 @@ pub mod alarm {
 impl AlarmMember {
     /// Closes a store for a move (rule R77). CORRUPT is the only alarm that stops every change of
     /// keys and leases, in etcd too. The member ID spells "move".
-    pub const CLOSED: AlarmMember = AlarmMember { member_id: 0x6d6f_7665, alarm: alarm::CORRUPT };
+    pub const CLOSED_FOR_MIGRATION: AlarmMember =
+        AlarmMember { member_id: 0x6d6f_7665, alarm: alarm::CORRUPT };
 }

@@ -14,7 +14,7 @@ const COMPARE: u32 = 1;
 const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 /// The field of an operation that holds a transaction.
-const NESTED: u32 = 4;
+const NESTED_TXN_FIELD: u32 = 4;
 
 /// Decodes an embedded message, and passes each of its fields to `merge`.
 fn each_field<B: Buf>(
@@ -49,7 +49,7 @@ impl TxnRequest {
         };
         let mut op = RequestOp::default();
         each_field(wire_type, input, |tag, wire_type, input| {
-            if tag != NESTED {
+            if tag != NESTED_TXN_FIELD {
                 return op.merge_field(tag, wire_type, input, context());
             }
             // As everywhere in protobuf, a repeated field is merged into the earlier one.
@@ -98,7 +98,7 @@ impl Message for TxnRequest {
 
 impl Request {
     /// Whether members of 0.1.3 cannot decode this request from their logs.
-    pub fn is_deep(&self) -> bool {
+    pub fn is_deeply_nested(&self) -> bool {
         self.message_levels() > 100
     }
 

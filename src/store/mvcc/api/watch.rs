@@ -21,10 +21,10 @@ pub struct Event {
 
 /// An [`Event`] that several watchers may get. Clones share it and its encoding.
 #[derive(Clone, Debug, Default)]
-pub struct SharedEvent(Arc<Encoded>);
+pub struct SharedEvent(Arc<EventWithEncoding>);
 
 #[derive(Debug, Default)]
-struct Encoded {
+struct EventWithEncoding {
     event: Event,
     length: usize,
     bytes: OnceLock<Vec<u8>>,
@@ -40,7 +40,7 @@ impl SharedEvent {
 impl From<Event> for SharedEvent {
     fn from(event: Event) -> SharedEvent {
         let length = event.encoded_len();
-        SharedEvent(Arc::new(Encoded { event, length, bytes: OnceLock::new() }))
+        SharedEvent(Arc::new(EventWithEncoding { event, length, bytes: OnceLock::new() }))
     }
 }
 

@@ -31,13 +31,13 @@ const TOLERANCE: f64 = 0.04;
 /// A limit counts as one that cannot be met if two recent windows this far apart say so.
 const MIN_SHORTFALL_TIME: Micros = Micros::from_seconds(6);
 /// A shortfall is reported again when its figure has changed by this factor.
-const NOTABLE_FACTOR: f64 = 1.25;
+const SHORTFALL_REPORT_FACTOR: f64 = 1.25;
 /// Heartbeats are at most this many times as frequent as the failover goal needs.
-const MAX_SPEEDUP: u64 = 4;
+const MAX_HEARTBEAT_SPEEDUP: u64 = 4;
 /// Heartbeats may always take this share of the messages, because appends replace them under load.
 const HEARTBEAT_SHARE: f64 = 0.1;
 /// More heartbeats, or spare followers, may fill at most this share of their room.
-const SAFE_SHARE: f64 = 0.8;
+const MAX_HEADROOM_SHARE: f64 = 0.8;
 
 /// The limits that the goals set on a decision.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,7 @@ pub struct GoalBounds {
     /// How long a write may wait.
     pub longest_wait: Micros,
     /// The timers for the failover goal; `None` if a timer is pinned, or nothing is measured yet.
-    pub plan: Option<TimerPlan>,
+    pub timer_plan: Option<TimerPlan>,
     /// The shortest election timeout that is safe.
     pub shortest_timeout: Micros,
     /// How many members get heartbeats.
@@ -55,20 +55,20 @@ pub struct GoalBounds {
 /// What one window needed to keep one limit.
 #[derive(Clone, Copy, Debug)]
 struct RequiredGap {
-    balance: LimitCompliance,
+    compliance: LimitCompliance,
     gap: Micros,
 }
 
 impl RequiredGap {
     fn of(load: &Load, forecast: &Forecast, resource: Resource, allowed: f64) -> RequiredGap {
         let spent = load.cost(resource).total;
-        let least = forecast.least(resource).min(spent);
+        let least = forecast.min_spending(resource).min(spent);
         // The last few percent would cost the longest waits.
         let aim = allowed.max(least * (1.0 + TOLERANCE / 2.0));
         let shortfall = Shortfall { smallest: least, obstacle: forecast.obstacle(resource) };
         let shortfall = Some(shortfall).filter(|_| least > allowed * (1.0 + TOLERANCE));
         RequiredGap {
-            balance: LimitCompliance { resource, allowed, spent, shortfall },
+            compliance: LimitCompliance { resource, allowed, spent, shortfall },
             gap: forecast.shortest_gap(resource, aim),
         }
     }
@@ -78,7 +78,7 @@ impl RequiredGap {
 struct PastWindow {
     ended_at: Micros,
     /// In the order of the budget's limits.
-    needs: Vec<RequiredGap>,
+    required_gaps: Vec<RequiredGap>,
     /// The messages per second that were no heartbeats.
     other_messages: f64,
 }
@@ -89,16 +89,16 @@ pub struct BudgetController {
     budget: Budget,
     pub(crate) spending: SpendingMeter,
     pub(crate) pacer: Pacer,
-    sharing: ConcurrencyDetector,
+    concurrency_detector: ConcurrencyDetector,
     /// The gap that each window has needed, and when that window ended.
-    needed: VecDeque<(Micros, Micros)>,
+    required_gaps: VecDeque<(Micros, Micros)>,
     /// How many times as frequent the heartbeats are as the failover goal needs.
-    speedup: u64,
-    recent: VecDeque<PastWindow>,
+    heartbeat_speedup: u64,
+    recent_windows: VecDeque<PastWindow>,
     /// For each limit: the latest balance, and the shortfall that was last reported.
-    balances: Vec<(LimitCompliance, Option<Shortfall>)>,
+    compliance: Vec<(LimitCompliance, Option<Shortfall>)>,
     /// The decisions whose saving the present window measures.
-    unmeasured: Vec<BudgetDecision>,
+    unmeasured_decisions: Vec<BudgetDecision>,
 }
 
 impl BudgetController {
@@ -111,44 +111,45 @@ impl BudgetController {
             budget,
             spending: SpendingMeter::new(now),
             pacer: Pacer::new(rate, !budget.is_empty()),
-            sharing: ConcurrencyDetector::default(),
-            needed: VecDeque::from([(now, rate.gap)]),
-            speedup: 1,
-            recent: VecDeque::new(),
-            balances: budget.limits().map(unspent).collect(),
-            unmeasured: Vec::new(),
+            concurrency_detector: ConcurrencyDetector::default(),
+            required_gaps: VecDeque::from([(now, rate.gap)]),
+            heartbeat_speedup: 1,
+            recent_windows: VecDeque::new(),
+            compliance: budget.limits().map(unspent).collect(),
+            unmeasured_decisions: Vec::new(),
         }
     }
 
     /// How the cluster complies with each limit.
-    pub fn balances(&self) -> impl Iterator<Item = LimitCompliance> {
-        self.balances.iter().map(|(balance, _)| *balance)
+    pub fn compliance(&self) -> impl Iterator<Item = LimitCompliance> {
+        self.compliance.iter().map(|(balance, _)| *balance)
     }
 
     /// How long a write can wait for its batch.
-    pub fn wait(&self) -> Micros {
-        self.pacer.rate.wait()
+    pub fn max_batch_wait(&self) -> Micros {
+        self.pacer.rate.max_wait()
     }
 
     /// Whether each limit leaves room for `factor` times the present spending, without any wait.
     pub(crate) fn has_headroom_for(&self, factor: f64) -> bool {
-        let fits =
-            |balance: LimitCompliance| balance.spent * factor <= balance.allowed * SAFE_SHARE;
-        self.wait() == Micros(0) && self.balances().all(fits)
+        let fits = |balance: LimitCompliance| {
+            balance.spent * factor <= balance.allowed * MAX_HEADROOM_SHARE
+        };
+        self.max_batch_wait() == Micros(0) && self.compliance().all(fits)
     }
 
-    pub(crate) const fn speedup(&self) -> u64 {
-        self.speedup
+    pub(crate) const fn heartbeat_speedup(&self) -> u64 {
+        self.heartbeat_speedup
     }
 
     /// Whether the leader `me` should [`BudgetController::decide`].
-    pub(crate) fn is_due(&self, now: Micros, me: Member) -> bool {
+    pub(crate) fn is_window_over(&self, now: Micros, me: Member) -> bool {
         let length = self.spending.length(now);
         let is_used_up = |(resource, allowed): (Resource, f64)| {
             let of_window = allowed / resource.seconds() * WINDOW.as_seconds();
             self.spending.own_count(resource, me) as f64 > of_window
         };
-        let may_end_early = length >= SHORTEST_WINDOW && self.wait() == Micros(0);
+        let may_end_early = length >= SHORTEST_WINDOW && self.max_batch_wait() == Micros(0);
         length >= WINDOW || (may_end_early && self.budget.limits().any(is_used_up))
     }
 
@@ -156,7 +157,7 @@ impl BudgetController {
     pub(crate) fn decide(&mut self, now: Micros, bounds: GoalBounds) -> Vec<BudgetEvent> {
         let load = self.spending.take_load(now);
         let mut news = Vec::new();
-        for decision in self.unmeasured.drain(..) {
+        for decision in self.unmeasured_decisions.drain(..) {
             let LimitCompliance { resource, spent, .. } = decision.reason;
             let measured_saving = Some(spent - load.cost(resource).total);
             let writes_per_second = (decision.writes_per_second.0, Some(load.writes_per_second()));
@@ -172,14 +173,18 @@ impl BudgetController {
         let need = |(resource, allowed)| RequiredGap::of(&load, &forecast, resource, allowed);
         let needs = Vec::from_iter(self.budget.limits().map(need));
         let other_messages = load.cost(Resource::Messages).total - load.heartbeat_messages;
-        self.recent.retain(|window| now < window.ended_at + REPORT_WINDOW);
-        self.recent.push_back(PastWindow { ended_at: now, needs: needs.clone(), other_messages });
+        self.recent_windows.retain(|window| now < window.ended_at + REPORT_WINDOW);
+        self.recent_windows.push_back(PastWindow {
+            ended_at: now,
+            required_gaps: needs.clone(),
+            other_messages,
+        });
 
         let decisions =
             [self.choose_gap(now, &load, &needs, &forecast), self.choose_heartbeats(&load, bounds)];
-        self.unmeasured.extend(decisions.into_iter().flatten());
-        news.extend(self.unmeasured.iter().copied().map(BudgetEvent::Decision));
-        let outlooks = (0..needs.len()).filter_map(|place| self.update_balance(place));
+        self.unmeasured_decisions.extend(decisions.into_iter().flatten());
+        news.extend(self.unmeasured_decisions.iter().copied().map(BudgetEvent::Decision));
+        let outlooks = (0..needs.len()).filter_map(|place| self.update_compliance(place));
         news.extend(outlooks.map(BudgetEvent::Compliance));
         news
     }
@@ -188,7 +193,7 @@ impl BudgetController {
     fn classify_writers(&mut self, now: Micros, load: &Load) -> WriterConcurrency {
         let is_exceeded = |(resource, allowed)| load.cost(resource).total > allowed;
         let should_save = self.budget.is_empty() || self.budget.limits().any(is_exceeded);
-        let writers = self.sharing.judge(now, load, should_save);
+        let writers = self.concurrency_detector.classify(now, load, should_save);
         match writers {
             WriterConcurrency::Several => {
                 self.pacer.set_wait_credit_for(Micros((1e6 / load.writes_per_second()) as u64));
@@ -207,20 +212,20 @@ impl BudgetController {
         forecast: &Forecast,
     ) -> Option<BudgetDecision> {
         let urgency = |need: &RequiredGap| {
-            (need.gap, (100.0 * need.balance.spent / need.balance.allowed) as u64)
+            (need.gap, (100.0 * need.compliance.spent / need.compliance.allowed) as u64)
         };
-        let RequiredGap { balance: reason, gap: needed } =
+        let RequiredGap { compliance: reason, gap: needed } =
             needs.iter().copied().max_by_key(urgency)?;
-        self.needed.retain(|(at, _)| now < *at + GAP_RETENTION);
-        self.needed.push_back((now, needed));
-        let gap = self.needed.iter().map(|(_, gap)| *gap).max()?;
+        self.required_gaps.retain(|(at, _)| now < *at + GAP_RETENTION);
+        self.required_gaps.push_back((now, needed));
+        let gap = self.required_gaps.iter().map(|(_, gap)| *gap).max()?;
         let present = self.pacer.rate.gap;
         if gap.0.abs_diff(present.0) as f64 <= TOLERANCE * present.0 as f64 {
             return None;
         }
         self.pacer.rate.gap = gap;
         Some(BudgetDecision {
-            choice: BudgetSetting::Batches { gap_us: gap.0, wait_us: self.wait().0 },
+            choice: BudgetSetting::Batches { gap_us: gap.0, wait_us: self.max_batch_wait().0 },
             reason,
             predicted_saving: reason.spent - forecast.spending(reason.resource, gap),
             measured_saving: None,
@@ -230,21 +235,24 @@ impl BudgetController {
 
     fn choose_heartbeats(&mut self, load: &Load, bounds: GoalBounds) -> Option<BudgetDecision> {
         let allowed = self.budget.messages_per_second? as f64;
-        let plan = bounds.plan?;
-        let others = self.recent.iter().map(|window| window.other_messages).fold(0.0, f64::max);
+        let plan = bounds.timer_plan?;
+        let others =
+            self.recent_windows.iter().map(|window| window.other_messages).fold(0.0, f64::max);
         let room = (allowed - others).max(allowed * HEARTBEAT_SHARE);
         let timers = |speedup| plan.sped_up(speedup, bounds.shortest_timeout);
         let messages =
             |speedup| 2.0 * bounds.followers as f64 / timers(speedup).heartbeat.as_seconds();
-        let most_within = |room| (1..=MAX_SPEEDUP).rfind(|it| messages(*it) <= room).unwrap_or(1);
-        let before = self.speedup;
-        self.speedup = before.clamp(most_within(room * SAFE_SHARE), most_within(room));
-        let chosen = timers(self.speedup);
+        let most_within =
+            |room| (1..=MAX_HEARTBEAT_SPEEDUP).rfind(|it| messages(*it) <= room).unwrap_or(1);
+        let before = self.heartbeat_speedup;
+        self.heartbeat_speedup =
+            before.clamp(most_within(room * MAX_HEADROOM_SHARE), most_within(room));
+        let chosen = timers(self.heartbeat_speedup);
         if chosen == timers(before) {
             return None;
         }
         let resource = Resource::Messages;
-        let factor = messages(self.speedup) / messages(before);
+        let factor = messages(self.heartbeat_speedup) / messages(before);
         Some(BudgetDecision {
             choice: BudgetSetting::Timers {
                 heartbeat_us: chosen.heartbeat.0,
@@ -263,13 +271,14 @@ impl BudgetController {
     }
 
     /// Updates the balance of the limit at `place`. Returns it if its outlook has changed.
-    fn update_balance(&mut self, place: usize) -> Option<LimitCompliance> {
-        let of_window = |it: &PastWindow| Some((it.ended_at, it.needs[place].balance.shortfall?));
+    fn update_compliance(&mut self, place: usize) -> Option<LimitCompliance> {
+        let of_window =
+            |it: &PastWindow| Some((it.ended_at, it.required_gaps[place].compliance.shortfall?));
         let (times, shortfalls): (Vec<_>, Vec<_>) =
-            self.recent.iter().filter_map(of_window).unzip();
+            self.recent_windows.iter().filter_map(of_window).unzip();
         let is_lasting = times.last().is_some_and(|last| *last >= times[0] + MIN_SHORTFALL_TIME);
-        let (balance, reported) = &mut self.balances[place];
-        let latest = self.recent.back()?.needs[place].balance;
+        let (balance, reported) = &mut self.compliance[place];
+        let latest = self.recent_windows.back()?.required_gaps[place].compliance;
         balance.spent = latest.spent;
         if is_lasting || balance.shortfall.is_some() {
             let by_size =
@@ -280,7 +289,7 @@ impl BudgetController {
         }
         let size = |shortfall: Option<Shortfall>| shortfall.map_or(0.0, |it| it.smallest);
         let known = size(*reported);
-        let similar = known / NOTABLE_FACTOR..=known * NOTABLE_FACTOR;
+        let similar = known / SHORTFALL_REPORT_FACTOR..=known * SHORTFALL_REPORT_FACTOR;
         let is_fading = balance.shortfall.is_some() && latest.shortfall.is_none();
         if is_fading || similar.contains(&size(balance.shortfall)) {
             return None;

@@ -55,7 +55,7 @@ pub struct Forecast<'a> {
     load: &'a Load,
     rate: BatchRate,
     /// Whether writes would join a batch that waits.
-    can_share: bool,
+    has_concurrent_writers: bool,
     batches: f64,
     /// The share of the time in which a batch has waited.
     waiting_share: f64,
@@ -67,12 +67,12 @@ impl Forecast<'_> {
         let waiting_share = (waited.as_seconds() / load.seconds).min(MAX_WAITING_SHARE);
         // Writes that arrive during a sync share the next one, without any gap.
         let batches = rate.batches(&load.arrivals).min(load.own_syncs).max(1.0);
-        Forecast { load, rate, can_share, batches, waiting_share }
+        Forecast { load, rate, has_concurrent_writers: can_share, batches, waiting_share }
     }
 
     /// The batches with this `gap`, as a multiple of the present ones.
     fn batch_factor(&self, gap: Micros) -> f64 {
-        if !self.can_share {
+        if !self.has_concurrent_writers {
             return 1.0;
         }
         let other = BatchRate { gap, ..self.rate };
@@ -96,20 +96,20 @@ impl Forecast<'_> {
     }
 
     /// The least that could be spent of `resource`.
-    pub fn least(&self, resource: Resource) -> f64 {
+    pub fn min_spending(&self, resource: Resource) -> f64 {
         self.spending(resource, self.longest_gap())
     }
 
     /// Why no less could be spent.
     pub fn obstacle(&self, resource: Resource) -> Obstacle {
         let Cost { total, for_batches } = self.load.cost(resource);
-        if self.load.writes == 0.0 || total - for_batches > self.least(resource) / 2.0 {
+        if self.load.writes == 0.0 || total - for_batches > self.min_spending(resource) / 2.0 {
             if resource == Resource::Messages {
                 self.load.main_message_source
             } else {
                 Obstacle::FixedCosts
             }
-        } else if self.can_share {
+        } else if self.has_concurrent_writers {
             Obstacle::LongestWait(self.rate.longest_wait)
         } else {
             Obstacle::SerialWrites

@@ -28,7 +28,7 @@ impl Goals {
     pub const MAX_FAILOVER: Micros = Micros::from_seconds(60);
 
     /// Whether a flag fixes the heartbeat interval or the election timeout.
-    pub const fn pin_timers(&self) -> bool {
+    pub const fn has_pinned_timers(&self) -> bool {
         self.failover.is_none() || self.heartbeat.is_some()
     }
 

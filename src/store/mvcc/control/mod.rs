@@ -28,8 +28,8 @@ pub use goals::Goals;
 pub(crate) use pacing::BatchRate;
 pub use placement::RequestKind;
 pub(crate) use placement::{
-    LeaderSearch, LoadShares, MAX_PADDING, MoveOutcome, Placement, Protocol, SearchStep, Survey,
-    commit_time, is_worth_announcing,
+    LeaderPlacement, LeaderSearch, LoadShares, MAX_PADDING, PingSurvey, ProtocolOptions,
+    SearchStep, TransferOutcome, commit_time, is_early_commit_worthwhile,
 };
 pub(crate) use spares::SpareFollowers;
-pub use timers::{Delays, TimerPlan, Timers};
+pub use timers::{Delays, TimerController, TimerPlan};

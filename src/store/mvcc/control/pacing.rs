@@ -27,7 +27,7 @@ pub struct BatchRate {
 
 impl BatchRate {
     /// How long a write can wait.
-    pub fn wait(self) -> Micros {
+    pub fn max_wait(self) -> Micros {
         self.gap.min(self.longest_wait)
     }
 
@@ -60,7 +60,7 @@ impl BatchRate {
 
 #[derive(Clone, Copy, Debug)]
 struct OpenBatch {
-    since: Micros,
+    opened_at: Micros,
     newest_at: Micros,
     latest_end: Micros,
 }
@@ -71,13 +71,13 @@ pub struct Pacer {
     pub rate: BatchRate,
     token_at: Micros,
     /// The mean time between the writes of a batch; `None` under a budget.
-    spacing: Option<Micros>,
+    mean_interarrival_time: Option<Micros>,
     /// How long writes may wait in vain after two have overlapped, and how much of that is left.
     wait_credit: Micros,
     wait_credit_left: Micros,
-    open: Option<OpenBatch>,
+    open_batch: Option<OpenBatch>,
     was_joined: bool,
-    waited: Micros,
+    total_wait: Micros,
 }
 
 impl Pacer {
@@ -85,7 +85,7 @@ impl Pacer {
     pub fn new(rate: BatchRate, has_budget: bool) -> Pacer {
         let wait_credit = Micros(PAUSE_IN_SPACINGS * rate.longest_wait.0);
         let spacing = (!has_budget).then_some(rate.longest_wait);
-        Pacer { rate, spacing, wait_credit, ..Pacer::default() }
+        Pacer { rate, mean_interarrival_time: spacing, wait_credit, ..Pacer::default() }
     }
 
     /// Lets writes wait in vain for as long as suits writes with this mean `spacing`.
@@ -106,7 +106,7 @@ impl Pacer {
 
     /// How long the batches since the last call have waited in all.
     pub fn take_waited(&mut self) -> Micros {
-        std::mem::take(&mut self.waited)
+        std::mem::take(&mut self.total_wait)
     }
 
     /// A write has arrived. It `overlaps` if an earlier one is not committed yet.
@@ -114,23 +114,25 @@ impl Pacer {
         if overlaps {
             self.wait_credit_left = self.wait_credit;
         }
-        self.was_joined = self.open.is_some();
-        if let Some(batch) = &mut self.open {
+        self.was_joined = self.open_batch.is_some();
+        if let Some(batch) = &mut self.open_batch {
             // A moving average, in which the newest spacing counts for an eighth.
             let newest = now.since(batch.newest_at);
-            self.spacing = self.spacing.map(|mean| Micros((7 * mean.0 + newest.0) / 8));
+            self.mean_interarrival_time =
+                self.mean_interarrival_time.map(|mean| Micros((7 * mean.0 + newest.0) / 8));
             batch.newest_at = now;
             return;
         }
-        let wanted = if self.spacing.is_some() { Micros::NEVER } else { self.token_at };
+        let wanted =
+            if self.mean_interarrival_time.is_some() { Micros::NEVER } else { self.token_at };
         let latest_end = if self.has_wait_credit() { self.rate.due_at(now, wanted) } else { now };
-        self.open = Some(OpenBatch { since: now, newest_at: now, latest_end });
+        self.open_batch = Some(OpenBatch { opened_at: now, newest_at: now, latest_end });
     }
 
     /// When the waiting writes must be proposed.
     pub fn due_at(&self) -> Option<Micros> {
-        let batch = self.open?;
-        let Some(spacing) = self.spacing else { return Some(batch.latest_end) };
+        let batch = self.open_batch?;
+        let Some(spacing) = self.mean_interarrival_time else { return Some(batch.latest_end) };
         let pause = Micros(PAUSE_IN_SPACINGS * spacing.0).max(SHORTEST_PAUSE);
         Some(batch.latest_end.min(batch.newest_at + pause))
     }
@@ -138,20 +140,21 @@ impl Pacer {
     /// Lets the waiting writes go if they are due. Returns whether none has to wait any more. A
     /// batch that `is_full` still waits for its token.
     pub fn release(&mut self, now: Micros, is_full: impl FnOnce() -> bool) -> bool {
-        let Some((batch, due_at)) = self.open.zip(self.due_at()) else { return true };
-        if now < due_at && !(self.spacing.is_some() && is_full()) {
+        let Some((batch, due_at)) = self.open_batch.zip(self.due_at()) else { return true };
+        if now < due_at && !(self.mean_interarrival_time.is_some() && is_full()) {
             return false;
         }
-        self.open = None;
+        self.open_batch = None;
         // A late timer must not delay the next token.
         let left_at = due_at.min(now);
         self.token_at = self.rate.next_token_at(self.token_at, left_at);
-        self.waited += left_at.since(batch.since);
+        self.total_wait += left_at.since(batch.opened_at);
         if !self.was_joined {
-            self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.since));
+            self.wait_credit_left = self.wait_credit_left.since(left_at.since(batch.opened_at));
             // The pause may have been too short for the present load.
             let longer = |mean: Micros| Micros(4 * mean.0).max(SHORTEST_PAUSE);
-            self.spacing = self.spacing.map(|mean| longer(mean).min(self.rate.longest_wait));
+            self.mean_interarrival_time =
+                self.mean_interarrival_time.map(|mean| longer(mean).min(self.rate.longest_wait));
         }
         true
     }

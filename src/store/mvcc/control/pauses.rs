@@ -18,7 +18,7 @@ pub struct ProcessPauses {
 
 impl ProcessPauses {
     /// Notes a pause that has just ended.
-    pub fn add(&mut self, now: Micros, length: Micros) {
+    pub fn record(&mut self, now: Micros, length: Micros) {
         if length <= LONGEST_PAUSE {
             self.recent.retain(|(forgotten_at, other)| now < *forgotten_at && *other > length);
             self.recent.push_back((now + RETENTION, length));
@@ -40,7 +40,7 @@ mod tests {
     fn r58_a_pause_that_is_forgotten_leaves_the_longest_later_one() {
         let mut pauses = ProcessPauses::default();
         for (at, length) in [(0, 3), (100, 1), (200, 2), (300, 60)] {
-            pauses.add(Micros::from_seconds(at), Micros::from_seconds(length));
+            pauses.record(Micros::from_seconds(at), Micros::from_seconds(length));
         }
         let longest = [599, 600, 800].map(|at| pauses.longest(Micros::from_seconds(at)));
         assert_eq!(longest, [3, 2, 0].map(Micros::from_seconds));

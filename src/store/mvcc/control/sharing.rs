@@ -36,7 +36,7 @@ pub struct ConcurrencyDetector {
 
 impl ConcurrencyDetector {
     /// Judges the `load` of a window that ends now. Only one that `should_save` gets a trial.
-    pub fn judge(&mut self, now: Micros, load: &Load, should_save: bool) -> WriterConcurrency {
+    pub fn classify(&mut self, now: Micros, load: &Load, should_save: bool) -> WriterConcurrency {
         let by_chance = load.writes * load.busy_share;
         if load.overlaps > MIN_OVERLAP_SHARE * by_chance {
             *self = ConcurrencyDetector::default();

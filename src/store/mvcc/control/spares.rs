@@ -13,7 +13,7 @@ use crate::state::RANKS;
 /// A shorter delay is ordinary scheduling.
 const SHORTEST_DELAY: Micros = Micros::from_millis(10);
 /// Two late answers among this many begin to show in the 99th percentile.
-const ANSWERS_TO_BEGIN: u64 = 300;
+const LATE_REPLY_WINDOW: u64 = 300;
 /// A late answer is forgotten after this many further answers, or else after this time.
 const FORGET_AFTER_REPLIES: u64 = 600;
 const FORGET_AFTER_TIME: Micros = Micros::from_seconds(60);
@@ -43,7 +43,7 @@ struct FanOut {
     first_round: Round,
     asked: MemberSet,
     answers: usize,
-    surplus: ExtraFollowerReason,
+    extra_follower_reason: ExtraFollowerReason,
 }
 
 impl FanOut {
@@ -55,10 +55,10 @@ impl FanOut {
 /// What a leader knows about late answers.
 #[derive(Debug, Default)]
 pub struct SpareFollowers {
-    timed: [Option<PendingRound>; RANKS],
+    pending_rounds: [Option<PendingRound>; RANKS],
     answers: u64,
     /// Each follower's last late answer, until that is forgotten.
-    late: [Option<LateReply>; RANKS],
+    late_replies: [Option<LateReply>; RANKS],
     /// Whether late answers are so frequent that spares pay.
     are_worthwhile: bool,
     fan_outs: VecDeque<FanOut>,
@@ -66,8 +66,8 @@ pub struct SpareFollowers {
 
 impl SpareFollowers {
     /// An append that wants an answer has left.
-    pub fn on_asked(&mut self, now: Micros, to: Member, round: Round) {
-        self.timed[to.rank()].get_or_insert(PendingRound {
+    pub fn on_append_sent(&mut self, now: Micros, to: Member, round: Round) {
+        self.pending_rounds[to.rank()].get_or_insert(PendingRound {
             round,
             asked_at: now,
             overtaken_at: None,
@@ -76,7 +76,7 @@ impl SpareFollowers {
 
     /// The connection to `member` is new, so its earlier rounds say nothing about its speed.
     pub const fn forget_round(&mut self, member: Member) {
-        self.timed[member.rank()] = None;
+        self.pending_rounds[member.rank()] = None;
     }
 
     /// A follower has answered `round`. `usual` gives its usual round trip, if quorums use it.
@@ -87,11 +87,15 @@ impl SpareFollowers {
         round: Round,
         usual: impl FnOnce() -> Option<Micros>,
     ) {
-        let Some(timed) = self.timed[from.rank()].take_if(|it| it.round <= round) else { return };
+        let Some(timed) = self.pending_rounds[from.rank()].take_if(|it| it.round <= round) else {
+            return;
+        };
         self.answers += 1;
         self.forget_old(now);
 
-        for other in self.timed.iter_mut().flatten().filter(|it| it.asked_at <= timed.asked_at) {
+        for other in
+            self.pending_rounds.iter_mut().flatten().filter(|it| it.asked_at <= timed.asked_at)
+        {
             other.overtaken_at.get_or_insert(now);
         }
 
@@ -100,28 +104,31 @@ impl SpareFollowers {
             now.since(timed.asked_at) >= usual + SHORTEST_DELAY.max(Micros(usual.0 / 2))
         };
         if was_overtaken && usual().is_some_and(exceeds) {
-            let mut earlier = self.late.iter().flatten();
+            let mut earlier = self.late_replies.iter().flatten();
             self.are_worthwhile |=
-                earlier.any(|late| self.answers <= late.answers + ANSWERS_TO_BEGIN);
-            self.late[from.rank()] = Some(LateReply { at: now, answers: self.answers });
+                earlier.any(|late| self.answers <= late.answers + LATE_REPLY_WINDOW);
+            self.late_replies[from.rank()] = Some(LateReply { at: now, answers: self.answers });
         }
     }
 
     fn forget_old(&mut self, now: Micros) {
-        for late in &mut self.late {
+        for late in &mut self.late_replies {
             late.take_if(|it| {
                 self.answers > it.answers + FORGET_AFTER_REPLIES || now > it.at + FORGET_AFTER_TIME
             });
         }
-        self.are_worthwhile &= self.late.iter().any(Option::is_some);
+        self.are_worthwhile &= self.late_replies.iter().any(Option::is_some);
     }
 
     /// The followers that each need a spare, because they have recently been late.
-    pub fn unreliable(&self) -> MemberSet {
+    pub fn recently_late_followers(&self) -> MemberSet {
         if !self.are_worthwhile {
             return MemberSet::EMPTY;
         }
-        (0..RANKS as u8).map(Member).filter(|member| self.late[member.rank()].is_some()).collect()
+        (0..RANKS as u8)
+            .map(Member)
+            .filter(|member| self.late_replies[member.rank()].is_some())
+            .collect()
     }
 
     /// Notes an append for a batch or a confirmation. Returns how many followers have got that now.
@@ -144,7 +151,13 @@ impl SpareFollowers {
             self.fan_outs.pop_front();
         }
         let asked = MemberSet::only(to);
-        self.fan_outs.push_back(FanOut { at: now, first_round: round, asked, answers: 0, surplus });
+        self.fan_outs.push_back(FanOut {
+            at: now,
+            first_round: round,
+            asked,
+            answers: 0,
+            extra_follower_reason: surplus,
+        });
         1
     }
 
@@ -154,6 +167,6 @@ impl SpareFollowers {
         let place = self.fan_outs.partition_point(|it| it.end_round() <= round);
         let fan_out = self.fan_outs.get_mut(place).filter(|it| it.first_round <= round)?;
         fan_out.answers += 1;
-        Some((fan_out.surplus, fan_out.answers))
+        Some((fan_out.extra_follower_reason, fan_out.answers))
     }
 }

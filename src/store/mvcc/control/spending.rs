@@ -1,7 +1,7 @@
 //! Measures at a leader what its whole cluster spends, window by window.
 //!
-//! The leader sends or receives nearly every message itself. Its followers add their [`DiskMeter`]
-//! to the frames that they send anyway, so measuring costs no message.
+//! The leader sends or receives nearly every message itself. Its followers add their
+//! [`DiskCounters`] to the frames that they send anyway, so measuring costs no message.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use laconic_raft::{Member, Micros};
 
 use super::budget::{Obstacle, Resource};
 use super::forecast::{Cost, Load};
-use crate::frame::{Body, DiskMeter};
+use crate::frame::{Body, DiskCounters};
 use crate::measure::Purpose;
 
 /// Writes that arrive closer together count as one arrival, which bounds a window's memory.
@@ -23,8 +23,8 @@ const SNAPSHOT_BYTES_PER_WRITE: f64 = 64.0;
 #[derive(Debug)]
 struct DiskReports {
     /// The last report before this window, and the latest one, each with its time.
-    first: (Micros, DiskMeter),
-    latest: (Micros, DiskMeter),
+    first: (Micros, DiskCounters),
+    latest: (Micros, DiskCounters),
     /// The bytes beside its log that no window has been charged for.
     uncharged_bytes: f64,
 }
@@ -47,7 +47,8 @@ impl DiskReports {
         // A follower outside the quorum reports rarely, so each disk has its own time.
         let seconds = until.since(from).as_seconds().max(1.0);
         // After a restart the counts are lower, and that member's share of one window is lost.
-        let added = |count: fn(DiskMeter) -> u64| count(after).saturating_sub(count(before)) as f64;
+        let added =
+            |count: fn(DiskCounters) -> u64| count(after).saturating_sub(count(before)) as f64;
         self.uncharged_bytes += added(|it| it.other_bytes);
         let charged = self.uncharged_bytes * (seconds / SPREAD_SECONDS).min(1.0);
         self.uncharged_bytes -= charged;
@@ -68,7 +69,7 @@ struct Window {
     write_bytes: u64,
     overlaps: u64,
     /// For how long a write was in flight.
-    busy: Micros,
+    busy_time: Micros,
     own_syncs: u64,
     /// The syncs that the answers of members without a meter imply.
     implied_syncs: u64,
@@ -126,7 +127,7 @@ impl SpendingMeter {
     /// No write is in flight.
     pub fn on_idle(&mut self, now: Micros) {
         if let Some(since) = self.busy_since.take() {
-            self.window.busy += now.since(since.max(self.window.since));
+            self.window.busy_time += now.since(since.max(self.window.since));
         }
     }
 
@@ -148,7 +149,13 @@ impl SpendingMeter {
     }
 
     /// A frame has arrived. A member of an older version, or without a budget, adds no `meter`.
-    pub fn on_frame(&mut self, now: Micros, from: Member, body: &Body, meter: Option<DiskMeter>) {
+    pub fn on_frame(
+        &mut self,
+        now: Micros,
+        from: Member,
+        body: &Body,
+        meter: Option<DiskCounters>,
+    ) {
         self.on_message(body);
         match meter {
             Some(meter) => self.on_meter(now, from, meter),
@@ -157,7 +164,7 @@ impl SpendingMeter {
     }
 
     /// The meter of `member`, which may be the leader, shows this now.
-    pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskMeter) {
+    pub fn on_meter(&mut self, now: Micros, member: Member, meter: DiskCounters) {
         let report = (now, meter);
         let new = DiskReports { first: report, latest: report, uncharged_bytes: 0.0 };
         self.disks.entry(member).or_insert(new).latest = report;
@@ -195,7 +202,7 @@ impl SpendingMeter {
             seconds,
             writes: window.writes as f64,
             overlaps: window.overlaps as f64,
-            busy_share: window.busy.as_seconds() / seconds,
+            busy_share: window.busy_time.as_seconds() / seconds,
             own_syncs: window.own_syncs as f64,
             heartbeat_messages: rate(window.heartbeat_messages),
             costs: [messages, Cost { total: syncs, for_batches: syncs }, bytes],

@@ -9,8 +9,8 @@ use super::pauses::ProcessPauses;
 use crate::state::RANKS;
 
 /// The longest election timeout, and the heartbeat interval, in percent of the shortest timeout.
-const SPREAD: u64 = 112;
-const HEARTBEAT: u64 = 70;
+const MAX_TIMEOUT_PERCENT: u64 = 112;
+const HEARTBEAT_PERCENT: u64 = 70;
 /// A longer delay is a fault, not a property of the network or the disk.
 const LONGEST_DELAY: Micros = Micros::from_seconds(1);
 /// Shorter delays count as this, so that noise changes no timer.
@@ -89,17 +89,17 @@ impl TimerPlan {
         let inquiry = tuning.resend_timeout_us.max(trip * 3 / 2) * 5 / 4;
         let election = 2 * inquiry + 7 * trip_with_sync / 2 + 2 * sync;
         let for_pinned_heartbeat =
-            pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT));
+            pinned.map_or(0, |interval| (interval.0 * 100).div_ceil(HEARTBEAT_PERCENT));
         // A pause may begin just before a heartbeat is due. Stability comes before the goal.
         let silence = TimerPlan::max_silence_after(delays.pause).0;
         let for_pause = pinned.map_or(silence * 4 / 3, |interval| interval.0 + silence);
         let shortest = delays.shortest_timeout(tuning).0.max(for_pinned_heartbeat).max(for_pause);
-        let timeout = (goal.0.saturating_sub(election) * 100 / SPREAD).max(shortest);
-        let heartbeat = (timeout * HEARTBEAT / 100).min(timeout - silence);
+        let timeout = (goal.0.saturating_sub(election) * 100 / MAX_TIMEOUT_PERCENT).max(shortest);
+        let heartbeat = (timeout * HEARTBEAT_PERCENT / 100).min(timeout - silence);
         TimerPlan {
             timeout: Micros(timeout),
             heartbeat: pinned.unwrap_or(Micros(heartbeat)),
-            failover: Micros(timeout * SPREAD / 100 + election),
+            failover: Micros(timeout * MAX_TIMEOUT_PERCENT / 100 + election),
         }
     }
 
@@ -112,31 +112,32 @@ impl TimerPlan {
         TimerPlan {
             timeout: self.timeout.since(gain),
             heartbeat: self.heartbeat.since(gain),
-            failover: self.failover.since(Micros(gain.0 * SPREAD / 100)),
+            failover: self.failover.since(Micros(gain.0 * MAX_TIMEOUT_PERCENT / 100)),
         }
     }
 }
 
 /// The measurements of one member, and its decisions as the leader.
 #[derive(Debug, Default)]
-pub struct Timers {
-    trips: [WindowedMinimum; RANKS],
+pub struct TimerController {
+    round_trips: [WindowedMinimum; RANKS],
     /// The oldest unanswered round of each follower that is being timed, and when it left.
-    timed: [Option<(Round, Micros)>; RANKS],
+    pending_rounds: [Option<(Round, Micros)>; RANKS],
     sync: WindowedMinimum,
     synced_at: Micros,
     pauses: ProcessPauses,
     /// When the controller decides next.
-    next_at: Micros,
+    next_decision_at: Micros,
 }
 
-impl Timers {
+impl TimerController {
     /// `tuning` with this election timeout, and with the heartbeats that go with it.
     pub fn with_timeout(tuning: &Tuning, timeout: Micros, goals: &Goals) -> Tuning {
-        let heartbeat = goals.heartbeat.map_or(timeout.0 * HEARTBEAT / 100, |pinned| pinned.0);
+        let heartbeat =
+            goals.heartbeat.map_or(timeout.0 * HEARTBEAT_PERCENT / 100, |pinned| pinned.0);
         Tuning {
             election_timeout_min_us: timeout.0,
-            election_timeout_max_us: timeout.0 * SPREAD / 100,
+            election_timeout_max_us: timeout.0 * MAX_TIMEOUT_PERCENT / 100,
             heartbeat_interval_us: heartbeat.min(10_000_000),
             ..tuning.clone()
         }
@@ -145,26 +146,28 @@ impl Timers {
     /// Forgets the rounds that `members` may never answer.
     pub fn forget_rounds(&mut self, members: MemberSet) {
         for member in members.iter() {
-            self.timed[member.rank()] = None;
+            self.pending_rounds[member.rank()] = None;
         }
     }
 
     /// An append that wants an answer has left.
-    pub fn on_asked(&mut self, now: Micros, to: Member, round: Round) {
-        self.timed[to.rank()].get_or_insert((round, now));
+    pub fn on_append_sent(&mut self, now: Micros, to: Member, round: Round) {
+        self.pending_rounds[to.rank()].get_or_insert((round, now));
     }
 
     /// A follower has answered `round`.
     pub fn on_answer(&mut self, now: Micros, from: Member, round: Round) {
-        if let Some((_, since)) = self.timed[from.rank()].take_if(|(timed, _)| *timed <= round) {
-            self.trips[from.rank()].add(now, now.since(since));
+        if let Some((_, since)) =
+            self.pending_rounds[from.rank()].take_if(|(timed, _)| *timed <= round)
+        {
+            self.round_trips[from.rank()].add(now, now.since(since));
         }
     }
 
     /// Whether `member` has not been timed for two windows.
     pub fn is_stale(&self, now: Micros, member: Member) -> bool {
-        let is_being_timed = self.timed[member.rank()].is_some();
-        !is_being_timed && now > self.trips[member.rank()].window_ends + WINDOW
+        let is_being_timed = self.pending_rounds[member.rank()].is_some();
+        !is_being_timed && now > self.round_trips[member.rank()].window_ends + WINDOW
     }
 
     /// A sync has ended.
@@ -175,7 +178,7 @@ impl Timers {
 
     /// A member's process has not run for `length`.
     pub fn on_pause(&mut self, now: Micros, length: Micros) {
-        self.pauses.add(now, length);
+        self.pauses.record(now, length);
     }
 
     /// The longest recent pause of any member.
@@ -184,13 +187,13 @@ impl Timers {
     }
 
     /// The usual time of a sync here.
-    pub fn sync(&self) -> Micros {
+    pub fn sync_time(&self) -> Micros {
         self.sync.get().unwrap_or_default()
     }
 
     /// The usual round trip to `member`. Under load it includes a sync there.
     pub fn round_trip(&self, member: Member) -> Option<Micros> {
-        self.trips[member.rank()].get()
+        self.round_trips[member.rank()].get()
     }
 
     /// The delays of an election among `followers`; `None` if none of them was timed.
@@ -201,12 +204,12 @@ impl Timers {
         let round_trip = *trips.get(followers.len().div_ceil(2)).or(trips.last())?;
         let pause = self.longest_pause(now);
         let is_loaded = now < self.synced_at + WINDOW + WINDOW;
-        Some(Delays { round_trip, is_loaded, sync: self.sync(), pause })
+        Some(Delays { round_trip, is_loaded, sync: self.sync_time(), pause })
     }
 
-    /// Whether it is time to [`Timers::step`].
+    /// Whether it is time to [`TimerController::step`].
     pub fn is_due(&self, now: Micros) -> bool {
-        now >= self.next_at
+        now >= self.next_decision_at
     }
 
     /// The next tuning on the way to `plan`; `None` if the present one is close enough.
@@ -219,11 +222,11 @@ impl Timers {
     ) -> Option<Tuning> {
         let timeout = tuning.election_timeout_min_us;
         let heartbeat = tuning.heartbeat_interval_us;
-        self.next_at = now + Micros(WINDOW.0 / 4);
+        self.next_decision_at = now + Micros(WINDOW.0 / 4);
         // The leader steps down if it hears nothing for a timeout. So the timeout must stay above
         // the heartbeat interval that the followers still know.
         let wanted = Micros(plan.timeout.0.max(timeout * 4 / 5));
-        let mut next = Timers::with_timeout(tuning, wanted, goals);
+        let mut next = TimerController::with_timeout(tuning, wanted, goals);
         // A budget's heartbeats must be frequent before the timeout is short.
         if wanted == plan.timeout || goals.budget.messages_per_second.is_some() {
             next.heartbeat_interval_us = next.heartbeat_interval_us.min(plan.heartbeat.0);
@@ -235,7 +238,7 @@ impl Timers {
         }
         // The followers must hear of this step before the next. Early heartbeats end with it, so
         // that can take the usual share of the timeout that they know.
-        self.next_at = now + Micros(heartbeat.max(timeout * HEARTBEAT / 100));
+        self.next_decision_at = now + Micros(heartbeat.max(timeout * HEARTBEAT_PERCENT / 100));
         next.check().is_ok().then_some(next)
     }
 }

@@ -11,10 +11,10 @@ use super::opening::{handle, owner_of, read_state};
 use super::state_file;
 use crate::apply::replay;
 use crate::state::{Members, State};
-use crate::values::{Storage, ValueFiles};
+use crate::values::{ValueFiles, ValueStorage};
 
 /// Why the current state file cannot be read, if it cannot.
-fn state_file_finding(files: &ValueFiles) -> Option<String> {
+fn state_file_error(files: &ValueFiles) -> Option<String> {
     let index = files.current().saved_index()?;
     let name = STATE.name(index);
     let error = state_file::check(files, &name).err()?;
@@ -25,11 +25,11 @@ fn state_file_finding(files: &ValueFiles) -> Option<String> {
 }
 
 /// Reads these files of the member with rank `me`, and reports what is damaged.
-pub(crate) fn check_files(storage: &Storage, me: Member) {
+pub(crate) fn check_files(storage: &ValueStorage, me: Member) {
     let files = storage.files();
     let owner = owner_of(me);
     let log_finding = || Some(check_log(files.device(), &owner).err()?.to_string());
-    let Some(finding) = state_file_finding(files).or_else(log_finding) else { return };
+    let Some(finding) = state_file_error(files).or_else(log_finding) else { return };
     // The memory has all that those files have. A save that replaces the log's last segment
     // replaces them all.
     let all = files.list().unwrap_or_default();

@@ -42,9 +42,9 @@ pub enum Layout {
     /// No file of a store, and no marker.
     Unmarked,
     /// The files of an earlier version.
-    Flat(Claims),
+    OldLayout(Claims),
     /// What is left of these files, because their move was interrupted.
-    Moving(Claims),
+    MoveInterrupted(Claims),
     /// The marker.
     Marked,
 }
@@ -60,7 +60,7 @@ impl Layout {
         let has_marker = names.iter().any(|name| name == IDENTITY)
             && start_of(directory, IDENTITY, MARKER.len())? == MARKER.as_bytes();
         if !has_marker {
-            return Ok(find_files(directory, &names)?.map_or(Layout::Unmarked, Layout::Flat));
+            return Ok(find_files(directory, &names)?.map_or(Layout::Unmarked, Layout::OldLayout));
         }
         let marker = String::from_utf8_lossy(&files.read(IDENTITY)?).into_owned();
         let listed = |word| {
@@ -68,7 +68,7 @@ impl Layout {
             names.map(str::to_owned).collect()
         };
         let list = Claims { certain: listed(MOVE), possible: listed(LINK) };
-        Ok(if list == Claims::default() { Layout::Marked } else { Layout::Moving(list) })
+        Ok(if list == Claims::default() { Layout::Marked } else { Layout::MoveInterrupted(list) })
     }
 
     /// Moves the files of this layout into the subdirectory, and leaves the marker. Returns the
@@ -84,9 +84,9 @@ impl Layout {
                 remove_if_present(files, UNFINISHED_MARKER)?;
                 return files.sync_folder().map(|()| Vec::new());
             }
-            Layout::Unmarked => return mark(files).map(|()| Vec::new()),
-            Layout::Flat(claims) => begin(files, claims)?,
-            Layout::Moving(list) => list,
+            Layout::Unmarked => return write_marker_if_absent(files).map(|()| Vec::new()),
+            Layout::OldLayout(claims) => begin_conversion(files, claims)?,
+            Layout::MoveInterrupted(list) => list,
         };
         // After a kill, the marker may not be synced yet.
         files.sync_folder()?;
@@ -106,7 +106,7 @@ impl Layout {
 }
 
 /// Writes the marker into a directory without a store. Any other file of that name does as well.
-fn mark(files: &mut dyn Files) -> io::Result<()> {
+fn write_marker_if_absent(files: &mut dyn Files) -> io::Result<()> {
     match files.read(IDENTITY) {
         Err(error) if error.kind() == ErrorKind::NotFound => write_marker(files, IDENTITY, MARKER),
         _ => Ok(()),
@@ -114,7 +114,7 @@ fn mark(files: &mut dyn Files) -> io::Result<()> {
 }
 
 /// Puts the marker in the place of the identity. Returns the files that it lists.
-fn begin(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
+fn begin_conversion(files: &mut dyn Files, mut claims: Claims) -> io::Result<Claims> {
     if claims.certain.iter().any(|name| name == RESERVE) {
         // A full disk needs this room now, and the start makes the reserve again.
         files.remove(RESERVE)?;
@@ -227,7 +227,7 @@ fn find_files(directory: &dyn Volume, names: &[String]) -> io::Result<Option<Cla
 fn add_state(directory: &dyn Volume, names: &[String], claims: &mut Claims) -> io::Result<()> {
     let mut newest = None;
     for index in STATE.numbers(names) {
-        let list = match state_file::evidence(directory, index)? {
+        let list = match state_file::classify_file(directory, index)? {
             StateFileMatch::Intact => &mut claims.certain,
             StateFileMatch::Damaged => &mut claims.possible,
             // Only the newest state file counts, so a foreign file would hide the member's own.

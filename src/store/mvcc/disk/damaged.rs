@@ -17,7 +17,7 @@ pub enum Repair {
     /// In a segment, the log's snapshot or the term file.
     Log(String),
     /// In the state file.
-    Index(String),
+    StateFile(String),
     /// In one of the two files that say who the member is.
     Identity(String),
 }
@@ -27,7 +27,7 @@ impl Repair {
     pub const fn kind(&self) -> &'static str {
         match self {
             Repair::Log(_) => "log",
-            Repair::Index(_) => "index",
+            Repair::StateFile(_) => "index",
             Repair::Identity(_) => "identity",
         }
     }
@@ -35,7 +35,7 @@ impl Repair {
 
 impl fmt::Display for Repair {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Repair::Log(line) | Repair::Index(line) | Repair::Identity(line)) = self;
+        let (Repair::Log(line) | Repair::StateFile(line) | Repair::Identity(line)) = self;
         out.write_str(line)
     }
 }
@@ -51,7 +51,7 @@ pub(super) fn remove_repair_leftovers(values: &ValueFiles) -> io::Result<()> {
 }
 
 /// Keeps all files with data until the operator deletes them. Returns the path of their directory.
-pub(crate) fn keep_all(files: &mut dyn Files) -> io::Result<String> {
+pub(crate) fn quarantine_all_data(files: &mut dyn Files) -> io::Result<String> {
     let has_data = |name: &str| FileId::of(name).is_some() || STATE.number(name).is_some();
     aside::keep_for_good(files, has_data)
 }

@@ -9,7 +9,7 @@ use std::io;
 use crate::values::{FileId, ValueFiles};
 
 /// One save copies as much as this many of the smallest segments, or four times the state file.
-const COPIED_SEGMENTS: u64 = 32;
+const MAX_GC_COPY_SEGMENTS: u64 = 32;
 
 /// Why a snapshot is saved, and so how hard it tries to free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,14 +17,14 @@ pub enum SnapshotPurpose {
     /// The log has grown, and probably still does.
     ShortenLog,
     /// The directory is too large, or has damage.
-    CleanUp,
+    CollectGarbage,
     /// An operator has asked for it. A file is sparse if a tenth of it is garbage.
     Defragment,
 }
 
 /// A file that a save may empty. The most urgent sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate {
+struct GcCandidate {
     reason: CollectReason,
     /// The emptiest file frees most for its cost.
     used_per_mille: u64,
@@ -42,7 +42,7 @@ enum CollectReason {
 
 /// The files that one save could empty.
 #[derive(Debug)]
-pub struct Candidates(Vec<Candidate>);
+pub struct GcCandidates(Vec<GcCandidate>);
 
 /// The files that one save will empty.
 #[derive(Debug, Default)]
@@ -54,19 +54,19 @@ pub struct CollectionPlan {
     pub is_partial: bool,
 }
 
-impl Candidates {
+impl GcCandidates {
     /// Finds them among the files with this `usage`.
     pub fn find(
         files: &ValueFiles,
         usage: &BTreeMap<FileId, u64>,
         bad_files: &BTreeSet<FileId>,
         purpose: SnapshotPurpose,
-    ) -> io::Result<Candidates> {
+    ) -> io::Result<GcCandidates> {
         // The rest of the log's last segment is no garbage. While the log grows, that is also true
         // of the segment that this state ends in.
         let segments = match purpose {
             SnapshotPurpose::ShortenLog => usage.keys().copied().collect(),
-            SnapshotPurpose::CleanUp | SnapshotPurpose::Defragment => files.list()?,
+            SnapshotPurpose::CollectGarbage | SnapshotPurpose::Defragment => files.list()?,
         };
         let last_segment = segments.into_iter().rfind(|file| file.is_segment());
         let least_per_mille = if purpose == SnapshotPurpose::Defragment { 900 } else { 500 };
@@ -88,10 +88,10 @@ impl Candidates {
             } else {
                 continue;
             };
-            found.push(Candidate { reason, used_per_mille, used_bytes, file });
+            found.push(GcCandidate { reason, used_per_mille, used_bytes, file });
         }
         found.sort_unstable();
-        Ok(Candidates(found))
+        Ok(GcCandidates(found))
     }
 
     /// The room that it takes to free anything at all.
@@ -103,7 +103,7 @@ impl Candidates {
     pub fn plan(&self, room: u64, segment_bytes: u64, state_file_bytes: u64) -> CollectionPlan {
         // The limit keeps one save short. It grows with the state file, which each save writes
         // anew.
-        let limit = (COPIED_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
+        let limit = (MAX_GC_COPY_SEGMENTS * segment_bytes).max(4 * state_file_bytes);
         // Clients go on writing, so they keep half of the room, unless nothing else would fit.
         let budget = limit.min(room / 2);
         let mut plan = CollectionPlan::default();

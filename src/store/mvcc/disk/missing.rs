@@ -18,7 +18,7 @@ use laconic_wal::names::{COPIED_BACK, SNAPSHOT, STATE};
 
 use crate::lock::locked;
 use crate::state::Keys;
-use crate::values::{FileId, OpenFile, Storage, ValueFiles};
+use crate::values::{FileId, OpenFile, ValueFiles, ValueStorage};
 
 /// Whether the log may still write to its last segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,12 +58,16 @@ pub struct NeededFiles {
 impl NeededFiles {
     /// Whether the member could exit without losing a file. `keys` are its current ones.
     pub fn are_intact(&self, keys: &Keys) -> bool {
-        findings(storage_of(keys).files()).is_empty() && self.repairing.try_lock().is_ok()
+        find_faulty_files(storage_of(keys).files()).is_empty() && self.repairing.try_lock().is_ok()
     }
 
     /// Reports that the file at `path` was deleted, and that the caller has written it again.
     pub fn report_restored(keys: &Keys, path: &Path) {
-        storage_of(keys).damage().note(format!("{}: {}", path.display(), FileFault::Deleted));
+        storage_of(keys).damage().report_finding(format!(
+            "{}: {}",
+            path.display(),
+            FileFault::Deleted
+        ));
     }
 
     /// Copies back each faulty file, or marks it as bad. Call this every second or so.
@@ -73,12 +77,12 @@ impl NeededFiles {
     pub fn repair(&self, keys: &Keys, log: LogState) -> io::Result<()> {
         let storage = storage_of(keys);
         // `are_intact` takes a held lock for a repair in progress, so a mere check takes no lock.
-        if findings(storage.files()).is_empty() {
+        if find_faulty_files(storage.files()).is_empty() {
             return Ok(());
         }
         let _repairing = locked(&self.repairing);
         let mut result = Ok(());
-        for finding in findings(storage.files()) {
+        for finding in find_faulty_files(storage.files()) {
             let path = storage.files().volume().path_of(&finding.name);
             let text = format!("{path}: {}", finding.fault);
             let copied = copy_back_if_possible(storage.files(), &finding, log);
@@ -87,7 +91,7 @@ impl NeededFiles {
             let first_segment = storage.files().current().older().first_segment;
             let is_in_log = file.is_some_and(|it| it.is_segment() && it.number() >= first_segment);
             if matches!(copied, Ok(true)) && !is_in_log {
-                storage.damage().note(text);
+                storage.damage().report_finding(text);
             } else {
                 storage.damage().mark_bad(file.unwrap_or(finding.last_segment), text);
             }
@@ -97,13 +101,13 @@ impl NeededFiles {
     }
 }
 
-fn storage_of(keys: &Keys) -> &Storage {
+fn storage_of(keys: &Keys) -> &ValueStorage {
     keys.values().storage().expect("a member's state has files")
 }
 
 fn open_file(files: &ValueFiles, name: &str) -> Option<OpenFile> {
     match FileId::of(name) {
-        Some(file) => files.if_open(file),
+        Some(file) => files.get_if_open(file),
         None => files.current().if_open(name),
     }
 }
@@ -143,7 +147,7 @@ fn copy_back_if_possible(
     Ok(true)
 }
 
-fn findings(files: &ValueFiles) -> Vec<FaultyFile> {
+fn find_faulty_files(files: &ValueFiles) -> Vec<FaultyFile> {
     let suspected = scan_files(files).unwrap_or_default();
     if suspected.is_empty() {
         return suspected;

@@ -14,14 +14,14 @@ use laconic_wal::{Files, Owner, Store, StoreError};
 use super::damaged::{self, Repair};
 use super::saving::storage;
 use super::state_file::{self, DAMAGED_PARITY, StateFile, TrailerState};
-use super::writing::{Disk, failed, note_positions};
+use super::writing::{Disk, failed, record_positions};
 use crate::apply::ApplyJob;
 use crate::snapshot::Snapshot;
 use crate::state::{Keys, Members, NEVER_COMPACTED, RANKS, State};
-use crate::values::{FileId, Storage, ValueFiles};
+use crate::values::{FileId, ValueFiles, ValueStorage};
 
 /// A start keeps as much of the applied log in memory as this many of the smallest segments.
-const KEPT_SEGMENTS: u64 = 4;
+const IN_MEMORY_LOG_SEGMENTS: u64 = 4;
 
 /// Some entries that follow a snapshot.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +41,7 @@ impl LogGrowth {
 
 /// What a member reads from its disk when it starts.
 #[derive(Clone, Debug)]
-pub struct Recovered {
+pub struct RecoveredState {
     /// The core's state.
     pub stored: Stored,
     /// The state machine after the entries that are known to be committed.
@@ -53,10 +53,10 @@ pub struct Recovered {
     /// The latest known incarnation of each member.
     pub incarnations: Arc<[Incarnation]>,
     /// The file and offset of an incomplete last write, which was dropped.
-    pub torn: Option<(String, usize)>,
+    pub torn_write: Option<(String, usize)>,
     /// Whether this start or an earlier one has dropped a write that may have been acknowledged
     /// (rule R79).
-    pub is_in_doubt: bool,
+    pub has_dropped_torn_write: bool,
     /// Whether the log has segments of an earlier version, which have no parity (rule R78).
     pub lacks_parity: bool,
     /// What the log has lost to damage, and has not got back yet (rule R67).
@@ -65,10 +65,10 @@ pub struct Recovered {
     pub repairs: Vec<Repair>,
 }
 
-impl Recovered {
+impl RecoveredState {
     /// Adds what was done to the log before it was opened.
     pub(super) fn add(&mut self, repairs: ParityRepairs) {
-        self.torn = repairs.torn.or(self.torn.take());
+        self.torn_write = repairs.torn.or(self.torn_write.take());
         for (file, at) in repairs.restored {
             self.repairs.push(Repair::Log(StoreError::Damaged { file, at }.to_string()));
         }
@@ -92,7 +92,7 @@ struct Replay {
     /// Whether the next entry needs a damaged value. The member goes on from there once it runs.
     is_blocked: bool,
     replayed: LogGrowth,
-    kept_bytes: u64,
+    retained_log_bytes: u64,
 }
 
 impl Replay {
@@ -112,10 +112,12 @@ impl Replay {
         // No watcher exists yet, so the compacted history need not stay.
         let release = Some(state.keys.compacted());
         let applied = ApplyJob::new(state, entries, release).run();
-        self.is_blocked = applied.blocked.is_some();
+        self.is_blocked = applied.blocked_on_value.is_some();
         self.state = applied.state;
-        if log.encoded_bytes(log.cleaned_through() + 1, self.state.index) > 2 * self.kept_bytes {
-            let first_kept = log.back_from(self.state.index, u64::MAX, self.kept_bytes);
+        if log.encoded_bytes(log.cleaned_through() + 1, self.state.index)
+            > 2 * self.retained_log_bytes
+        {
+            let first_kept = log.back_from(self.state.index, u64::MAX, self.retained_log_bytes);
             log.clean(first_kept - 1, |_| false);
         }
     }
@@ -138,25 +140,25 @@ pub(super) fn read_state(
     let keys = Keys::new(NEVER_COMPACTED, Some(values));
     let state = State { keys, ..State::new(initial.clone()) };
     let snapshot = Snapshot { base: Log::default(), state };
-    Ok(StateFile { snapshot, lengths: BTreeMap::new(), ending: TrailerState::Parity })
+    Ok(StateFile { snapshot, lengths: BTreeMap::new(), trailer_state: TrailerState::Parity })
 }
 
 /// Writes the state file again unless it has sound parity. Returns the damage, if it had any.
 fn renew_parity(values: &ValueFiles, found: &StateFile) -> Result<Option<Repair>, StoreError> {
     let file = values.volume().path_of(&STATE.name(found.snapshot.state.index));
     // On a full disk, the next snapshot brings the parity.
-    if found.ending != TrailerState::Parity
+    if found.trailer_state != TrailerState::Parity
         && let Err(source) = state_file::write(values, &found.snapshot)
         && source.kind() != ErrorKind::StorageFull
     {
         return Err(StoreError::System { file, source });
     }
-    let is_damaged = found.ending == TrailerState::DamagedParity;
-    Ok(is_damaged.then(|| Repair::Index(format!("{file}: {DAMAGED_PARITY}"))))
+    let is_damaged = found.trailer_state == TrailerState::DamagedParity;
+    Ok(is_damaged.then(|| Repair::StateFile(format!("{file}: {DAMAGED_PARITY}"))))
 }
 
 /// Reports each file that is shorter than `needed`. Its values are repaired once the member runs.
-fn check_lengths(storage: &Storage, needed: &BTreeMap<FileId, u64>) {
+fn check_lengths(storage: &ValueStorage, needed: &BTreeMap<FileId, u64>) {
     let volume = storage.files().volume();
     for (&id, &length) in needed {
         let cause = match volume.size(&id.name()) {
@@ -182,7 +184,7 @@ impl<F: Files> Disk<F> {
         since: u32,
         initial: &Members,
         id: u64,
-    ) -> Result<(Disk<F>, Recovered), StoreError> {
+    ) -> Result<(Disk<F>, RecoveredState), StoreError> {
         let repairs = repair_from_parity(&mut directory, &owner_of(me))?;
         let (disk, mut recovered) = Disk::open_repaired(directory, values, me, since, initial, id)?;
         recovered.add(repairs);
@@ -197,7 +199,7 @@ impl<F: Files> Disk<F> {
         since: u32,
         initial: &Members,
         id: u64,
-    ) -> Result<(Disk<F>, Recovered), StoreError> {
+    ) -> Result<(Disk<F>, RecoveredState), StoreError> {
         // The first write may need a new segment.
         let made = values.space().make_room(values.segment_bytes() as u64);
         made.map_err(|source| failed(&directory, "", source))?;
@@ -211,11 +213,15 @@ impl<F: Files> Disk<F> {
         let saved_index = state.index;
         let last = base.last();
 
-        let kept_bytes = KEPT_SEGMENTS * values.segment_bytes() as u64;
-        let mut replay =
-            Replay { state, is_blocked: false, replayed: LogGrowth::default(), kept_bytes };
+        let kept_bytes = IN_MEMORY_LOG_SEGMENTS * values.segment_bytes() as u64;
+        let mut replay = Replay {
+            state,
+            is_blocked: false,
+            replayed: LogGrowth::default(),
+            retained_log_bytes: kept_bytes,
+        };
         let on_batch = |stored: &mut Stored, at, batch: &Unstored| {
-            note_positions(&positions, at, batch);
+            record_positions(&positions, at, batch);
             // Otherwise this is a log that the snapshot was about to replace.
             if stored.log.holds(last) {
                 replay.catch_up(stored);
@@ -262,15 +268,15 @@ impl<F: Files> Disk<F> {
         };
         let used = used.map_err(|source| failed(log.files(), "", source))?;
         let disk = Disk::resume(log, &stored, values, positions, saved_index, &used)?;
-        let recovered = Recovered {
+        let recovered = RecoveredState {
             stored,
             state,
             replayed: replay.replayed,
             incarnation: opened.life,
             incarnations,
-            is_in_doubt: disk.is_in_doubt || opened.torn.is_some(),
+            has_dropped_torn_write: disk.has_dropped_torn_write || opened.torn.is_some(),
             lacks_parity,
-            torn: opened.torn,
+            torn_write: opened.torn,
             loss,
             repairs,
         };

@@ -16,7 +16,7 @@ use laconic_wal::repair::parity_repair::repair_from_parity;
 use laconic_wal::{Files, Flag, StoreError, aside, is_damage, trailer};
 
 use super::damaged::{Repair, max_quarantine_bytes};
-use super::opening::{Recovered, handle, read_state};
+use super::opening::{RecoveredState, handle, read_state};
 use super::restart::{IntactPrefix, Restart, StartupFailure, TermBound};
 use super::state_file::StateFile;
 use super::writing::{Disk, failed};
@@ -41,8 +41,8 @@ impl<F: Files> Disk<F> {
         directory: impl Fn() -> Result<F, StoreError>,
         values: &Arc<ValueFiles>,
         restart: Restart<'_>,
-    ) -> Result<(Disk<F>, Recovered), StartupFailure> {
-        let Restart { me, since, initial, .. } = restart;
+    ) -> Result<(Disk<F>, RecoveredState), StartupFailure> {
+        let Restart { me, first_incarnation: since, initial_members: initial, .. } = restart;
         // The log exists, so it needs no new ID.
         let open = || Disk::open_repaired(directory()?, values, me, since, initial, 0);
         let mut files = handle(values)?;
@@ -75,7 +75,7 @@ impl<F: Files> Disk<F> {
         cause: &StartupFailure,
         all: TermBound,
         id: u64,
-    ) -> Result<(Disk<F>, Recovered), StartupFailure> {
+    ) -> Result<(Disk<F>, RecoveredState), StartupFailure> {
         all.store(values, restart, id)?;
         let (disk, mut recovered) = Disk::open_repairing(directory, values, restart)?;
         if matches!(cause, StartupFailure::Outdated) {
@@ -97,7 +97,7 @@ pub fn readable_end(
     restart: Restart<'_>,
 ) -> Result<Position, StoreError> {
     let mut files = handle(values)?;
-    let rows = read_base(&mut files, values, restart.initial)?.map(|base| base.rows);
+    let rows = read_base(&mut files, values, restart.initial_members)?.map(|base| base.rows);
     let rows = rows.unwrap_or_default();
     Ok(match Salvage::read(&mut files, &restart.owner(), rows.last_index())? {
         Some(salvage) => salvage.readable_end(rows),
@@ -107,16 +107,16 @@ pub fn readable_end(
 
 /// Repairs the files, because `open` has failed with `cause`, and opens them.
 fn repair<F>(
-    open: impl Fn() -> Result<(Disk<F>, Recovered), StoreError>,
+    open: impl Fn() -> Result<(Disk<F>, RecoveredState), StoreError>,
     values: &Arc<ValueFiles>,
     restart: Restart<'_>,
     cause: StoreError,
-) -> Result<(Disk<F>, Recovered), StartupFailure> {
+) -> Result<(Disk<F>, RecoveredState), StartupFailure> {
     let volume = values.volume();
     let Some(file) = damaged_file(&cause) else { return Err(cause.into()) };
     let is_index = file.starts_with(&volume.path_of(STATE.prefix));
     let line = cause.to_string();
-    let repair = if is_index { Repair::Index(line) } else { Repair::Log(line) };
+    let repair = if is_index { Repair::StateFile(line) } else { Repair::Log(line) };
     let damaged_segments = rebuild(values, restart, cause)?;
     let (disk, mut recovered) = open()?;
     recovered.repairs.push(repair);
@@ -162,28 +162,29 @@ fn rebuild(
         .space()
         .make_room(max_quarantine_bytes(values))
         .map_err(|source| failed(&files, "", source))?;
-    let base = read_base(&mut files, values, restart.initial)?;
+    let base = read_base(&mut files, values, restart.initial_members)?;
     let has_bad_state_file = base.is_none();
     let StateFileBase { rows, state, segments } = base.unwrap_or_else(|| StateFileBase {
         rows: Log::default(),
-        state: State::new(restart.initial.clone()),
+        state: State::new(restart.initial_members.clone()),
         segments: BTreeSet::new(),
     });
 
     let Some(mut salvage) = Salvage::read(&mut files, &restart.owner(), rows.last_index())? else {
         return Err(StartupFailure::TermLost(cause));
     };
-    let is_lone_founder = restart.since == 0 && restart.initial.slots.len() == 1;
-    let is_alone = restart.is_last || (is_lone_founder && !salvage.has_peers());
+    let is_lone_founder =
+        restart.first_incarnation == 0 && restart.initial_members.slots.len() == 1;
+    let is_alone = restart.is_last_member || (is_lone_founder && !salvage.has_peers());
     let mut damaged_segments = std::mem::take(&mut salvage.damaged_segments);
     damaged_segments.retain(|number| segments.contains(number));
-    let Some(rebuilt) = salvage.rebuild(rows, restart.since) else {
+    let Some(rebuilt) = salvage.rebuild(rows, restart.first_incarnation) else {
         return Err(StartupFailure::TermLost(cause));
     };
     // Nobody wants an empty store in place of a damaged one.
     let skips_lost_value = restart.accepts_loss && rebuilt.log().last_index() > 0;
     if let Some(loss) = rebuilt.loss().filter(|_| is_alone && !skips_lost_value) {
-        return Err(StartupFailure::NoCopy {
+        return Err(StartupFailure::LostOnlyCopy {
             cause,
             intact: IntactPrefix::of(state, rebuilt.log(), loss),
         });

@@ -14,12 +14,12 @@ use crate::state::{Members, Revision, State};
 use crate::values::ValueFiles;
 
 /// A member may have started this often without reaching another.
-const UNSEEN_STARTS: u32 = 1_024;
+const MAX_UNSEEN_STARTS: u32 = 1_024;
 
 /// Whether a member that has joined in the incarnation `since` may have used `incarnation` before.
 /// That needs a [`TermBound`], which misses a start that no other member has stored.
-pub(crate) const fn may_repeat(incarnation: u32, since: u32) -> bool {
-    incarnation > since + UNSEEN_STARTS
+pub(crate) const fn may_reuse_incarnation(incarnation: u32, since: u32) -> bool {
+    incarnation > since + MAX_UNSEEN_STARTS
 }
 
 /// Why a member cannot start on its files.
@@ -28,7 +28,7 @@ pub enum StartupFailure {
     /// For a reason other than damage.
     Failed(StoreError),
     /// Entries are lost, and the member is alone in its cluster.
-    NoCopy {
+    LostOnlyCopy {
         /// The damage.
         cause: StoreError,
         /// What is left without those entries.
@@ -49,7 +49,7 @@ pub enum RecoveryStep {
     /// The member waits for the [`TermBound`] of all other members, and opens its files with that.
     AskOthers,
     /// The member opens its files with [`TermBound::ALONE`].
-    GoOnAlone,
+    ContinueAlone,
     /// The member exits, and tells the operator what would start it.
     Exit,
 }
@@ -58,11 +58,11 @@ impl StartupFailure {
     /// What the member of `restart` does next.
     pub const fn next_step(&self, restart: Restart<'_>) -> RecoveryStep {
         match self {
-            StartupFailure::TermLost(_) if restart.accepts_loss => RecoveryStep::GoOnAlone,
+            StartupFailure::TermLost(_) if restart.accepts_loss => RecoveryStep::ContinueAlone,
             StartupFailure::TermLost(_) | StartupFailure::Outdated => RecoveryStep::AskOthers,
-            StartupFailure::Failed(_) | StartupFailure::NoCopy { .. } | StartupFailure::Forked => {
-                RecoveryStep::Exit
-            }
+            StartupFailure::Failed(_)
+            | StartupFailure::LostOnlyCopy { .. }
+            | StartupFailure::Forked => RecoveryStep::Exit,
         }
     }
 }
@@ -103,11 +103,11 @@ pub struct Restart<'a> {
     /// The member's rank.
     pub me: Member,
     /// The member's first incarnation.
-    pub since: u32,
+    pub first_incarnation: u32,
     /// The members that founded the cluster.
-    pub initial: &'a Members,
+    pub initial_members: &'a Members,
     /// Whether the member has had other members, and all of them were removed.
-    pub is_last: bool,
+    pub is_last_member: bool,
     /// Whether the operator lets it go on alone, with whatever it has left.
     pub accepts_loss: bool,
 }
@@ -148,7 +148,7 @@ impl TermBound {
 
     /// What two members know together.
     #[must_use]
-    pub fn joined_with(self, other: TermBound) -> TermBound {
+    pub fn merge(self, other: TermBound) -> TermBound {
         TermBound {
             term: self.term.max(other.term),
             incarnation: self.incarnation.max(other.incarnation),
@@ -164,7 +164,7 @@ impl TermBound {
         restart: Restart<'_>,
         id: u64,
     ) -> Result<(), StoreError> {
-        let incarnation = self.incarnation.max(restart.since) + UNSEEN_STARTS;
+        let incarnation = self.incarnation.max(restart.first_incarnation) + MAX_UNSEEN_STARTS;
         let promised = (self.term, Micros(self.promise_us));
         let mut files = handle(values)?;
         restore_term_file(&mut files, &restart.owner(), id, incarnation, promised)?;

@@ -7,12 +7,12 @@ use std::io::{self, ErrorKind};
 use laconic_wal::StoreError;
 use laconic_wal::names::STATE;
 
-use super::garbage_collection::{Candidates, SnapshotPurpose};
+use super::garbage_collection::{GcCandidates, SnapshotPurpose};
 use super::state_file;
 use crate::api::Bytes;
 use crate::snapshot::Snapshot;
 use crate::state::Keys;
-use crate::values::{Copier, FileId, Storage, ValueLocation, Version};
+use crate::values::{FileId, ValueCopier, ValueLocation, ValueStorage, Version};
 
 /// A save leaves the log room for this many of the smallest segments, before it copies anything.
 const SPARE_SEGMENTS: u64 = 2;
@@ -58,14 +58,14 @@ pub struct SavedSnapshot {
     pub(super) purpose: SnapshotPurpose,
     pub(super) result: SaveResult,
     /// The files that the state needs.
-    pub(super) used: BTreeSet<FileId>,
+    pub(super) used_files: BTreeSet<FileId>,
     /// The bad files from which nothing more can be rescued.
-    pub(super) rescued: BTreeSet<FileId>,
+    pub(super) salvaged_files: BTreeSet<FileId>,
     /// The log snapshot for this state, once that is written.
     pub(super) log_snapshot: Option<laconic_wal::Snapshot>,
 }
 
-pub(super) fn storage(snapshot: &Snapshot) -> &Storage {
+pub(super) fn storage(snapshot: &Snapshot) -> &ValueStorage {
     snapshot.state.keys.values().storage().expect("a member's state has files")
 }
 
@@ -113,17 +113,17 @@ fn size_of_all(values: &[(Version, Bytes)]) -> u64 {
 
 /// Copies the values that are only in memory, and those in the files that it empties.
 fn copy_values(
-    storage: &Storage,
+    storage: &ValueStorage,
     keys: &Keys,
     purpose: SnapshotPurpose,
 ) -> io::Result<SavedSnapshot> {
     let files = storage.files();
     let segment_bytes = files.segment_bytes() as u64;
     let memory_only = keys.values().locate_all();
-    let repaired = storage.damage().repaired();
+    let repaired = storage.damage().repaired_values();
     let bad_files = storage.damage().bad_files();
-    let usage = keys.usage();
-    let candidates = Candidates::find(files, &usage, &bad_files, purpose)?;
+    let usage = keys.bytes_by_file();
+    let candidates = GcCandidates::find(files, &usage, &bad_files, purpose)?;
 
     let from_memory = size_of_all(&memory_only) + size_of_all(&repaired);
     let needed = from_memory + keys.state_file_bytes();
@@ -136,7 +136,7 @@ fn copy_values(
     let plan = candidates.plan(room.saturating_sub(spare), segment_bytes, keys.state_file_bytes());
     files.space().set_borrowed_bytes(needed + plan.bytes);
 
-    let mut copier = Copier::new(files)?;
+    let mut copier = ValueCopier::new(files)?;
     for (version, value) in memory_only.iter().chain(&repaired) {
         copier.add([version], value)?;
     }
@@ -166,17 +166,17 @@ fn copy_values(
         bytes: from_memory as usize + moved_bytes,
         purpose,
         result,
-        used,
-        rescued,
+        used_files: used,
+        salvaged_files: rescued,
         log_snapshot: None,
     })
 }
 
 /// Copies the values of `moved`. Returns their size, and the files that have kept unreadable ones.
 fn move_values(
-    storage: &Storage,
+    storage: &ValueStorage,
     moved: &[(ValueLocation, &Version)],
-    copier: &mut Copier,
+    copier: &mut ValueCopier,
 ) -> io::Result<(usize, BTreeSet<FileId>)> {
     let mut moved_bytes = 0;
     let mut unreadable = BTreeSet::new();
@@ -185,12 +185,12 @@ fn move_values(
         let (location, first) = sharing[0];
         let versions = sharing.iter().map(|(_, version)| *version);
 
-        value.resize(first.numbers().value_bytes as usize, 0);
+        value.resize(first.metadata().value_bytes as usize, 0);
         let read = storage.files().read(location, &mut value);
         let error = match &read {
             Ok(()) if first.has_value(&value) => None,
-            Ok(()) => Some(storage.finding(location, &"it is damaged")),
-            Err(error) => Some(storage.finding(location, error)),
+            Ok(()) => Some(storage.describe_failure(location, &"it is damaged")),
+            Err(error) => Some(storage.describe_failure(location, error)),
         };
         if let Some(finding) = error {
             for version in versions.clone() {
@@ -220,7 +220,7 @@ pub(crate) fn versions_in<'a>(
         return found;
     }
 
-    for version in keys.readable() {
+    for version in keys.readable_versions() {
         if let Some(location) = version.location()
             && files.contains(&location.file())
         {

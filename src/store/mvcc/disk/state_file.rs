@@ -54,7 +54,7 @@ impl PreviousVersion {
     fn encode(&mut self, version: &Version, out: &mut Vec<u8>) {
         let key = version.key();
         let revision = version.revision();
-        let numbers = version.numbers();
+        let numbers = version.metadata();
         let location = ValueLocation::pack(version.location()) as i64;
         let shared = key.iter().zip(&self.key).take_while(|(one, other)| one == other).count();
         for number in [
@@ -137,7 +137,7 @@ fn write_and_rename(
 ) -> io::Result<usize> {
     directory.create(unfinished, 0)?;
     let keys = &snapshot.state.keys;
-    let versions = keys.base().chain(keys.uncompacted());
+    let versions = keys.versions_before_compaction().chain(keys.uncompacted_versions());
     let mut last = PreviousVersion::default();
     let encode = |version, out: &mut _| {
         last.encode(version, out);
@@ -155,7 +155,7 @@ fn write_and_rename(
         }
         Ok(())
     };
-    chunks::write(MAGIC, &snapshot.head(), versions, encode, append)?;
+    chunks::write(MAGIC, &snapshot.encode_header(), versions, encode, append)?;
     let trailer = trailer.finish();
     directory.write(unfinished, size, &trailer)?;
     directory.sync(unfinished)?;
@@ -248,7 +248,7 @@ fn stated_index(input: impl Read) -> io::Result<Index> {
 }
 
 /// Judges the file that has the name of the state at `index`, and changes nothing.
-pub fn evidence(volume: &dyn Volume, index: Index) -> io::Result<StateFileMatch> {
+pub fn classify_file(volume: &dyn Volume, index: Index) -> io::Result<StateFileMatch> {
     let name = STATE.name(index);
     match Reader::open(volume, &name).and_then(stated_index) {
         Ok(stated) if stated == index => return Ok(StateFileMatch::Intact),
@@ -299,7 +299,7 @@ pub struct StateFile {
     pub snapshot: Snapshot,
     /// How long each file with its values must be.
     pub lengths: BTreeMap<FileId, u64>,
-    pub ending: TrailerState,
+    pub trailer_state: TrailerState,
 }
 
 /// Reads the state at `index`.
@@ -319,7 +319,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
         while !body.is_empty() {
             let version = last.decode(&mut body).ok_or_else(|| invalid(CUT_OFF))?;
             if let Some(location) = version.location() {
-                let end = location.offset().saturating_add(version.numbers().value_bytes);
+                let end = location.offset().saturating_add(version.metadata().value_bytes);
                 let length = lengths.entry(location.file()).or_default();
                 *length = end.max(*length);
             }
@@ -328,7 +328,7 @@ pub fn read(values: &Arc<ValueFiles>, index: Index) -> io::Result<StateFile> {
         Ok(())
     };
     let snapshot = Snapshot::read(&mut chunks, Some(values), add)?;
-    Ok(StateFile { snapshot, lengths, ending: reader.finish() })
+    Ok(StateFile { snapshot, lengths, trailer_state: reader.finish() })
 }
 
 /// Converts a state file of 0.1.3, which has the values themselves. Those are copied to files

@@ -18,7 +18,7 @@ use crate::snapshot::Snapshot;
 use crate::values::{FileId, LogPositions, OpenFile, ValueFiles, ValueLocation};
 
 /// A segment has up to this many times the least size.
-const MAX_GROWTH: usize = 16;
+const MAX_SEGMENT_GROWTH: usize = 16;
 /// Segments grow by the least size for each so many files, so that a large store has few.
 const FILES_PER_GROWTH: usize = 4;
 /// Segments also grow to hold this many writes like the recent ones, because closing one costs a
@@ -83,7 +83,7 @@ pub struct Disk<F> {
     prepared_bytes: usize,
     installs: InstallCounter,
     /// Whether the directory has [`Flag::Doubt`].
-    pub(super) is_in_doubt: bool,
+    pub(super) has_dropped_torn_write: bool,
 }
 
 /// A write that changes nothing in `stored`.
@@ -98,7 +98,7 @@ pub(crate) fn failed(directory: &impl Files, name: &str, source: io::Error) -> S
 }
 
 /// Notes where a batch that begins at the byte `at` of `segment` has its commands.
-pub(super) fn note_positions(
+pub(super) fn record_positions(
     positions: &LogPositions,
     (segment, at): (u64, usize),
     batch: &Unstored,
@@ -135,7 +135,7 @@ impl<F: Files> Disk<F> {
             recent_bytes: 0,
             prepared_bytes: 0,
             installs: InstallCounter::default(),
-            is_in_doubt,
+            has_dropped_torn_write: is_in_doubt,
         };
 
         // A crash may have left files that the last snapshot had replaced. No view needs them.
@@ -177,7 +177,7 @@ impl<F: Files> Disk<F> {
         if segment != segment_before {
             let counted = std::mem::take(&mut self.prepared_bytes);
             self.values.space().count_added(self.log.segment_size().saturating_sub(counted) as u64);
-            self.note_last_segment();
+            self.publish_last_segment();
         }
 
         if ends_recovery {
@@ -188,14 +188,14 @@ impl<F: Files> Disk<F> {
         }
 
         // The flag may go only when the entries with which the member has caught up are durable.
-        if self.is_in_doubt && job.has_caught_up {
+        if self.has_dropped_torn_write && job.has_caught_up {
             self.log.sync()?;
             let lowered = Flag::Doubt.lower(self.log.files());
             lowered.map_err(|source| failed(self.log.files(), "", source))?;
-            self.is_in_doubt = false;
+            self.has_dropped_torn_write = false;
         }
 
-        note_positions(&self.positions, self.log.last_batch(), &job.unstored);
+        record_positions(&self.positions, self.log.last_batch(), &job.unstored);
         Ok(snapshot_bytes + log_bytes)
     }
 
@@ -220,20 +220,21 @@ impl<F: Files> Disk<F> {
     /// disk is nearly full, because a large segment would take the room of the clean-up.
     fn segment_bytes(&self, bytes: usize, free: u64) -> usize {
         let smallest = self.values.segment_bytes();
-        let most = (free / smallest as u64 / MAX_GROWTH as u64).min(MAX_GROWTH as u64) as usize;
+        let most = (free / smallest as u64 / MAX_SEGMENT_GROWTH as u64)
+            .min(MAX_SEGMENT_GROWTH as u64) as usize;
         let for_files = self.count.now(&self.log) / FILES_PER_GROWTH;
         let for_writes = WRITES_PER_SEGMENT * bytes / smallest;
         for_files.max(for_writes).max(1).min(most) * smallest
     }
 
-    fn note_last_segment(&self) {
+    fn publish_last_segment(&self) {
         let (_, last) = self.log.segments();
         self.values.current().set_last_segment(FileId::segment(last));
         self.values.keep_open(FileId::segment(last));
     }
 
     fn measure(&mut self) -> Result<(), StoreError> {
-        self.note_last_segment();
+        self.publish_last_segment();
         let (first, last) = self.log.segments();
         let saved_index = self.saved_index;
         self.values.current().set_saved_index((saved_index > 0).then_some(saved_index));
@@ -347,8 +348,8 @@ impl<F: Files> Disk<F> {
 
         let (_, last) = self.log.segments();
         let smallest = self.values.segment_bytes();
-        let is_damaged = saved.rescued.contains(&FileId::segment(last));
-        let is_stretched = self.log.segment_size() > MAX_GROWTH * smallest;
+        let is_damaged = saved.salvaged_files.contains(&FileId::segment(last));
+        let is_stretched = self.log.segment_size() > MAX_SEGMENT_GROWTH * smallest;
         let is_in_the_way = is_stretched && saved.purpose != SnapshotPurpose::ShortenLog;
         if !is_damaged && !is_in_the_way {
             return Ok(());
@@ -389,14 +390,16 @@ impl<F: Files> Disk<F> {
 
             let (first_segment, _) = self.log.segments();
             // A rescued file is still used only for values that cannot be read from it.
-            self.values.current().set_older(first_segment, &saved.used - &saved.rescued);
-            let unused = self.unused_files(&saved.used)?;
+            self.values
+                .current()
+                .set_older(first_segment, &saved.used_files - &saved.salvaged_files);
+            let unused = self.unused_files(&saved.used_files)?;
             let revision = snapshot.state.keys.revision();
             self.values.set_unused(storage.generation(), revision, unused);
 
-            self.count = FileCount::new(saved.used.len(), &self.log);
-            has_more = saved.rescued.iter().any(|file| self.is_in_log(*file));
-            storage.damage().on_emptied(saved.rescued.iter().copied());
+            self.count = FileCount::new(saved.used_files.len(), &self.log);
+            has_more = saved.salvaged_files.iter().any(|file| self.is_in_log(*file));
+            storage.damage().on_emptied(saved.salvaged_files.iter().copied());
         }
 
         let newest = self.saved_index;

@@ -25,9 +25,9 @@ pub const MAX_REVISION: Revision = 1 << 60;
 /// The key of a version is its revision, `_`, and its place in the revision. A deletion adds `t`.
 const REVISION_BYTES: usize = 17;
 /// A compaction is scheduled first, and finished when its versions are gone.
-const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
+const COMPACTION_KEYS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
 /// A bucket of our own. etcd keeps it, and never reads it.
-const LIMITS: &str = "laconicLimits";
+const LIMITS_BUCKET: &str = "laconicLimits";
 
 /// All of a database but the versions.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -136,7 +136,7 @@ pub fn write(
     }
     if !head.limits.is_empty() {
         let pair = |limit: &Limit| Ok((limit.prefix.to_vec(), limit.encode_to_vec()));
-        file.bucket(LIMITS, head.limits.iter().map(pair))?;
+        file.bucket(LIMITS_BUCKET, head.limits.iter().map(pair))?;
     }
     file.finish().map(Layout)
 }
@@ -153,7 +153,7 @@ fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {
         pair("term", &1_u64.to_be_bytes()),
     ];
     if *compacted != NEVER_COMPACTED {
-        meta.extend(COMPACTIONS.map(|name| pair(name, &revision_key(*compacted, 0))));
+        meta.extend(COMPACTION_KEYS.map(|name| pair(name, &revision_key(*compacted, 0))));
     }
     let leases = leases.iter().map(|&Lease { id, ttl, .. }| {
         (id.to_be_bytes().into(), StoredLease { id, ttl }.encode_to_vec())
@@ -170,7 +170,9 @@ fn small_buckets(head: &DatabaseMetadata) -> [(&'static str, Vec<Pair>); 9] {
         ("authRoles", auth.roles.values().map(|it| pair(&it.name, &it.encode_to_vec())).collect()),
         (
             "alarm",
-            Vec::from_iter(is_closed.then(|| (AlarmMember::CLOSED.encode_to_vec(), Vec::new()))),
+            Vec::from_iter(
+                is_closed.then(|| (AlarmMember::CLOSED_FOR_MIGRATION.encode_to_vec(), Vec::new())),
+            ),
         ),
         ("cluster", Vec::new()),
         ("members", Vec::new()),
@@ -217,10 +219,10 @@ impl<R: Read + Seek> Database<R> {
     /// # Errors
     /// If the input fails or is damaged.
     pub fn alarms(&mut self) -> io::Result<Vec<AlarmMember>> {
-        self.all("alarm")?.into_iter().map(|(key, _)| decode(key)).collect()
+        self.read_bucket("alarm")?.into_iter().map(|(key, _)| decode(key)).collect()
     }
 
-    fn all(&mut self, bucket: &str) -> io::Result<Vec<Pair>> {
+    fn read_bucket(&mut self, bucket: &str) -> io::Result<Vec<Pair>> {
         self.0.bucket(bucket)?.into_iter().flatten().collect()
     }
 
@@ -228,19 +230,19 @@ impl<R: Read + Seek> Database<R> {
     ///
     /// # Errors
     /// If the input fails or is damaged.
-    pub fn head(&mut self) -> io::Result<DatabaseMetadata> {
+    pub fn metadata(&mut self) -> io::Result<DatabaseMetadata> {
         let mut head =
             DatabaseMetadata { compacted: NEVER_COMPACTED, ..DatabaseMetadata::default() };
-        for (key, value) in self.all("meta")? {
-            if COMPACTIONS.iter().any(|name| name.as_bytes() == key) {
+        for (key, value) in self.read_bucket("meta")? {
+            if COMPACTION_KEYS.iter().any(|name| name.as_bytes() == key) {
                 head.compacted = head.compacted.max(revision_of(&value)?);
             }
         }
-        for (_, value) in self.all("lease")? {
+        for (_, value) in self.read_bucket("lease")? {
             let StoredLease { id, ttl } = decode(value)?;
             head.leases.push(Lease { id, ttl, granted: 1 });
         }
-        for (key, value) in self.all("auth")? {
+        for (key, value) in self.read_bucket("auth")? {
             match (&*key, value.first_chunk()) {
                 (b"authEnabled", _) => head.auth.is_enabled = value == [1],
                 (b"authRevision", Some(bytes)) => {
@@ -249,19 +251,20 @@ impl<R: Read + Seek> Database<R> {
                 _ => {}
             }
         }
-        for (_, value) in self.all("authUsers")? {
+        for (_, value) in self.read_bucket("authUsers")? {
             let user: User = decode(value)?;
             head.auth.users.insert(user);
         }
-        for (_, value) in self.all("authRoles")? {
+        for (_, value) in self.read_bucket("authRoles")? {
             let role: Role = decode(value)?;
             head.auth.roles.insert(role);
         }
-        for (_, value) in self.all(LIMITS)? {
+        for (_, value) in self.read_bucket(LIMITS_BUCKET)? {
             head.limits.push(decode(value)?);
         }
-        for (key, _) in self.all("alarm")? {
-            head.is_closed |= decode(key).is_ok_and(|it: AlarmMember| it == AlarmMember::CLOSED);
+        for (key, _) in self.read_bucket("alarm")? {
+            head.is_closed |=
+                decode(key).is_ok_and(|it: AlarmMember| it == AlarmMember::CLOSED_FOR_MIGRATION);
         }
         Ok(head)
     }

@@ -19,10 +19,10 @@ pub enum Query {
     Renew(i64),
     /// How long the lease with this ID has left.
     #[prost(int64, tag = "4")]
-    Remaining(i64),
+    TimeToLive(i64),
     /// Whether the member with this ID has caught up.
     #[prost(uint64, tag = "5")]
-    CaughtUp(u64),
+    IsCaughtUp(u64),
 }
 
 /// What the leader has found for a read or a [`Query`].
@@ -36,7 +36,7 @@ pub enum ReadResult {
         ttl: i64,
     },
     /// The lease is running.
-    Remaining {
+    TimeToLive {
         /// The whole seconds that it has left.
         seconds: i64,
     },
@@ -67,7 +67,7 @@ pub struct ReadIndexRequest {
 pub struct ReadIndexResponse {
     /// The request.
     #[prost(message, required, tag = "1")]
-    pub ask: ReadIndexRequest,
+    pub request: ReadIndexRequest,
     /// An index with every write that was answered before the request.
     #[prost(uint64, tag = "2")]
     pub index: u64,
@@ -86,18 +86,18 @@ impl ReadIndexResponse {
             (None, ReadResult::Confirmed) => 0,
             (Some(Query::Renew(_)), ReadResult::Renewed { ttl }) => ttl,
             (Some(Query::Renew(_)), ReadResult::LeaseNotFound) => 0,
-            (Some(Query::Remaining(_)), ReadResult::Remaining { seconds }) => seconds,
-            (Some(Query::Remaining(_)), ReadResult::LeaseNotFound) => -1,
-            (Some(Query::CaughtUp(_)), ReadResult::CaughtUp) => 1,
-            (Some(Query::CaughtUp(_)), ReadResult::Behind) => 0,
+            (Some(Query::TimeToLive(_)), ReadResult::TimeToLive { seconds }) => seconds,
+            (Some(Query::TimeToLive(_)), ReadResult::LeaseNotFound) => -1,
+            (Some(Query::IsCaughtUp(_)), ReadResult::CaughtUp) => 1,
+            (Some(Query::IsCaughtUp(_)), ReadResult::Behind) => 0,
             (query, result) => unreachable!("{result:?} does not answer {query:?}"),
         };
-        ReadIndexResponse { ask, index, value, committed: None }
+        ReadIndexResponse { request: ask, index, value, committed: None }
     }
 
     /// This answer from a leader whose followers may have served the entries up to `announced`.
     #[must_use]
-    pub const fn with_announced(self, announced: Index) -> ReadIndexResponse {
+    pub const fn with_early_commit_index(self, announced: Index) -> ReadIndexResponse {
         if announced <= self.index {
             return self;
         }
@@ -120,13 +120,13 @@ impl ReadIndexResponse {
 
     /// What the leader has found.
     pub const fn result(&self) -> ReadResult {
-        match (self.ask.query, self.value) {
+        match (self.request.query, self.value) {
             (None, _) => ReadResult::Confirmed,
             (Some(Query::Renew(_)), ttl @ 1..) => ReadResult::Renewed { ttl },
-            (Some(Query::Remaining(_)), seconds @ 0..) => ReadResult::Remaining { seconds },
-            (Some(Query::Renew(_) | Query::Remaining(_)), _) => ReadResult::LeaseNotFound,
-            (Some(Query::CaughtUp(_)), 1) => ReadResult::CaughtUp,
-            (Some(Query::CaughtUp(_)), _) => ReadResult::Behind,
+            (Some(Query::TimeToLive(_)), seconds @ 0..) => ReadResult::TimeToLive { seconds },
+            (Some(Query::Renew(_) | Query::TimeToLive(_)), _) => ReadResult::LeaseNotFound,
+            (Some(Query::IsCaughtUp(_)), 1) => ReadResult::CaughtUp,
+            (Some(Query::IsCaughtUp(_)), _) => ReadResult::Behind,
         }
     }
 }
@@ -141,23 +141,23 @@ pub enum Body {
     /// A request to the leader.
     ReadIndexRequest(ReadIndexRequest),
     /// The answer to that request.
-    Answer(ReadIndexResponse),
+    ReadIndexResponse(ReadIndexResponse),
     /// A snapshot follows.
     Snapshot,
     /// The sender hears the receiver, but cannot answer yet (rule R53).
     Alive,
     /// A request for copies of damaged values.
-    Fetch(FetchRequest),
+    FetchRequest(FetchRequest),
     /// The answer to that request.
-    Copies(FetchResponse),
+    FetchResponse(FetchResponse),
     /// A request for the receiver's state, if that has applied the log up to this index.
-    WantState(Index),
+    StateRequest(Index),
     /// The request's answer: a snapshot follows, from a member that need not be the leader.
-    State,
+    StateResponse,
     /// The sender's process has not run for this long (rule R58).
     Paused(Micros),
     /// The topics of a follower's watchers, for the leader of the frame's term (rule R75).
-    Watching(Arc<Topics>),
+    WatchedTopics(Arc<Topics>),
     /// A step of the survey that has this number in the frame's term.
     Survey(u64, SurveyStep),
 }
@@ -165,7 +165,7 @@ pub enum Body {
 impl Body {
     /// Whether a snapshot follows the frame.
     pub const fn has_snapshot(&self) -> bool {
-        matches!(self, Body::Snapshot | Body::State)
+        matches!(self, Body::Snapshot | Body::StateResponse)
     }
 
     /// How records show the message.
@@ -174,18 +174,20 @@ impl Body {
             Body::Raft(message) => (message.kind(), message.why()),
             Body::Forward(_) => message_type::FORWARD,
             Body::ReadIndexRequest(_) => message_type::READ_REQUEST,
-            Body::Answer(_) => message_type::READ_ANSWER,
-            Body::Snapshot | Body::State => message_type::SNAPSHOT,
-            Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => message_type::REPAIR,
+            Body::ReadIndexResponse(_) => message_type::READ_ANSWER,
+            Body::Snapshot | Body::StateResponse => message_type::SNAPSHOT,
+            Body::FetchRequest(_) | Body::FetchResponse(_) | Body::StateRequest(_) => {
+                message_type::REPAIR
+            }
             Body::Alive | Body::Paused(_) => message_type::ALIVE,
-            Body::Watching(_) => message_type::WATCHING,
+            Body::WatchedTopics(_) => message_type::WATCHING,
             Body::Survey(..) => message_type::SURVEY,
         }
     }
 
     /// Whether the message is sent because an answer is missing, or answers such a message. Then
     /// its connection may be dead, and the transport should check it.
-    pub fn shows_trouble(&self) -> bool {
+    pub fn suggests_dead_connection(&self) -> bool {
         use Cause::{Campaign, Inquiry, Probe, Resend, Retry};
         matches!(self.kind_and_why().1.cause(), Resend | Probe | Inquiry | Campaign | Retry)
     }

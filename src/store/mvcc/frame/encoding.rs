@@ -12,22 +12,22 @@ use prost::Message;
 use prost::bytes::{Buf, Bytes};
 
 use super::body::{Body, Frame, ReadIndexRequest, ReadIndexResponse};
-use super::extension::{DiskMeter, FrameExtension, TracedWrite, TransferReason};
+use super::extension::{DiskCounters, FrameExtension, TracedWrite, TransferReason};
 use super::repair::{FetchRequest, FetchResponse};
 use super::survey::{SurveyReport, SurveyStep};
 use crate::state::RANKS;
 use crate::topics::Topics;
 
-/// The values of [`Fields::kind`] that follow those of the core's messages.
+/// The values of [`FrameFields::kind`] that follow those of the core's messages.
 pub(super) const FORWARD: u32 = 16;
-pub(super) const ASK: u32 = 17;
-pub(super) const ANSWER: u32 = 18;
+pub(super) const READ_INDEX_REQUEST: u32 = 17;
+pub(super) const READ_INDEX_RESPONSE: u32 = 18;
 pub(super) const SNAPSHOT: u32 = 19;
 pub(super) const ALIVE: u32 = 20;
 /// These came with version 3.
-const FETCH: u32 = 21;
-const COPIES: u32 = 22;
-const WANT_STATE: u32 = 23;
+const FETCH_REQUEST: u32 = 21;
+const FETCH_RESPONSE: u32 = 22;
+const STATE_REQUEST: u32 = 23;
 const STATE: u32 = 24;
 const PAUSED: u32 = 25;
 const WATCHING: u32 = 26;
@@ -40,7 +40,7 @@ const TEST_BANDWIDTH: u32 = 30;
 
 /// The fields of all kinds of frames. Those that a kind does not use are zero, and take no bytes.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Fields {
+pub(super) struct FrameFields {
     #[prost(uint64, tag = "1")]
     pub number: u64,
     #[prost(uint64, tag = "2")]
@@ -102,7 +102,7 @@ pub(super) struct Fields {
     #[prost(bytes = "vec", tag = "42")]
     pub topics: Vec<u8>,
     #[prost(message, optional, tag = "43")]
-    pub meter: Option<DiskMeter>,
+    pub meter: Option<DiskCounters>,
     #[prost(message, repeated, tag = "44")]
     pub traced: Vec<TracedWrite>,
     #[prost(uint64, tag = "45")]
@@ -132,7 +132,7 @@ struct OnlyKind {
 
 /// Whether only members that repair each other can read this encoded frame.
 pub fn needs_repairs(frame: &[u8]) -> bool {
-    OnlyKind::decode(frame).is_ok_and(|OnlyKind { kind }| kind >= FETCH)
+    OnlyKind::decode(frame).is_ok_and(|OnlyKind { kind }| kind >= FETCH_REQUEST)
 }
 
 fn member(rank: u32) -> Option<Member> {
@@ -148,19 +148,19 @@ fn shared(command: &Arc<[u8]>) -> Bytes {
     Bytes::from_owner(command.clone())
 }
 
-impl Fields {
-    pub fn of(frame: &Frame) -> Fields {
+impl FrameFields {
+    pub fn of(frame: &Frame) -> FrameFields {
         let FrameExtension {
-            meter,
-            traced,
-            gap_us,
+            disk_counters: meter,
+            traced_writes: traced,
+            batch_gap_us: gap_us,
             has_no_lease,
-            announced,
+            early_commit_index: announced,
             sync_us,
             transfer_reason,
             has_lost_majority,
         } = frame.extension.clone();
-        let head = Fields {
+        let head = FrameFields {
             number: frame.number,
             term: frame.term,
             meter,
@@ -171,52 +171,62 @@ impl Fields {
             sync_us,
             transfer_reason,
             has_lost_majority,
-            ..Fields::default()
+            ..FrameFields::default()
         };
         match &frame.body {
             Body::Raft(message) => {
                 let kind = message.kind() as u32;
                 let cause = message.why().cause() as u32;
-                Fields { kind, cause, ..head }.with(message)
+                FrameFields { kind, cause, ..head }.with(message)
             }
             Body::Forward(commands) => {
                 let commands = commands.iter().map(shared).collect();
-                Fields { kind: FORWARD, commands, ..head }
+                FrameFields { kind: FORWARD, commands, ..head }
             }
-            Body::ReadIndexRequest(ask) => Fields { kind: ASK, ask: Some(*ask), ..head },
-            Body::Answer(answer) => Fields { kind: ANSWER, answer: Some(*answer), ..head },
-            Body::Snapshot => Fields { kind: SNAPSHOT, ..head },
-            Body::Alive => Fields { kind: ALIVE, ..head },
-            Body::Fetch(fetch) => Fields { kind: FETCH, fetch: Some(fetch.clone()), ..head },
-            Body::Copies(copies) => Fields { kind: COPIES, copies: Some(copies.clone()), ..head },
-            Body::WantState(index) => Fields { kind: WANT_STATE, index: *index, ..head },
-            Body::State => Fields { kind: STATE, ..head },
-            Body::Paused(length) => Fields { kind: PAUSED, round_trip_us: length.0, ..head },
-            Body::Watching(topics) => Fields { kind: WATCHING, topics: topics.encode(), ..head },
-            Body::Survey(number, step) => Fields { round: *number, ..head }.with_step(step),
+            Body::ReadIndexRequest(ask) => {
+                FrameFields { kind: READ_INDEX_REQUEST, ask: Some(*ask), ..head }
+            }
+            Body::ReadIndexResponse(answer) => {
+                FrameFields { kind: READ_INDEX_RESPONSE, answer: Some(*answer), ..head }
+            }
+            Body::Snapshot => FrameFields { kind: SNAPSHOT, ..head },
+            Body::Alive => FrameFields { kind: ALIVE, ..head },
+            Body::FetchRequest(fetch) => {
+                FrameFields { kind: FETCH_REQUEST, fetch: Some(fetch.clone()), ..head }
+            }
+            Body::FetchResponse(copies) => {
+                FrameFields { kind: FETCH_RESPONSE, copies: Some(copies.clone()), ..head }
+            }
+            Body::StateRequest(index) => FrameFields { kind: STATE_REQUEST, index: *index, ..head },
+            Body::StateResponse => FrameFields { kind: STATE, ..head },
+            Body::Paused(length) => FrameFields { kind: PAUSED, round_trip_us: length.0, ..head },
+            Body::WatchedTopics(topics) => {
+                FrameFields { kind: WATCHING, topics: topics.encode(), ..head }
+            }
+            Body::Survey(number, step) => FrameFields { round: *number, ..head }.with_step(step),
         }
     }
 
-    fn with_step(self, step: &SurveyStep) -> Fields {
+    fn with_step(self, step: &SurveyStep) -> FrameFields {
         match *step {
             SurveyStep::Ping { padding } => {
-                Fields { kind: PING, padding: vec![0; padding as usize].into(), ..self }
+                FrameFields { kind: PING, padding: vec![0; padding as usize].into(), ..self }
             }
-            SurveyStep::Pong(sync) => Fields { kind: PONG, round_trip_us: sync.0, ..self },
+            SurveyStep::Pong(sync) => FrameFields { kind: PONG, round_trip_us: sync.0, ..self },
             SurveyStep::TestBandwidth { padding } => {
-                Fields { kind: TEST_BANDWIDTH, index: padding, ..self }
+                FrameFields { kind: TEST_BANDWIDTH, index: padding, ..self }
             }
             SurveyStep::Report(ref report) => {
-                Fields { report: Some(Box::new(report.clone())), ..self.of_report() }
+                FrameFields { report: Some(Box::new(report.clone())), ..self.of_report() }
             }
-            SurveyStep::Regression => Fields { flag: true, ..self.of_report() },
+            SurveyStep::LatencyRegression => FrameFields { flag: true, ..self.of_report() },
         }
     }
 
     /// A leader of version 0.5 reads this kind as the time of the sender's commits. It ignores the
     /// clients, so it gets a time for which it never moves leadership.
-    fn of_report(self) -> Fields {
-        Fields { kind: REPORT, round_trip_us: Micros::NEVER.0, ..self }
+    fn of_report(self) -> FrameFields {
+        FrameFields { kind: REPORT, round_trip_us: Micros::NEVER.0, ..self }
     }
 
     fn step(&mut self) -> SurveyStep {
@@ -224,14 +234,14 @@ impl Fields {
             PING => SurveyStep::Ping { padding: self.padding.len() as u64 },
             PONG => SurveyStep::Pong(Micros(self.round_trip_us)),
             TEST_BANDWIDTH => SurveyStep::TestBandwidth { padding: self.index },
-            _ if self.flag => SurveyStep::Regression,
+            _ if self.flag => SurveyStep::LatencyRegression,
             _ => SurveyStep::Report(*self.report.take().unwrap_or_default()),
         }
     }
 
-    fn with(self, message: &RaftMessage) -> Fields {
+    fn with(self, message: &RaftMessage) -> FrameFields {
         match *message {
-            RaftMessage::Append(ref append) => Fields {
+            RaftMessage::Append(ref append) => FrameFields {
                 round: append.round,
                 index: append.previous.index,
                 other_term: append.previous.term,
@@ -250,7 +260,7 @@ impl Fields {
                 question: append.question,
                 ..self
             },
-            RaftMessage::AppendReply(reply) => Fields {
+            RaftMessage::AppendReply(reply) => FrameFields {
                 round: reply.round,
                 index: reply.through,
                 accepted: reply.members.0,
@@ -263,17 +273,17 @@ impl Fields {
                 ..self
             },
             RaftMessage::PreVote(PreVote { last, question, .. }) => {
-                Fields { index: last.index, other_term: last.term, question, ..self }
+                FrameFields { index: last.index, other_term: last.term, question, ..self }
             }
             RaftMessage::PreVoteReply(PreVoteReply { campaign_term, granted, leader, .. }) => {
                 let leader = leader.map(|leader| leader.0.into());
-                Fields { other_term: campaign_term, flag: granted, leader, ..self }
+                FrameFields { other_term: campaign_term, flag: granted, leader, ..self }
             }
             RaftMessage::Vote(Vote { last, .. }) => {
-                Fields { index: last.index, other_term: last.term, ..self }
+                FrameFields { index: last.index, other_term: last.term, ..self }
             }
             RaftMessage::VoteReply(reply) => {
-                Fields { flag: reply.granted, commit: reply.heard_commit, ..self }
+                FrameFields { flag: reply.granted, commit: reply.heard_commit, ..self }
             }
         }
     }
@@ -282,16 +292,16 @@ impl Fields {
         let commands = std::mem::take(&mut self.commands).into_iter().map(|it| Arc::from(&*it));
         let body = match self.kind {
             FORWARD => Body::Forward(commands.collect()),
-            ASK => Body::ReadIndexRequest(self.ask?),
-            ANSWER => Body::Answer(self.answer?),
+            READ_INDEX_REQUEST => Body::ReadIndexRequest(self.ask?),
+            READ_INDEX_RESPONSE => Body::ReadIndexResponse(self.answer?),
             SNAPSHOT => Body::Snapshot,
             ALIVE => Body::Alive,
-            FETCH => Body::Fetch(self.fetch?),
-            COPIES => Body::Copies(self.copies?),
-            WANT_STATE => Body::WantState(self.index),
-            STATE => Body::State,
+            FETCH_REQUEST => Body::FetchRequest(self.fetch?),
+            FETCH_RESPONSE => Body::FetchResponse(self.copies?),
+            STATE_REQUEST => Body::StateRequest(self.index),
+            STATE => Body::StateResponse,
             PAUSED => Body::Paused(Micros(self.round_trip_us)),
-            WATCHING => Body::Watching(Topics::decode(&self.topics)?.into()),
+            WATCHING => Body::WatchedTopics(Topics::decode(&self.topics)?.into()),
             PING | PONG | REPORT | TEST_BANDWIDTH => Body::Survey(self.round, self.step()),
             _ if commands.len() != self.terms.len() => return None,
             _ => {
@@ -301,11 +311,11 @@ impl Fields {
             }
         };
         let extension = FrameExtension {
-            meter: self.meter,
-            traced: self.traced,
-            gap_us: self.gap_us,
+            disk_counters: self.meter,
+            traced_writes: self.traced,
+            batch_gap_us: self.gap_us,
             has_no_lease: self.has_no_lease,
-            announced: self.announced,
+            early_commit_index: self.announced,
             sync_us: self.sync_us,
             transfer_reason: self.transfer_reason,
             has_lost_majority: self.has_lost_majority,
@@ -314,7 +324,7 @@ impl Fields {
     }
 
     fn message(&self, entries: Arc<[Entry]>) -> Option<RaftMessage> {
-        let Fields { term, round, question, flag, .. } = *self;
+        let FrameFields { term, round, question, flag, .. } = *self;
         let cause = *Cause::ALL.get(self.cause as usize)?;
         let accepted = self.accepted.into();
         let last = Position { term: self.other_term, index: self.index };
@@ -381,11 +391,11 @@ impl Fields {
 impl Frame {
     /// The frame as bytes.
     pub fn encode(&self) -> Vec<u8> {
-        Fields::of(self).encode_to_vec()
+        FrameFields::of(self).encode_to_vec()
     }
 
     /// Decodes a frame; `None` if it is malformed. From [`Bytes`], each command is copied once.
     pub fn decode(bytes: impl Buf) -> Option<Frame> {
-        Fields::decode(bytes).ok()?.into_frame()
+        FrameFields::decode(bytes).ok()?.into_frame()
     }
 }

@@ -6,7 +6,7 @@ use prost::Message;
 
 /// What a member has spent on its disk since its start.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct DiskMeter {
+pub struct DiskCounters {
     /// All its syncs.
     #[prost(uint64, tag = "1")]
     pub syncs: u64,
@@ -46,7 +46,7 @@ pub struct TransferReason {
     pub gain: Option<LatencyGain>,
     /// For how long no member may move leadership for another gain.
     #[prost(uint64, tag = "3")]
-    pub pause_us: u64,
+    pub cooldown_us: u64,
 }
 
 /// The mean time of the clients' requests under two leaders, as a survey estimates it.
@@ -66,20 +66,20 @@ pub struct LatencyGain {
 pub struct FrameExtension {
     /// A follower's figures for its leader's budget.
     #[prost(message, optional, tag = "43")]
-    pub meter: Option<DiskMeter>,
+    pub disk_counters: Option<DiskCounters>,
     /// The writes in the frame that are traced.
     #[prost(message, repeated, tag = "44")]
-    pub traced: Vec<TracedWrite>,
+    pub traced_writes: Vec<TracedWrite>,
     /// A leader's gap between its batches, for its successor.
     #[prost(uint64, tag = "45")]
-    pub gap_us: u64,
+    pub batch_gap_us: u64,
     /// On an append: no read lease relies on its promise (rule R91).
     #[prost(bool, tag = "46")]
     pub has_no_lease: bool,
     /// On an append of a leader that announces its syncs: the last index that it has announced to
     /// the receiver (rule R93).
     #[prost(uint64, optional, tag = "47")]
-    pub announced: Option<Index>,
+    pub early_commit_index: Option<Index>,
     /// On an acknowledgement: the usual time of the sender's syncs. Only a healthy voter adds it,
     /// and so shows that it can take part in surveys and announcements.
     #[prost(uint64, optional, tag = "48")]

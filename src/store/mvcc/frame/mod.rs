@@ -11,8 +11,8 @@ pub mod version_1;
 
 pub use body::{Body, Frame, Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
 pub use encoding::needs_repairs;
-pub use extension::{DiskMeter, FrameExtension, LatencyGain, TracedWrite, TransferReason};
-pub use repair::{Copy, DamagedVersion, FetchRequest, FetchResponse};
+pub use extension::{DiskCounters, FrameExtension, LatencyGain, TracedWrite, TransferReason};
+pub use repair::{DamagedVersion, FetchRequest, FetchResponse, ValueCopy};
 pub use survey::{SurveyReport, SurveyStep};
 
 /// The version of the peer protocol. Two members use the lower of their versions.

@@ -34,12 +34,12 @@ pub struct FetchRequest {
     pub round: u64,
     /// The versions.
     #[prost(message, repeated, tag = "2")]
-    pub wanted: Vec<DamagedVersion>,
+    pub versions: Vec<DamagedVersion>,
 }
 
 /// The value of a [`DamagedVersion`] version.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Copy {
+pub struct ValueCopy {
     /// The version's revision.
     #[prost(int64, tag = "1")]
     pub revision: i64,
@@ -59,8 +59,8 @@ pub struct FetchResponse {
     pub round: u64,
     /// The last entry that the sender had applied when it looked.
     #[prost(uint64, tag = "2")]
-    pub applied: u64,
+    pub applied_index: u64,
     /// The values that it has.
     #[prost(message, repeated, tag = "3")]
-    pub copies: Vec<Copy>,
+    pub copies: Vec<ValueCopy>,
 }

@@ -43,5 +43,5 @@ pub enum SurveyStep {
     /// A voter has timed all its links.
     Report(SurveyReport),
     /// The sender's clients are worse off since leadership has moved.
-    Regression,
+    LatencyRegression,
 }

@@ -7,7 +7,9 @@ use prost::bytes::Bytes;
 use serde_json::{Value, json};
 
 use super::body::{Frame, ReadIndexRequest, ReadIndexResponse};
-use super::encoding::{ALIVE, ANSWER, ASK, FORWARD, Fields, SNAPSHOT};
+use super::encoding::{
+    ALIVE, FORWARD, FrameFields, READ_INDEX_REQUEST, READ_INDEX_RESPONSE, SNAPSHOT,
+};
 
 #[derive(Clone, PartialEq, Message)]
 struct Envelope {
@@ -31,26 +33,26 @@ struct Envelope {
 }
 
 /// The ID that names no member.
-const UNKNOWN: u32 = 0xFFFF;
+const UNKNOWN_MEMBER: u32 = 0xFFFF;
 
 /// The frame as bytes; `None` if version 1 has no such frame. Its members form no chains, so no
 /// acknowledgement is a repeated one.
 pub fn encode(frame: &Frame) -> Option<Vec<u8>> {
-    let fields = Fields::of(frame);
+    let fields = FrameFields::of(frame);
     let json = to_json(&fields).map_or(Vec::new(), |json| json.to_string().into_bytes());
-    let Fields { number, term, kind, terms, commands, ask, answer, .. } = fields;
+    let FrameFields { number, term, kind, terms, commands, ask, answer, .. } = fields;
     let snapshot = kind == SNAPSHOT;
     let envelope = Envelope { number, term, json, terms, commands, ask, answer, snapshot };
     (kind != ALIVE).then(|| envelope.encode_to_vec())
 }
 
 /// Each kind of message ignores the keys of the others.
-fn to_json(fields: &Fields) -> Option<Value> {
+fn to_json(fields: &FrameFields) -> Option<Value> {
     let id = |rank: u32| format!("{rank:04X}");
     let accepted = Vec::from_iter((0..32).filter(|rank| fields.accepted >> rank & 1 == 1).map(id));
     let position = [fields.other_term, fields.index];
     Some(json!({
-        "src": id(0), "dst": id(0), "leader": id(fields.leader.unwrap_or(UNKNOWN)), "n": 0,
+        "src": id(0), "dst": id(0), "leader": id(fields.leader.unwrap_or(UNKNOWN_MEMBER)), "n": 0,
         "type": Kind::ALL.get(fields.kind as usize)?.name(),
         "cause": Cause::ALL.get(fields.cause as usize)?.name(),
         "term": fields.term, "round": fields.round, "commit": fields.commit,
@@ -73,26 +75,29 @@ pub fn decode(bytes: &[u8]) -> Option<Frame> {
         Envelope::decode(bytes).ok()?;
     let kinds = [
         (!commands.is_empty(), FORWARD),
-        (ask.is_some(), ASK),
-        (answer.is_some(), ANSWER),
+        (ask.is_some(), READ_INDEX_REQUEST),
+        (answer.is_some(), READ_INDEX_RESPONSE),
         (snapshot, SNAPSHOT),
     ];
     let core = if json.is_empty() {
-        Fields { kind: kinds.iter().find(|(is_there, _)| *is_there)?.1, ..Fields::default() }
+        FrameFields {
+            kind: kinds.iter().find(|(is_there, _)| *is_there)?.1,
+            ..FrameFields::default()
+        }
     } else {
         from_json(&serde_json::from_slice(&json).ok()?)?
     };
-    Fields { number, term, terms, commands, ask, answer, ..core }.into_frame()
+    FrameFields { number, term, terms, commands, ask, answer, ..core }.into_frame()
 }
 
-fn from_json(json: &Value) -> Option<Fields> {
+fn from_json(json: &Value) -> Option<FrameFields> {
     let number = |key: &str| json[key].as_u64().unwrap_or(0);
     let list = |key: &str| json[key].as_array().into_iter().flatten();
     let rank = |id: &Value| u32::from_str_radix(id.as_str()?, 16).ok();
     let position = Vec::from_iter(list("previous").chain(list("last")).filter_map(Value::as_u64));
     let mut accepted = list("accepted").chain(list("members"));
     let refusal = [&json["refused"]].into_iter().chain(list("hint"));
-    Some(Fields {
+    Some(FrameFields {
         kind: json["type"].as_str()?.parse::<Kind>().ok()? as u32,
         cause: json["cause"].as_str()?.parse::<Cause>().ok()? as u32,
         round: number("round"),
@@ -110,6 +115,6 @@ fn from_json(json: &Value) -> Option<Fields> {
         round_trip_us: number("round_trip_us"),
         question: number("question"),
         refusal: refusal.filter_map(Value::as_u64).collect(),
-        ..Fields::default()
+        ..FrameFields::default()
     })
 }

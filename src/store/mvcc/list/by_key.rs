@@ -53,7 +53,11 @@ impl<T: Keyed> List<T> {
             // The nodes at both ends change often, and would lose their order.
             let is_inner = first > 0 && first + node.len() < self.len();
             let uses_order = is_inner && offsets.len() == node.len();
-            Some(if uses_order { node.look_up(&wanted) } else { node.scan(offsets, &wanted) })
+            Some(if uses_order {
+                node.look_up_by_cached_order(&wanted)
+            } else {
+                node.scan(offsets, &wanted)
+            })
         });
         parts.flatten()
     }
@@ -81,9 +85,9 @@ impl<T: Keyed> List<T> {
         items.filter(|item| (wanted.contains)(item.key())).collect()
     }
 
-    fn look_up<F: Fn(&[u8]) -> bool>(&self, wanted: &KeyFilter<F>) -> Vec<&T> {
+    fn look_up_by_cached_order<F: Fn(&[u8]) -> bool>(&self, wanted: &KeyFilter<F>) -> Vec<&T> {
         wanted.step();
-        let order = self.order().get_or_init(|| {
+        let order = self.order_by_key().get_or_init(|| {
             let mut keys = Vec::from_iter(self.iter().map(T::key).zip(0_u16..));
             keys.sort();
             keys.into_iter().map(|(_, offset)| offset).collect()

@@ -37,7 +37,7 @@ impl Separators {
     }
 
     /// These, with `key` inserted at `place`. `None` if it lacks their prefix.
-    pub fn with(&self, place: usize, key: &[u8]) -> Option<Separators> {
+    pub fn with_inserted(&self, place: usize, key: &[u8]) -> Option<Separators> {
         let rest = key.strip_prefix(&*self.prefix)?;
         let (lower, upper) = self.heads.split_at(place);
         let heads = [lower, &[head(rest)], upper].concat();
@@ -46,7 +46,7 @@ impl Separators {
 
     /// The places of the keys that these bytes cannot tell from `key`. The earlier ones are lower
     /// than it, and the later ones are higher.
-    pub fn ties(&self, key: &[u8]) -> Range<usize> {
+    pub fn tied_range(&self, key: &[u8]) -> Range<usize> {
         let (start, rest) = key.split_at(key.len().min(self.prefix.len()));
         match start.cmp(&self.prefix) {
             Ordering::Less => 0..0,

@@ -10,9 +10,9 @@ use std::sync::{Arc, OnceLock};
 use super::separators::Separators;
 
 /// The most items of a leaf, and the most children of a branch.
-const WIDTH: usize = 32;
+const MAX_NODE_WIDTH: usize = 32;
 /// How many items a full node makes room for at a time.
-const GROWTH: usize = 8;
+const CAPACITY_STEP: usize = 8;
 
 /// An item of a [`List`].
 pub trait Marked: Clone {
@@ -38,7 +38,7 @@ impl<T: Marked> Clone for Content<T> {
         match self {
             // Most leaves are copied in order to insert an item, so the copy has room for that.
             Content::Leaf(items) => {
-                let mut copy = Vec::with_capacity(WIDTH.min(items.len() + 1));
+                let mut copy = Vec::with_capacity(MAX_NODE_WIDTH.min(items.len() + 1));
                 copy.extend_from_slice(items);
                 Content::Leaf(copy)
             }
@@ -54,7 +54,7 @@ struct Node<T: Marked> {
     /// change, so the copies of a node share them.
     separators: Option<Arc<Separators>>,
     /// The positions of its items, sorted by their keys. Only [`List::with_keys`] computes them.
-    order: OnceLock<Box<[u16]>>,
+    order_by_key: OnceLock<Box<[u16]>>,
 }
 
 /// A list, or one node of its tree. A change copies only the shared nodes on its path.
@@ -85,21 +85,21 @@ pub(super) fn child_at<T: Marked>(children: &[List<T>], mut at: usize) -> (usize
 
 /// Inserts `item`. Returns the upper part if `items` had to be split.
 fn insert_into<I>(items: &mut Vec<I>, at: usize, item: I) -> Option<Vec<I>> {
-    assert!(items.len() <= WIDTH, "a node is too wide");
-    if items.len() < WIDTH {
+    assert!(items.len() <= MAX_NODE_WIDTH, "a node is too wide");
+    if items.len() < MAX_NODE_WIDTH {
         if items.len() == items.capacity() {
             // Doubling would leave much of a large store's memory unused.
-            items.reserve_exact((WIDTH - items.len()).min(GROWTH));
+            items.reserve_exact((MAX_NODE_WIDTH - items.len()).min(CAPACITY_STEP));
         }
         items.insert(at, item);
         return None;
     }
-    if at == WIDTH {
+    if at == MAX_NODE_WIDTH {
         // A list that grows at its end keeps its nodes full.
         return Some(vec![item]);
     }
     items.insert(at, item);
-    let upper = items.split_off(WIDTH / 2);
+    let upper = items.split_off(MAX_NODE_WIDTH / 2);
     items.shrink_to_fit();
     Some(upper)
 }
@@ -129,7 +129,7 @@ impl<T: Marked> Node<T> {
         }
         // Adding one separator reads one child. Renewing them reads all, and misses the cache.
         let extended = match (&self.separators, children[place].last_key()) {
-            (Some(separators), Some(key)) => separators.with(place, key),
+            (Some(separators), Some(key)) => separators.with_inserted(place, key),
             _ => None,
         };
         match extended {
@@ -143,15 +143,15 @@ impl<T: Marked> Node<T> {
 impl<T: Marked> List<T> {
     fn of(content: Content<T>) -> List<T> {
         let separators = content.separators();
-        let node = Arc::new(Node { content, separators, order: OnceLock::new() });
+        let node = Arc::new(Node { content, separators, order_by_key: OnceLock::new() });
         let mut list = List { len: 0, mark: T::Mark::default(), node };
-        list.summarise();
+        list.update_summary();
         list
     }
 
     /// Where this node keeps the order of its items, until it changes.
-    pub(super) fn order(&self) -> &OnceLock<Box<[u16]>> {
-        &self.node.order
+    pub(super) fn order_by_key(&self) -> &OnceLock<Box<[u16]>> {
+        &self.node.order_by_key
     }
 
     pub(super) fn content(&self) -> &Content<T> {
@@ -161,12 +161,12 @@ impl<T: Marked> List<T> {
     /// Copies the node if a clone shares it.
     fn node_mut(&mut self) -> &mut Node<T> {
         let node = Arc::make_mut(&mut self.node);
-        node.order.take();
+        node.order_by_key.take();
         node
     }
 
     /// Computes the length and the mark from the items or the children.
-    fn summarise(&mut self) {
+    fn update_summary(&mut self) {
         match &self.node.content {
             Content::Leaf(items) => {
                 self.len = items.len();
@@ -246,7 +246,7 @@ impl<T: Marked> List<T> {
                 }
                 Content::Branch(children) => {
                     let ties = match (&list.node.separators, key) {
-                        (Some(separators), Some(key)) => separators.ties(key),
+                        (Some(separators), Some(key)) => separators.tied_range(key),
                         _ => 0..children.len() - 1,
                     };
                     let is_passed = |child: &List<T>| child.last().is_some_and(&is_before);
@@ -284,7 +284,7 @@ impl<T: Marked> List<T> {
         };
         self.len += 1;
         if upper.is_some() {
-            self.summarise();
+            self.update_summary();
         } else if self.mark < *mark {
             self.mark = mark.clone();
         }
@@ -330,7 +330,7 @@ impl<T: Marked> List<T> {
                 let width = children.len();
                 let was_separator = place + 1 < width && at + 1 == children[place].len;
                 let item = children[place].remove_below(at);
-                join_small(children, place);
+                merge_small_children(children, place);
                 if was_separator || children.len() < width {
                     node.renew_separators();
                 }
@@ -340,7 +340,7 @@ impl<T: Marked> List<T> {
         self.len -= 1;
         let has_marks = size_of::<T::Mark>() > 0;
         if has_marks && item.mark() == self.mark {
-            self.summarise();
+            self.update_summary();
         }
         item
     }
@@ -413,13 +413,13 @@ enum Step<'a, T> {
 }
 
 /// Removes the child at `place` if it is empty, or joins it with a neighbour if both are small.
-fn join_small<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
+fn merge_small_children<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
     if children[place].len == 0 {
         children.remove(place);
         return;
     }
     // A joined node keeps some room, or the next insertion would split it again.
-    let is_small = |pair: &[List<T>]| pair[0].width() + pair[1].width() <= WIDTH * 2 / 3;
+    let is_small = |pair: &[List<T>]| pair[0].width() + pair[1].width() <= MAX_NODE_WIDTH * 2 / 3;
     let mut pairs = place.saturating_sub(1)..=place;
     let Some(first) = pairs.find(|at| children.get(*at..at + 2).is_some_and(is_small)) else {
         return;
@@ -432,5 +432,5 @@ fn join_small<T: Marked>(children: &mut Vec<List<T>>, place: usize) {
         _ => unreachable!("all leaves have the same depth"),
     }
     joined.renew_separators();
-    children[first].summarise();
+    children[first].update_summary();
 }

@@ -4,7 +4,7 @@ use laconic_raft::{Deposed, Member, Micros, Term};
 use serde::{Deserialize, Serialize};
 
 /// A pause explains the end of a leadership for this long.
-const AFTER_PAUSE: Micros = Micros::from_millis(500);
+const PAUSE_ATTRIBUTION_WINDOW: Micros = Micros::from_millis(500);
 const SHORTEST_PAUSE: Micros = Micros::from_millis(200);
 
 /// What the former leader knows about its own end.
@@ -69,19 +69,19 @@ struct Pause {
 #[derive(Debug, Default)]
 pub struct LeaderEvidence {
     leader: Option<(Member, Term)>,
-    heard_at: Micros,
-    has_given_up: bool,
-    has_closed: bool,
+    leader_heard_at: Micros,
+    has_leader_timed_out: bool,
+    has_connection_closed: bool,
     resignation: Option<Resignation>,
     own_cause: Option<StepDownCause>,
-    deposed: Option<Deposed>,
+    step_down_reason: Option<Deposed>,
     last_pause: Option<Pause>,
     /// Until when a transfer counts as the one that a stalled disk has started.
     stall_handover_until: Option<Micros>,
     /// The longest wait of a request that has failed since the leader last did its work.
-    failed_wait: Micros,
+    longest_failed_wait: Micros,
     /// When a new leader was last found.
-    found_at: Micros,
+    leader_found_at: Micros,
 }
 
 impl LeaderEvidence {
@@ -94,11 +94,11 @@ impl LeaderEvidence {
         resignation: Option<Resignation>,
     ) {
         if self.leader == Some((from, term)) {
-            self.heard_at = now;
+            self.leader_heard_at = now;
             self.resignation = resignation;
             // The leader is alive, so whatever went wrong before has not ended its leadership.
-            self.has_closed = false;
-            self.has_given_up = false;
+            self.has_connection_closed = false;
+            self.has_leader_timed_out = false;
             if resignation.is_none() {
                 self.on_progress();
             }
@@ -107,32 +107,32 @@ impl LeaderEvidence {
 
     /// The leader does its work, so no request has failed for the lack of one.
     pub const fn on_progress(&mut self) {
-        self.failed_wait = Micros(0);
+        self.longest_failed_wait = Micros(0);
     }
 
     /// A request has failed after it had waited for this long.
     pub fn on_failed_request(&mut self, waited: Micros) {
-        self.failed_wait = self.failed_wait.max(waited);
+        self.longest_failed_wait = self.longest_failed_wait.max(waited);
     }
 
     /// This leader starts a transfer because its disk has stalled, and tries for `timeout`. The
     /// disk may have recovered when the transfer succeeds.
     pub fn on_stall_handover(&mut self, now: Micros, timeout: Micros) {
-        self.stall_handover_until = Some(now + timeout + AFTER_PAUSE);
+        self.stall_handover_until = Some(now + timeout + PAUSE_ATTRIBUTION_WINDOW);
     }
 
     /// The connection to `member` has closed.
-    pub fn on_closed(&mut self, member: Member) {
+    pub fn on_connection_closed(&mut self, member: Member) {
         let is_leader = self.leader.is_some_and(|(leader, _)| leader == member);
         // A connection that closes after the leader was given up is an effect, not the cause.
-        if is_leader && !self.has_given_up {
-            self.has_closed = true;
+        if is_leader && !self.has_leader_timed_out {
+            self.has_connection_closed = true;
         }
     }
 
     /// The leader has not answered an inquiry.
-    pub const fn on_given_up(&mut self) {
-        self.has_given_up = true;
+    pub const fn on_leader_timed_out(&mut self) {
+        self.has_leader_timed_out = true;
     }
 
     /// This process has not run for `length`.
@@ -144,12 +144,13 @@ impl LeaderEvidence {
 
     /// This member has stopped leading.
     pub fn on_stepped_down(&mut self, now: Micros, reason: Deposed) {
-        self.deposed = Some(reason);
+        self.step_down_reason = Some(reason);
 
         let is_stalled = self.stall_handover_until.is_some_and(|until| now <= until);
-        let pause = self.last_pause.filter(|pause| now <= pause.ended_at + AFTER_PAUSE);
+        let pause =
+            self.last_pause.filter(|pause| now <= pause.ended_at + PAUSE_ATTRIBUTION_WINDOW);
         // After a pause, the others have been without a leader since it began.
-        self.heard_at = pause.map_or(now, |pause| pause.ended_at.since(pause.length));
+        self.leader_heard_at = pause.map_or(now, |pause| pause.ended_at.since(pause.length));
         self.own_cause = Some(match (reason, pause) {
             (Deposed::HandedOver, _) if is_stalled => StepDownCause::StalledDisk,
             (Deposed::HandedOver, _) => StepDownCause::Transfer,
@@ -161,16 +162,18 @@ impl LeaderEvidence {
 
     /// Whether this member has stopped leading because no majority answered.
     pub fn has_lost_majority(&self) -> bool {
-        self.deposed == Some(Deposed::NoQuorum)
+        self.step_down_reason == Some(Deposed::NoQuorum)
     }
 
     /// An append that is read right after a pause may have waited since that pause began.
     fn silent_since(&self) -> Micros {
         match self.last_pause {
-            Some(Pause { ended_at, length }) if self.heard_at <= ended_at + AFTER_PAUSE => {
-                ended_at.since(length).max(self.found_at).min(self.heard_at)
+            Some(Pause { ended_at, length })
+                if self.leader_heard_at <= ended_at + PAUSE_ATTRIBUTION_WINDOW =>
+            {
+                ended_at.since(length).max(self.leader_found_at).min(self.leader_heard_at)
             }
-            _ => self.heard_at,
+            _ => self.leader_heard_at,
         }
     }
 
@@ -191,16 +194,16 @@ impl LeaderEvidence {
             to: leader.0,
             at: now,
             silence: now.since(self.silent_since()),
-            has_closed: self.has_closed,
+            has_closed: self.has_connection_closed,
             was_announced: self.resignation == Some(Resignation::Transfer),
             has_lost_majority: self.resignation == Some(Resignation::LostMajority),
             own_cause: self.own_cause,
-            longest_wait: longest_wait.max(self.failed_wait),
+            longest_wait: longest_wait.max(self.longest_failed_wait),
         });
         *self = LeaderEvidence {
             leader: Some((leader, term)),
-            heard_at: now,
-            found_at: now,
+            leader_heard_at: now,
+            leader_found_at: now,
             last_pause: self.last_pause,
             ..LeaderEvidence::default()
         };
@@ -208,8 +211,8 @@ impl LeaderEvidence {
     }
 
     /// When a new leader was last found.
-    pub const fn found_at(&self) -> Micros {
-        self.found_at
+    pub const fn leader_found_at(&self) -> Micros {
+        self.leader_found_at
     }
 }
 

@@ -44,12 +44,14 @@ impl Purpose {
     pub fn of(body: &Body) -> Purpose {
         match body {
             Body::Forward(_) => Purpose::Forward,
-            Body::ReadIndexRequest(_) | Body::Answer(_) => Purpose::Ask,
-            Body::Snapshot | Body::State => Purpose::CatchUp,
-            Body::Fetch(_) | Body::Copies(_) | Body::WantState(_) => Purpose::CatchUp,
+            Body::ReadIndexRequest(_) | Body::ReadIndexResponse(_) => Purpose::Ask,
+            Body::Snapshot | Body::StateResponse => Purpose::CatchUp,
+            Body::FetchRequest(_) | Body::FetchResponse(_) | Body::StateRequest(_) => {
+                Purpose::CatchUp
+            }
             Body::Alive | Body::Paused(_) => Purpose::Heartbeat,
             Body::Survey(..) => Purpose::Election,
-            Body::Watching(_) => Purpose::Notice,
+            Body::WatchedTopics(_) => Purpose::Notice,
             Body::Raft(message) => match message.why().cause() {
                 Cause::Replicate => Purpose::Write,
                 Cause::Confirm => Purpose::Confirm,
@@ -73,9 +75,9 @@ pub struct Traffic {
 
 /// What a member has spent since its start.
 #[derive(Clone, Debug, Default)]
-pub struct Costs {
+pub struct CostCounters {
     /// The messages that the member has sent.
-    pub sent: BTreeMap<(Purpose, Kind, Why), Traffic>,
+    pub sent_messages: BTreeMap<(Purpose, Kind, Why), Traffic>,
     /// The messages for writes and confirmations that the member has caused as the leader, by
     /// asking more followers than a quorum needs (rule R90). They include those followers' answers.
     pub spare_messages: u64,
@@ -86,26 +88,26 @@ pub struct Costs {
     /// The total time of the log's syncs.
     pub sync_time: Micros,
     /// The bytes that were written to the log.
-    pub written: u64,
+    pub log_bytes_written: u64,
     /// The writes that the member has committed as the leader.
     pub commits: u64,
     /// The writes that reached the member as the leader while another was not committed yet.
-    pub overlaps: u64,
+    pub overlapping_writes: u64,
     /// The leases that the member has let expire as the leader.
     pub expired_leases: u64,
     /// The expired leases that the member had renewed before.
-    pub lapsed_leases: u64,
+    pub expired_renewed_leases: u64,
     /// The lapsed leases that had no key.
-    pub lapsed_without_keys: u64,
+    pub expired_renewed_without_keys: u64,
     /// The member's part of the cluster's minimum.
-    pub minimum: Minimum,
+    pub lower_bound: CostLowerBound,
 }
 
 /// What no protocol could avoid if its leader commits, and it tolerates f failed members, gives
 /// each message one of these purposes, and serves each request and watcher as soon as this cluster
 /// did. The cluster's minimum is the sum over its members. [`DisjointRequests`] has the proof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Minimum {
+pub struct CostLowerBound {
     /// f + 1 for each round at the leader: f members must hear of it, and the leader of them.
     pub quorum_messages: u64,
     /// One to the leader for each round at a follower, and one back for each round of reads.
@@ -125,7 +127,7 @@ pub struct Minimum {
     pub bytes_written: u64,
 }
 
-impl Minimum {
+impl CostLowerBound {
     /// The messages in each part, under its label in the metrics.
     pub const fn parts(&self) -> [(&'static str, u64); 4] {
         [

@@ -1,5 +1,6 @@
-//! What a member measures in order to explain itself: its [`Costs`] beside their [`Minimum`], the
-//! [`Timeline`] of each request, and the evidence about each [`LeaderChange`].
+//! What a member measures in order to explain itself: its [`CostCounters`] beside their
+//! [`CostLowerBound`], the [`RequestTimeline`] of each request, and the evidence about each
+//! [`LeaderChange`].
 
 mod changes;
 mod costs;
@@ -8,6 +9,8 @@ mod timeline;
 pub use changes::{LeaderChange, StepDownCause};
 pub(crate) use changes::{LeaderEvidence, Resignation};
 pub(crate) use costs::UniqueEntryBytes;
-pub use costs::{Costs, DisjointRequests, ExtraFollowerReason, Minimum, Purpose, Traffic};
+pub use costs::{
+    CostCounters, CostLowerBound, DisjointRequests, ExtraFollowerReason, Purpose, Traffic,
+};
 pub(crate) use timeline::{Agreement, LeaderWrite, RequestProgress};
-pub use timeline::{Bottleneck, ExpensiveWrite, Timeline};
+pub use timeline::{Bottleneck, ExpensiveWrite, RequestTimeline};

@@ -27,7 +27,7 @@ pub struct Agreement {
     /// When this member learned of it.
     pub at: Micros,
     /// What had been missing.
-    pub awaited: Bottleneck,
+    pub bottleneck: Bottleneck,
     /// How many requests shared it.
     pub requests: u32,
 }
@@ -36,17 +36,17 @@ pub struct Agreement {
 #[derive(Clone, Copy, Debug)]
 pub struct RequestProgress {
     /// When the request arrived.
-    pub since: Micros,
+    pub arrived_at: Micros,
     /// When the request was last proposed, or passed to the leader.
-    pub left_at: Option<Micros>,
+    pub dispatched_at: Option<Micros>,
     /// Set when the leader has answered this read.
-    pub confirmed: Option<Agreement>,
+    pub confirmation: Option<Agreement>,
 }
 
 impl RequestProgress {
     /// A request that arrives now.
     pub const fn new(now: Micros) -> RequestProgress {
-        RequestProgress { since: now, left_at: None, confirmed: None }
+        RequestProgress { arrived_at: now, dispatched_at: None, confirmation: None }
     }
 }
 
@@ -58,7 +58,7 @@ pub struct LeaderWrite {
     /// The member at which its client waits.
     pub origin: Member,
     /// When the write arrived at the leader.
-    pub since: Micros,
+    pub arrived_at: Micros,
 }
 
 /// A write that took much work to apply.
@@ -73,22 +73,22 @@ pub struct ExpensiveWrite {
     /// The write's first key, if it has one.
     pub key: Bytes,
     /// The keys that it changed.
-    pub keys: u64,
+    pub changed_keys: u64,
     /// The size of the write.
     pub bytes: u64,
 }
 
 /// Where the time of one request went.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Timeline {
+pub struct RequestTimeline {
     /// Until it was proposed, or passed to the leader.
-    pub queue: Micros,
+    pub queue_time: Micros,
     /// From leaving the queue until the cluster had agreed.
-    pub agreement: Micros,
+    pub consensus_time: Micros,
     /// What the agreement waited for.
-    pub awaited: Bottleneck,
+    pub bottleneck: Bottleneck,
     /// From the agreement until the state was recent enough to answer.
-    pub apply: Micros,
+    pub apply_time: Micros,
     /// Whether the cluster has agreed. Otherwise the request has failed.
     pub is_agreed: bool,
     /// How many requests shared its messages and syncs; 0 if it needed none.
@@ -96,5 +96,5 @@ pub struct Timeline {
     /// Whether there was no leader at some time.
     pub saw_election: bool,
     /// Another write that was applied meanwhile, and took much work.
-    pub behind: Option<Arc<ExpensiveWrite>>,
+    pub delayed_by: Option<Arc<ExpensiveWrite>>,
 }

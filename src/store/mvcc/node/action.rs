@@ -10,7 +10,7 @@ use crate::control::{BudgetEvent, Delays, RequestKind, TimerPlan};
 use crate::disk::{SaveJob, WriteJob};
 use crate::error::Error;
 use crate::frame::{LatencyGain, ReadResult};
-use crate::measure::{LeaderChange, Timeline};
+use crate::measure::{LeaderChange, RequestTimeline};
 use crate::repair::{DamageEvent, RepairJob};
 use crate::snapshot::Snapshot;
 use crate::state::Outcome;
@@ -43,13 +43,13 @@ pub enum Action {
     /// Run the job, then call [`on_applied`](super::Node::on_applied).
     Apply(Box<ApplyJob>),
     /// Answer the client of a write.
-    Written(RequestId, Result<Outcome, Error>, Timeline),
+    ReplyToWrite(RequestId, Result<Outcome, Error>, RequestTimeline),
     /// Answer the client of a read or a query. The node's state is now recent enough for it.
-    Read(RequestId, Result<ReadResult, Error>, Timeline),
+    ReplyToRead(RequestId, Result<ReadResult, Error>, RequestTimeline),
     /// Record a fact.
     Record(Record),
     /// Tell the operator what the controller has changed.
-    Adjusted(Adjustment),
+    TuningChanged(TuningChange),
     /// Tell the operator about the budget.
     Budget(Box<BudgetEvent>),
     /// Tell the operator why leadership moves, or what the move has brought.
@@ -64,14 +64,14 @@ pub enum Action {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlacementEvent {
     /// This leader begins the transfer.
-    Moving {
+    TransferStarted {
         /// The leader's successor.
         to: Member,
         /// What the leader expects.
         gain: LatencyGain,
     },
     /// This member has timed the requests of its own clients since the move.
-    Measured {
+    TransferMeasured {
         /// Which requests.
         kind: RequestKind,
         /// The requests' usual time before the move.
@@ -80,7 +80,7 @@ pub enum PlacementEvent {
         after: Micros,
     },
     /// This leader gives leadership back.
-    Undoing {
+    TransferReverted {
         /// The leader's predecessor.
         to: Member,
         /// The member whose clients are worse off.
@@ -91,7 +91,7 @@ pub enum PlacementEvent {
 /// A decision of the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Adjustment {
+pub enum TuningChange {
     /// These delays have led to new timers.
     Timers(Delays, TimerPlan),
     /// Writes now wait for others for this long.

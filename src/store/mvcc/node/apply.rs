@@ -7,7 +7,7 @@ use super::action::Action;
 use super::clients::RequestOutcome;
 use super::parts::ClientRequest;
 use crate::api::{AlarmRequest, alarm, alarm_action};
-use crate::apply::{Applied, OwnResult};
+use crate::apply::{ApplyResult, OwnResult};
 use crate::command::Write;
 
 /// The most entries in one job. Its clients are answered only at its end.
@@ -30,14 +30,14 @@ impl Node {
         }
 
         let entries = self.raft.log().range(self.state.index + 1, last);
-        let job = self.applier.begin(self.now, self.origin, self.state.clone(), entries);
+        let job = self.applier.begin_job(self.now, self.origin, self.state.clone(), entries);
         self.outbox.push(Action::Apply(Box::new(job)));
     }
 
     /// The last [`Action::Apply`] is done.
-    pub fn on_applied(&mut self, now: Micros, applied: Applied) {
+    pub fn on_applied(&mut self, now: Micros, applied: ApplyResult) {
         self.now = now;
-        let Some(applied) = self.applier.end(applied) else { return };
+        let Some(applied) = self.applier.finish_job(applied) else { return };
         assert!(applied.state.index >= self.state.index, "the applied index goes back");
         assert!(
             applied.state.keys.revision() >= self.state.keys.revision(),
@@ -45,23 +45,26 @@ impl Node {
         );
 
         let term_before = self.applied_term();
-        self.snapshotter.count(&self.raft.log().range(self.state.index + 1, applied.state.index));
+        self.snapshotter
+            .count_applied(&self.raft.log().range(self.state.index + 1, applied.state.index));
         self.stats.on_applied(&self.state, &applied.state, !applied.results.is_empty());
         if self.raft.is_leader() {
-            self.leadership.notices.on_applied(&self.state, &applied.state);
+            self.leadership.commit_notices.on_applied(&self.state, &applied.state);
         }
 
         self.state = applied.state;
-        if let Some(version) = applied.blocked {
-            self.on_blocked(version);
+        if let Some(version) = applied.blocked_on_value {
+            self.on_apply_blocked(version);
         }
 
         if let Some(write) = applied.last_expensive_write {
             self.stats.on_expensive_write(now, write);
         }
         for OwnResult { index, request, result } in applied.results {
-            if let Some((_, timeline)) = self.finish(request, RequestOutcome::Applied(index)) {
-                self.outbox.push(Action::Written(request, result, timeline));
+            if let Some((_, timeline)) =
+                self.finish_request(request, RequestOutcome::Applied(index))
+            {
+                self.outbox.push(Action::ReplyToWrite(request, result, timeline));
             }
         }
         self.stats.forget_commits(self.state.index);
@@ -70,7 +73,7 @@ impl Node {
             self.requests.repeat_lost_writes(self.applied_term());
         }
 
-        self.leadership.leases.on_applied(now, &self.state, &applied.leases);
+        self.leadership.leases.on_applied(now, &self.state, &applied.changed_leases);
         if applied.has_diverged {
             self.raise_corruption_alarm();
         }
@@ -88,7 +91,7 @@ impl Node {
         // Two digests do not show which member is wrong, so the alarm names none (rule R51).
         let request =
             AlarmRequest { action: alarm_action::ACTIVATE, member_id: 0, alarm: alarm::CORRUPT };
-        let caller = self.state.auth.member();
+        let caller = self.state.auth.internal_caller();
         let command = self.encode_command(self.requests.next_id(), Write::Alarm(request), caller);
         let id = self.add_request(self.now, ClientRequest::Write(command));
         self.applier.on_alarm_requested(id);

@@ -7,7 +7,7 @@ use laconic_records::{Decision, Fact, Knob, Reason};
 use super::Node;
 use super::action::Action;
 use crate::control::{BatchRate, Budget, BudgetController, GoalBounds};
-use crate::frame::{DiskMeter, Frame};
+use crate::frame::{DiskCounters, Frame};
 
 impl Node {
     /// The state of the budget, if this member leads and has one.
@@ -20,19 +20,20 @@ impl Node {
 
     /// How long a batch can wait for more writes, plus the usual time of a sync here.
     pub fn batch_time(&self) -> Micros {
-        self.longest_wait(Micros(0)) + self.timers.sync()
+        self.longest_wait(Micros(0)) + self.timers.sync_time()
     }
 
     /// The controller of a leader that is elected now; `None` if no write may wait.
     pub(super) fn new_budget_controller(&self) -> Option<Box<BudgetController>> {
         let goals = self.settings.goals;
         let may_wait = goals.batch_wait > Micros(0) || !goals.budget.is_empty();
-        let rate = BatchRate { gap: self.last_gap, longest_wait: self.longest_wait(Micros(0)) };
+        let rate =
+            BatchRate { gap: self.last_batch_gap, longest_wait: self.longest_wait(Micros(0)) };
         may_wait.then(|| Box::new(BudgetController::new(self.now, goals.budget, rate)))
     }
 
     /// The kernel has counted this for the process. Under a budget, call it several times a second.
-    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+    pub const fn on_disk_counted(&mut self, counted: DiskCounters) {
         self.stats.on_disk_counted(counted);
     }
 
@@ -40,9 +41,9 @@ impl Node {
     pub(super) fn account_frame(&mut self, frame: &mut Frame) {
         if let Some(budget_controller) = &mut self.leadership.budget_controller {
             budget_controller.spending.on_message(&frame.body);
-            frame.extension.gap_us = budget_controller.pacer.rate.gap.0;
+            frame.extension.batch_gap_us = budget_controller.pacer.rate.gap.0;
         } else if !self.settings.goals.budget.is_empty() {
-            frame.extension.meter = Some(self.stats.disk_meter());
+            frame.extension.disk_counters = Some(self.stats.disk_meter());
         }
     }
 
@@ -54,23 +55,23 @@ impl Node {
         if self.leadership.proposals.is_idle() {
             budget_controller.spending.on_idle(self.now);
         }
-        if budget_controller.is_due(self.now, me) {
-            let before = budget_controller.wait();
-            for news in budget_controller.decide(self.now, self.bounds()) {
+        if budget_controller.is_window_over(self.now, me) {
+            let before = budget_controller.max_batch_wait();
+            for news in budget_controller.decide(self.now, self.goal_bounds()) {
                 self.outbox.push(Action::Budget(Box::new(news)));
             }
-            self.record_wait(before, budget_controller.wait());
-            self.last_gap = budget_controller.pacer.rate.gap;
+            self.record_wait(before, budget_controller.max_batch_wait());
+            self.last_batch_gap = budget_controller.pacer.rate.gap;
         }
         self.leadership.budget_controller = Some(budget_controller);
     }
 
-    fn bounds(&self) -> GoalBounds {
+    fn goal_bounds(&self) -> GoalBounds {
         let delays = self.delays().unwrap_or_default();
         let planned = self.plan_for_goal().filter(|_| self.settings.goals.heartbeat.is_none());
         GoalBounds {
             longest_wait: self.longest_wait(delays.round_trip),
-            plan: planned.map(|(_, plan)| plan),
+            timer_plan: planned.map(|(_, plan)| plan),
             shortest_timeout: delays.shortest_timeout(&self.settings.tuning),
             followers: self.raft.followers().count(),
         }
@@ -82,7 +83,7 @@ impl Node {
         }
         let goal = self.settings.latency_goal;
         // A write at a follower takes two round trips, and may wait for the sync before its own.
-        let commit = Micros(2 * (round_trip + self.timers.sync()).0);
+        let commit = Micros(2 * (round_trip + self.timers.sync_time()).0);
         let for_latency = goal.since(commit).min(Micros(goal.0 / 2));
         // A client that waits longer would make its member check on the leader.
         let for_stability = Micros(self.settings.leader_check_delay().0 / 2);

@@ -14,10 +14,10 @@ use crate::command::{Caller, Command, RequestId, Write};
 use crate::control::RequestKind;
 use crate::error::Error;
 use crate::frame::{Body, Query, ReadIndexResponse};
-use crate::measure::Timeline;
+use crate::measure::RequestTimeline;
 
 /// On long links, confirmations overlap, and leave at least this far apart.
-const READ_HOLD: Micros = Micros::from_millis(5);
+const MIN_READ_INDEX_INTERVAL: Micros = Micros::from_millis(5);
 
 /// How a request ends.
 #[derive(Clone, Copy)]
@@ -32,36 +32,37 @@ pub(super) enum RequestOutcome {
 
 impl Node {
     /// Starts a write of this member, which needs no permission. It ends with an
-    /// [`Action::Written`].
+    /// [`Action::ReplyToWrite`].
     pub fn write(&mut self, now: Micros, write: Write) -> RequestId {
-        self.write_as(now, write, self.state.auth.member())
+        self.write_as(now, write, self.state.auth.internal_caller())
     }
 
     /// Starts a client's write. The permissions of `caller` are checked when it is applied. It ends
-    /// with an [`Action::Written`].
+    /// with an [`Action::ReplyToWrite`].
     pub fn write_as(&mut self, now: Micros, write: Write, caller: Option<Caller>) -> RequestId {
         let command = self.encode_command(self.requests.next_id(), write, caller);
         self.start(now, ClientRequest::Write(command))
     }
 
-    /// Starts a linearizable read of any part of the state. It ends with an [`Action::Read`].
+    /// Starts a linearizable read of any part of the state. It ends with an
+    /// [`Action::ReplyToRead`].
     pub fn read(&mut self, now: Micros) -> RequestId {
         self.start(now, ClientRequest::Read)
     }
 
     /// Starts a linearizable read for a watch request. Only late notices make that read necessary
     /// (rule R75), so it adds nothing to the minimum.
-    pub fn catch_up(&mut self, now: Micros) -> RequestId {
-        self.start(now, ClientRequest::CatchUp)
+    pub fn read_for_watch(&mut self, now: Micros) -> RequestId {
+        self.start(now, ClientRequest::WatchRead)
     }
 
-    /// Starts a question to the leader. It ends with an [`Action::Read`].
+    /// Starts a question to the leader. It ends with an [`Action::ReplyToRead`].
     pub fn query(&mut self, now: Micros, query: Query) -> RequestId {
         self.start(now, ClientRequest::Query(query))
     }
 
     /// Fails the writes whose clients have left, unless they are in a log or on their way to one.
-    pub fn withdraw(&mut self, has_left: impl Fn(RequestId) -> bool) {
+    pub fn withdraw_abandoned_writes(&mut self, has_left: impl Fn(RequestId) -> bool) {
         let mut withdrawn = Vec::from_iter(self.requests.unsent().filter(|id| has_left(*id)));
         withdrawn.extend(self.leadership.proposals.withdraw(self.origin, has_left));
 
@@ -93,7 +94,7 @@ impl Node {
     /// Fails every request that its client may repeat at another member (rule R72). A write that a
     /// leader may have got goes on waiting.
     pub fn fail_retryable_requests(&mut self) {
-        for id in self.requests.repeatable() {
+        for id in self.requests.retryable_requests() {
             self.fail(id, Error::CutOff);
         }
     }
@@ -111,7 +112,7 @@ impl Node {
             request,
             seen_index: self.state.index,
             seen_digest: self.state.keys.digest(),
-            is_deep: write.is_deep(),
+            is_deep: write.is_deeply_nested(),
             write: Some(write),
             caller: caller.map(Box::new),
         };
@@ -186,9 +187,14 @@ impl Node {
         let costs_messages = self.raft.configuration().voters.len() > 1;
 
         // A further question helps only on a long link, and not if the other end has stalled.
-        let is_on_its_way = sent_at + READ_HOLD < self.requests.confirmation_overdue_at();
+        let is_on_its_way =
+            sent_at + MIN_READ_INDEX_INTERVAL < self.requests.confirmation_overdue_at();
         let may_overlap = is_on_its_way && self.settings.goals.budget.messages_per_second.is_none();
-        let hold = if may_overlap { READ_HOLD } else { self.settings.tuning.resend_timeout() };
+        let hold = if may_overlap {
+            MIN_READ_INDEX_INTERVAL
+        } else {
+            self.settings.tuning.resend_timeout()
+        };
         let until = sent_at + hold;
         (costs_messages && self.now < until).then_some(until)
     }
@@ -202,46 +208,48 @@ impl Node {
     }
 
     /// The leader of `term` has answered a read or a query.
-    pub(super) fn on_answer(&mut self, term: Term, answer: ReadIndexResponse) {
+    pub(super) fn on_read_index_response(&mut self, term: Term, answer: ReadIndexResponse) {
         // A former leader may have announced an index that the log will not reach (rule R93).
         if term < self.raft.term() && answer.needed_index() > self.raft.commit() {
             return;
         }
 
         // An earlier start of this member had other requests with the same numbers.
-        let is_own = answer.ask.incarnation == self.origin.incarnation;
+        let is_own = answer.request.incarnation == self.origin.incarnation;
         // The index of another history says nothing about this state (rule R81).
         if is_own && !self.raft.has_diverged() {
-            self.requests.on_answer(self.now, &answer, self.stats.input());
+            self.requests.on_answer(self.now, &answer, self.stats.input_source());
         }
     }
 
     /// Ends the reads for which the state is recent enough.
     pub(super) fn finish_reads(&mut self) {
         while let Some((id, result)) = self.requests.pop_ready_read(self.state.index) {
-            if let Some((_, timeline)) = self.finish(id, RequestOutcome::Read) {
-                self.outbox.push(Action::Read(id, Ok(result), timeline));
+            if let Some((_, timeline)) = self.finish_request(id, RequestOutcome::Read) {
+                self.outbox.push(Action::ReplyToRead(id, Ok(result), timeline));
             }
         }
     }
 
     pub(super) fn fail(&mut self, id: RequestId, error: Error) {
-        let Some((work, timeline)) = self.finish(id, RequestOutcome::Failed) else { return };
+        let Some((work, timeline)) = self.finish_request(id, RequestOutcome::Failed) else {
+            return;
+        };
         self.outbox.push(match work {
-            ClientRequest::Write(_) => Action::Written(id, Err(error), timeline),
-            ClientRequest::Read | ClientRequest::CatchUp | ClientRequest::Query(_) => {
-                Action::Read(id, Err(error), timeline)
+            ClientRequest::Write(_) => Action::ReplyToWrite(id, Err(error), timeline),
+            ClientRequest::Read | ClientRequest::WatchRead | ClientRequest::Query(_) => {
+                Action::ReplyToRead(id, Err(error), timeline)
             }
         });
     }
 
     /// Ends a request, and measures and records it. The caller must answer its client. Returns
     /// `None` if it has ended before.
-    pub(super) fn finish(
+    pub(super) fn finish_request(
         &mut self,
         id: RequestId,
         ending: RequestOutcome,
-    ) -> Option<(ClientRequest, Timeline)> {
+    ) -> Option<(ClientRequest, RequestTimeline)> {
         let (work, progress) = self.requests.remove(id)?;
         let (outcome, index) = match ending {
             RequestOutcome::Applied(index) => (AnswerKind::Ok, Some(index)),
@@ -250,8 +258,8 @@ impl Node {
         };
         assert!(index.is_none() || work.is_write(), "an entry answers the read {id}");
 
-        let writing_since = self.writer.in_progress().map(|write| write.since);
-        let is_avoidable = matches!(work, ClientRequest::CatchUp);
+        let writing_since = self.writer.in_progress().map(|write| write.started_at);
+        let is_avoidable = matches!(work, ClientRequest::WatchRead);
         let ended = FinishedRequest {
             is_read: !work.is_write(),
             is_avoidable,
@@ -264,7 +272,9 @@ impl Node {
 
         let kind = if work.is_write() { RequestKind::Write } else { RequestKind::Read };
         let took = match ending {
-            RequestOutcome::Applied(_) | RequestOutcome::Read => self.now.since(progress.since),
+            RequestOutcome::Applied(_) | RequestOutcome::Read => {
+                self.now.since(progress.arrived_at)
+            }
             RequestOutcome::Failed => self.settings.request_timeout,
         };
         self.evaluate_placement(kind, took);

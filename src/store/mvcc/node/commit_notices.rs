@@ -16,16 +16,16 @@ impl Node {
     /// Tells this member about its watchers. Call this before each turn, and have a turn soon after
     /// a watcher is created.
     pub fn set_watch_interest(&mut self, interest: WatchInterest) {
-        self.stats.on_watchers_woken(interest.woken_at);
+        self.stats.on_watchers_woken(interest.last_woken_revision);
         self.subscription.set_wanted(self.now, interest.topics);
     }
 
     /// A client asks for a progress notification. Returns whether this member hears of every change
-    /// at once. Otherwise it must [`Node::catch_up`] first.
+    /// at once. Otherwise it must [`Node::read_for_watch`] first.
     pub fn on_progress_request(&mut self, now: Micros) -> bool {
         self.now = now;
         // The other follower may be ahead of the leader, and so of all notices (rule R93).
-        if self.announced_by_leader().is_some() {
+        if self.early_commit_index_from_leader().is_some() {
             return false;
         }
 
@@ -34,57 +34,57 @@ impl Node {
     }
 
     /// Sends a follower's topics to its leader, unless the leader knows them.
-    pub(super) fn announce_topics(&mut self) {
+    pub(super) fn send_watched_topics(&mut self) {
         // A learner gets each commit anyway.
         if self.raft.is_leader() || !self.raft.may_vote() {
             return;
         }
         let Some(leader) = self.raft.trusted_leader() else { return };
 
-        if let Some(topics) = self.subscription.take_due(self.now, self.raft.term()) {
-            self.send(leader, Body::Watching(topics));
+        if let Some(topics) = self.subscription.take_topics_to_send(self.now, self.raft.term()) {
+            self.send(leader, Body::WatchedTopics(topics));
         }
     }
 
     /// Notes a leader's new commits, and sends the notices that are due.
-    pub(super) fn send_notices(&mut self) {
+    pub(super) fn send_commit_notices(&mut self) {
         if !self.raft.is_leader() {
             return;
         }
 
         let now = self.now;
-        self.note_commits();
-        self.send_announcements();
-        self.note_lagging_followers();
+        self.record_commits();
+        self.send_early_commit_indexes();
+        self.mark_followers_behind_commit();
 
         for follower in self.raft.lacks_commit().iter() {
             if now >= self.notice_due_at(follower) {
                 self.call_core(|raft, out| raft.send_commit(now, follower, out));
-                self.time_spare_follower(follower);
+                self.probe_excluded_follower(follower);
             }
         }
-        self.note_lagging_followers();
+        self.mark_followers_behind_commit();
     }
 
-    fn note_commits(&mut self) {
+    fn record_commits(&mut self) {
         let commit = self.raft.commit();
         let mut writes = 0;
         while let Some((index, write)) = self.leadership.proposals.pop_committed(commit) {
             // The write's client waits at its origin, so that member must hear of it at once.
-            self.leadership.notices.expedite(write.origin, index);
+            self.leadership.commit_notices.expedite(write.origin, index);
             self.stats.on_write_committed(self.now, &self.raft, write);
             writes += 1;
         }
 
-        self.leadership.search.on_writes(self.now, writes);
+        self.leadership.leader_search.on_writes(self.now, writes);
         let is_idle = self.leadership.proposals.is_idle();
-        self.leadership.notices.on_commit(self.now, commit, writes, is_idle);
+        self.leadership.commit_notices.on_commit(self.now, commit, writes, is_idle);
     }
 
-    fn note_lagging_followers(&mut self) {
+    fn mark_followers_behind_commit(&mut self) {
         let behind = self.raft.lacks_commit();
         for member in (0..RANKS as u8).map(Member) {
-            self.leadership.notices.set_behind(self.now, member, behind.contains(member));
+            self.leadership.commit_notices.set_behind(self.now, member, behind.contains(member));
         }
     }
 
@@ -92,6 +92,6 @@ impl Node {
     pub(super) fn notice_due_at(&self, follower: Member) -> Micros {
         // After an announcement, a notice is only needed if the follower's disk is slow.
         let known = self.raft.commit_sent_to(follower).max(self.raft.announced_to(follower));
-        self.leadership.notices.due_at(follower, known)
+        self.leadership.commit_notices.due_at(follower, known)
     }
 }

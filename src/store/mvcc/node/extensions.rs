@@ -14,8 +14,8 @@ impl Node {
         match message {
             Message::Append(append) => {
                 extension.has_no_lease = self.settings.tuning.reads == Reads::Confirm;
-                if self.leadership.announcements.are_allowed && append.term == self.raft.term() {
-                    extension.announced = Some(self.raft.announced_to(to));
+                if self.leadership.early_commits.are_allowed && append.term == self.raft.term() {
+                    extension.early_commit_index = Some(self.raft.announced_to(to));
                 }
                 if append.transfer().is_some() {
                     extension.transfer_reason =
@@ -25,7 +25,7 @@ impl Node {
             }
             Message::AppendReply(_) => {
                 let is_sound = self.raft.is_healthy_voter() && !self.writer.has_lost_directory();
-                extension.sync_us = is_sound.then(|| self.timers.sync().0);
+                extension.sync_us = is_sound.then(|| self.timers.sync_time().0);
             }
             _ => {}
         }
@@ -49,7 +49,7 @@ impl Node {
             }
             Message::AppendReply(_) => {
                 let sync = extension.sync_us.map(|time| Micros(time).min(Goals::MAX_FAILOVER));
-                self.leadership.syncs[from.rank()] = sync;
+                self.leadership.follower_sync_times[from.rank()] = sync;
             }
             _ => {}
         }

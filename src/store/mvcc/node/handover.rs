@@ -1,6 +1,6 @@
 //! Transfers leadership to another member (rule R54).
 
-use laconic_raft::{Member, MemberSet, Micros, Successor};
+use laconic_raft::{Member, MemberSet, Micros, SuccessorReadiness};
 
 use super::Node;
 use super::parts::Handover;
@@ -19,9 +19,9 @@ impl Node {
     pub fn move_leader(&mut self, now: Micros, to: Member) {
         self.now = now;
         if to == self.origin.member {
-            self.leadership.search.is_pinned = true;
+            self.leadership.leader_search.is_pinned = true;
         } else {
-            let transfer_reason = TransferReason { to: to.0.into(), gain: None, pause_us: 0 };
+            let transfer_reason = TransferReason { to: to.0.into(), gain: None, cooldown_us: 0 };
             self.begin_handover(MemberSet::only(to), Some(transfer_reason));
         }
     }
@@ -33,18 +33,26 @@ impl Node {
     ) {
         if self.raft.is_leader() {
             let until = self.now + self.settings.tuning.election_timeout_min();
-            self.leadership.handover =
-                Some(Handover { candidates, until, transfer_reason, latest: until });
+            self.leadership.handover = Some(Handover {
+                candidates,
+                deadline: until,
+                transfer_reason,
+                max_deadline: until,
+            });
         }
     }
 
     pub(super) fn continue_handover(&mut self) {
-        let Some(Handover { candidates, until, .. }) = self.leadership.handover else { return };
+        let Some(Handover { candidates, deadline: until, .. }) = self.leadership.handover else {
+            return;
+        };
         let now = self.now;
         match self.call_core(|raft, out| raft.prepare_successor(now, candidates, out)) {
-            Successor::Ready => self.call_core(|raft, out| raft.hand_over_to(now, candidates, out)),
-            Successor::CatchingUp if now < until => {}
-            Successor::CatchingUp | Successor::Unreachable => {
+            SuccessorReadiness::Ready => {
+                self.call_core(|raft, out| raft.hand_over_to(now, candidates, out))
+            }
+            SuccessorReadiness::CatchingUp if now < until => {}
+            SuccessorReadiness::CatchingUp | SuccessorReadiness::Unreachable => {
                 self.leadership.handover = None;
                 self.propose();
             }
@@ -57,7 +65,7 @@ impl Node {
     pub(super) fn transfer_back(&mut self, predecessor: Member) {
         self.begin_handover(MemberSet::only(predecessor), None);
         if let Some(handover) = &mut self.leadership.handover {
-            handover.latest = self.now + Micros(2 * self.settings.request_timeout.0);
+            handover.max_deadline = self.now + Micros(2 * self.settings.request_timeout.0);
         }
     }
 
@@ -68,7 +76,7 @@ impl Node {
             && !self.raft.has_stalled_disk(member)
         {
             let timeout = self.settings.tuning.election_timeout_min();
-            handover.until = handover.latest.min(self.now + timeout);
+            handover.deadline = handover.max_deadline.min(self.now + timeout);
         }
     }
 }

@@ -4,12 +4,12 @@
 use laconic_raft::{Index, Input, Member, Micros, Term};
 
 use super::Node;
-use super::parts::{ConfirmedWork, LeaderWork, PendingReadIndex, Proposal, Timer};
+use super::parts::{ConfirmedWork, LeaderWork, LeaseTimer, PendingReadIndex, Proposal};
 use crate::command::{NO_REQUEST, Write};
 use crate::frame::{Body, Query, ReadIndexRequest, ReadIndexResponse, ReadResult};
 
 /// The most leases that expire in one turn.
-const MAX_EXPIRIES: usize = 1_000;
+const MAX_LEASE_EXPIRIES_PER_TURN: usize = 1_000;
 
 impl Node {
     /// Does all that is due, if this member leads.
@@ -18,7 +18,7 @@ impl Node {
             return;
         }
         self.choose_spares();
-        self.allow_announcements();
+        self.decide_on_early_commits();
         self.run_lease_timers();
         self.serve_confirmed_work();
         self.propose();
@@ -37,7 +37,7 @@ impl Node {
             leadership.leases.deadline(),
             if leadership.leases.is_starting() { self.now } else { Micros::NEVER },
             leadership.batch_due_at().unwrap_or(Micros::NEVER),
-            leadership.handover.map_or(Micros::NEVER, |handover| handover.until),
+            leadership.handover.map_or(Micros::NEVER, |handover| handover.deadline),
             self.transfer_deadline(),
         ];
         notices.chain(deadlines).fold(Micros::NEVER, Micros::min)
@@ -50,18 +50,22 @@ impl Node {
         term: Term,
         ask: ReadIndexRequest,
     ) {
-        self.leadership.shares.on_request(self.now, from, 0);
-        let work = LeaderWork::Answer(PendingReadIndex { from, ask, announced: self.announced() });
+        self.leadership.load_shares.on_request(self.now, from, 0);
+        let work = LeaderWork::Answer(PendingReadIndex {
+            from,
+            request: ask,
+            early_commit_index: self.highest_early_commit_index(),
+        });
         if self.raft.is_confirmed_by(from, term) {
             let commit = self.raft.commit();
             self.leadership.confirmations.add_confirmed(ConfirmedWork { work, commit });
         } else {
-            self.confirm(work);
+            self.confirm_leadership_for(work);
         }
     }
 
     /// Has the core confirm this leader's role, before `work` is done.
-    fn confirm(&mut self, work: LeaderWork) {
+    fn confirm_leadership_for(&mut self, work: LeaderWork) {
         let ticket = self.leadership.confirmations.add(work);
         self.step(Input::Read { ticket });
     }
@@ -69,9 +73,9 @@ impl Node {
     fn serve_confirmed_work(&mut self) {
         for confirmed in self.leadership.confirmations.take_confirmed() {
             match confirmed.work {
-                LeaderWork::Expire(time) => self.propose_expiries(time),
+                LeaderWork::ExpireLeases(time) => self.propose_expiries(time),
                 LeaderWork::Answer(question) => {
-                    match self.result_for(question.ask, confirmed.commit) {
+                    match self.result_for(question.request, confirmed.commit) {
                         Some(result) => self.answer(question, confirmed.commit, result),
                         // The end of an apply job brings the next attempt.
                         None => self.leadership.confirmations.add_confirmed(confirmed),
@@ -82,17 +86,17 @@ impl Node {
     }
 
     fn answer(&mut self, question: PendingReadIndex, commit: Index, result: ReadResult) {
-        let PendingReadIndex { from: to, ask, announced } = question;
+        let PendingReadIndex { from: to, request: ask, early_commit_index: announced } = question;
         // The result of a query comes from this state, so the asker's must not be older.
         let answer = ReadIndexResponse::new(ask, commit.max(self.state.index), result)
-            .with_announced(announced);
+            .with_early_commit_index(announced);
 
         if to == self.origin.member {
-            self.on_answer(self.raft.term(), answer);
+            self.on_read_index_response(self.raft.term(), answer);
         } else {
-            self.send(to, Body::Answer(answer));
-            self.leadership.notices.expedite(to, answer.needed_index());
-            self.leadership.announcements.on_awaited(to, announced.min(answer.needed_index()));
+            self.send(to, Body::ReadIndexResponse(answer));
+            self.leadership.commit_notices.expedite(to, answer.needed_index());
+            self.leadership.early_commits.on_awaited(to, announced.min(answer.needed_index()));
         }
     }
 
@@ -107,22 +111,22 @@ impl Node {
         match query {
             Query::Renew(id) => match leases.get(id) {
                 None => Some(ReadResult::LeaseNotFound),
-                Some((lease, Timer::Running(_))) => {
+                Some((lease, LeaseTimer::Running(_))) => {
                     leases.renew(lease, self.now);
                     Some(ReadResult::Renewed { ttl: lease.ttl })
                 }
                 // The client may hear that its lease is gone only when its keys are gone too.
-                Some((_, Timer::Expired)) => None,
+                Some((_, LeaseTimer::Expired)) => None,
             },
-            Query::Remaining(id) => match leases.get(id) {
+            Query::TimeToLive(id) => match leases.get(id) {
                 None => Some(ReadResult::LeaseNotFound),
-                Some((_, Timer::Running(deadline))) => {
+                Some((_, LeaseTimer::Running(deadline))) => {
                     let seconds = deadline.since(self.now).0 / Micros::from_seconds(1).0;
-                    Some(ReadResult::Remaining { seconds: seconds as i64 })
+                    Some(ReadResult::TimeToLive { seconds: seconds as i64 })
                 }
-                Some((_, Timer::Expired)) => None,
+                Some((_, LeaseTimer::Expired)) => None,
             },
-            Query::CaughtUp(id) => {
+            Query::IsCaughtUp(id) => {
                 let member = self.state.members.find(id);
                 let has_caught_up = member.is_ok_and(|(rank, _)| self.raft.is_caught_up(rank));
                 Some(if has_caught_up { ReadResult::CaughtUp } else { ReadResult::Behind })
@@ -137,7 +141,7 @@ impl Node {
         // entries. Those may take longer to apply than the lease has left (rule R50).
         let renews_running_lease = match query {
             Query::Renew(id) => leases.get(id).is_some() && !leases.has_unapplied_revocation(id),
-            Query::Remaining(_) | Query::CaughtUp(_) => false,
+            Query::TimeToLive(_) | Query::IsCaughtUp(_) => false,
         };
         leases.is_started() && (self.state.index >= commit || renews_running_lease)
     }
@@ -154,14 +158,14 @@ impl Node {
         }
         if self.now >= leases.deadline() {
             leases.begin_expiry();
-            self.confirm(LeaderWork::Expire(self.now));
+            self.confirm_leadership_for(LeaderWork::ExpireLeases(self.now));
         }
     }
 
     /// Queues the expiry of the leases that had run out at `time`.
     fn propose_expiries(&mut self, time: Micros) {
-        for lease in self.leadership.leases.end_expiry(time, MAX_EXPIRIES) {
-            let has_keys = self.state.keys.of_lease(lease.id, &[]).next().is_some();
+        for lease in self.leadership.leases.end_expiry(time, MAX_LEASE_EXPIRIES_PER_TURN) {
+            let has_keys = self.state.keys.keys_of_lease(lease.id, &[]).next().is_some();
             self.stats.on_expiry(self.leadership.leases.was_renewed(lease.id), has_keys);
             // This is no request, so it is never repeated at a later leader. That one may have
             // renewed the lease (rule R50). It never times out either.
@@ -174,8 +178,8 @@ impl Node {
     /// When a lease expires. Only the leader knows.
     pub fn lease_deadline(&self, id: i64) -> Option<Micros> {
         match self.leadership.leases.get(id)? {
-            (_, Timer::Running(deadline)) => Some(deadline),
-            (_, Timer::Expired) => None,
+            (_, LeaseTimer::Running(deadline)) => Some(deadline),
+            (_, LeaseTimer::Expired) => None,
         }
     }
 
@@ -191,8 +195,8 @@ impl Node {
         let members = self.state.members.clone();
         let configured = self.raft.configuration();
 
-        let leaving = members.ranked().filter(|(rank, slot)| {
-            let has_new_member = configured.since(*rank) < slot.since;
+        let leaving = members.slots_by_rank().filter(|(rank, slot)| {
+            let has_new_member = configured.since(*rank) < slot.first_incarnation;
             configured.has(*rank) && (slot.is_removed() || has_new_member)
         });
         // The leader removes itself last, by handing over to a voter that stays.
@@ -207,7 +211,7 @@ impl Node {
             (must_wait, member.is_learner)
         });
         if let Some((rank, member)) = next {
-            let since = members.slots[rank.rank()].since;
+            let since = members.slots[rank.rank()].first_incarnation;
             let becomes_voter = !member.is_learner;
             self.call_core(|raft, out| raft.admit(now, rank, since, becomes_voter, out));
         }

@@ -27,18 +27,18 @@ impl Node {
         let Some(loss) = self.raft.loss() else { return };
         if self.log_repair.take_loss_report() {
             let finding = "the log lacks entries that this member has acknowledged";
-            self.outbox.push(Action::Damage(DamageEvent::Found(finding.to_owned())));
+            self.outbox.push(Action::Damage(DamageEvent::DamageFound(finding.to_owned())));
         }
         let gap_end = loss.fragments.first().map_or(0, |fragment| fragment.after);
         let wanted = gap_end.max(self.raft.commit() + 1);
         let pause = Micros(self.settings.tuning.election_timeout_min_us / 2);
-        if !self.log_repair.take_turn(now, pause) || self.raft.live_leader(now).is_some() {
+        if !self.log_repair.take_due_request(now, pause) || self.raft.live_leader(now).is_some() {
             return;
         }
         // A state can be large, so only one member is asked at a time.
         let others = Vec::from_iter(self.other_members().iter());
         if let Some(member) = self.log_repair.choose(&others) {
-            self.send(member, Body::WantState(wanted));
+            self.send(member, Body::StateRequest(wanted));
         }
     }
 

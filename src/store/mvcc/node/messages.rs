@@ -18,8 +18,8 @@ use crate::snapshot::Snapshot;
 use crate::state::RANKS;
 
 impl Node {
-    /// How often to call [`Node::on_bytes`].
-    pub const BYTES_NOTICE: Micros = Micros::from_millis(50);
+    /// How often to call [`Node::on_partial_frame`].
+    pub const PARTIAL_FRAME_INTERVAL: Micros = Micros::from_millis(50);
 
     /// Handles a frame from another member. `snapshot` is the one that the frame announces.
     pub fn receive(&mut self, now: Micros, from: Member, frame: Frame, snapshot: Option<Snapshot>) {
@@ -33,10 +33,10 @@ impl Node {
         }
         let Frame { number, term, body, extension } = frame;
         if let Some(budget_controller) = &mut self.leadership.budget_controller {
-            budget_controller.spending.on_frame(now, from, &body, extension.meter);
+            budget_controller.spending.on_frame(now, from, &body, extension.disk_counters);
         }
         if self.raft.leader() == Some(from) && !self.settings.goals.budget.is_empty() {
-            self.last_gap = Micros(extension.gap_us).min(Goals::MAX_FAILOVER);
+            self.last_batch_gap = Micros(extension.batch_gap_us).min(Goals::MAX_FAILOVER);
         }
         let (kind, why) = body.kind_and_why();
         let slot = self.outbox.reserve_receipt();
@@ -45,7 +45,7 @@ impl Node {
         let sender = Origin { member: from, incarnation: incarnation_of(number) };
         let is_current_member = sender.incarnation >= self.raft.counts_since(from);
         let disposition = if is_current_member {
-            self.leadership.notices.on_frame(sender);
+            self.leadership.commit_notices.on_frame(sender);
             self.extend_handover(from);
             self.handle_body(sender, term, body, &extension, snapshot)
         } else {
@@ -79,15 +79,17 @@ impl Node {
             (Body::ReadIndexRequest(ask), _) if is_leader => {
                 self.on_read_index_request(from, term, ask)
             }
-            (Body::Answer(answer), _) => self.on_answer(term, answer),
+            (Body::ReadIndexResponse(answer), _) => self.on_read_index_response(term, answer),
             (Body::Snapshot, Some(snapshot)) => self.install(term, snapshot),
-            (Body::Fetch(fetch), _) => self.repairs.on_fetch(from, fetch),
-            (Body::Copies(copies), _) => self.on_copies(from, copies),
-            (Body::WantState(index), _) => self.send_state(from, index),
-            (Body::State, Some(snapshot)) => self.install_repair_state(from, term, snapshot),
+            (Body::FetchRequest(fetch), _) => self.repairs.on_fetch(from, fetch),
+            (Body::FetchResponse(copies), _) => self.on_fetch_response(from, copies),
+            (Body::StateRequest(index), _) => self.send_state(from, index),
+            (Body::StateResponse, Some(snapshot)) => {
+                self.install_repair_state(from, term, snapshot)
+            }
             (Body::Paused(length), _) => self.timers.on_pause(now, length),
-            (Body::Watching(topics), _) if is_leader && is_same_term => {
-                self.leadership.notices.on_topics(sender, topics, self.state.index);
+            (Body::WatchedTopics(topics), _) if is_leader && is_same_term => {
+                self.leadership.commit_notices.on_topics(sender, topics, self.state.index);
             }
             (Body::Survey(number, step), _) if is_same_term => self.on_survey(from, number, step),
             (Body::Alive, _) if is_same_term => {
@@ -119,10 +121,10 @@ impl Node {
             }
             // A pre-vote can carry a question about the sender's membership or its disk.
             Message::PreVote(asked) => {
-                let refused = self.raft.refused(now);
+                let refused = self.raft.members_with_outdated_disk(now);
                 self.call_core(|raft, out| raft.change_members(now, from, *asked, out));
-                if self.raft.refused(now).without(refused).contains(from) {
-                    self.outbox.push(Action::Damage(DamageEvent::Refused { rank: from.0 }));
+                if self.raft.members_with_outdated_disk(now).without(refused).contains(from) {
+                    self.outbox.push(Action::Damage(DamageEvent::PeerOutdated { rank: from.0 }));
                 }
             }
             _ => {}
@@ -133,17 +135,17 @@ impl Node {
         let handled = self.step(Input::Message { from, message });
         if is_notice && self.raft.commit() > commit {
             // An announcement counts only once, when its own index is committed.
-            if extension.announced.is_none_or(|index| index <= self.raft.commit()) {
+            if extension.early_commit_index.is_none_or(|index| index <= self.raft.commit()) {
                 self.stats.on_notice(self.raft.commit());
             }
             self.subscription.on_notice(now);
         }
 
         let Some(Handled::Message(disposition)) = handled else { return Disposition::Accepted };
-        if let Some(index) = extension.announced
+        if let Some(index) = extension.early_commit_index
             && matches!(disposition, Disposition::Accepted | Disposition::Duplicate)
         {
-            self.on_announcement(index);
+            self.on_early_commit_index(index);
         }
         disposition
     }
@@ -153,10 +155,10 @@ impl Node {
         self.now = now;
         self.liveness.on_connected(member);
         self.timers.forget_rounds(MemberSet::only(member));
-        self.leadership.spares.forget_round(member);
+        self.leadership.spare_followers.forget_round(member);
         self.resend_fetch(member);
         if self.raft.leader() == Some(member) {
-            self.subscription.repeat();
+            self.subscription.schedule_resend();
         }
         self.call_core(|raft, out| raft.probe(now, member, out));
     }
@@ -164,22 +166,22 @@ impl Node {
     /// The connection to `member` has closed. If it leads, this starts an inquiry at once.
     pub fn on_disconnected(&mut self, now: Micros, member: Member) {
         self.now = now;
-        self.stats.evidence_mut().on_closed(member);
+        self.stats.evidence_mut().on_connection_closed(member);
         self.call_core(|raft, out| raft.on_unreachable(now, member, out));
     }
 
     /// The machine of `member` has refused a new connection. Call this once for each outage.
-    pub fn on_refused(&mut self, now: Micros, member: Member) {
+    pub fn on_connection_refused(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.liveness.on_refused(member);
-        self.replace_if_ended(member);
+        self.fail_over_if_leader_exited(member);
     }
 
     /// A connection has begun to carry the frames of `member`, or the last such one has closed.
-    pub fn on_incoming(&mut self, now: Micros, member: Member, is_open: bool) {
+    pub fn on_incoming_connection(&mut self, now: Micros, member: Member, is_open: bool) {
         self.now = now;
         self.liveness.on_incoming(member, is_open);
-        self.replace_if_ended(member);
+        self.fail_over_if_leader_exited(member);
     }
 
     /// Whether so many voters refuse this member's calls that the others are no majority.
@@ -190,16 +192,17 @@ impl Node {
 
     /// If `member` leads and its process seems to have ended, this starts an election as soon as no
     /// read lease forbids it (rule R91).
-    fn replace_if_ended(&mut self, member: Member) {
-        if self.liveness.has_ended(member) {
+    fn fail_over_if_leader_exited(&mut self, member: Member) {
+        if self.liveness.has_process_ended(member) {
             let Node { now, leased_until, .. } = *self;
-            self.call_core(|raft, out| raft.on_refused(now, member, leased_until, out));
+            self.call_core(|raft, out| raft.on_connection_refused(now, member, leased_until, out));
         }
     }
 
-    /// A large frame from `member` is still arriving. Call this every [`Node::BYTES_NOTICE`] while
-    /// bytes come in, because all other frames wait behind it (rule R53).
-    pub fn on_bytes(&mut self, now: Micros, member: Member) {
+    /// A large frame from `member` is still arriving. Call this every
+    /// [`Node::PARTIAL_FRAME_INTERVAL`] while bytes come in, because all other frames wait behind
+    /// it (rule R53).
+    pub fn on_partial_frame(&mut self, now: Micros, member: Member) {
         self.now = now;
         self.call_core(|raft, out| raft.on_alive(now, member, out));
         // Only a leader and its followers wait for each other's answers.
@@ -210,7 +213,7 @@ impl Node {
 
     /// Tells a leader or its follower that this member hears it, but cannot answer yet.
     pub(super) fn report_alive(&mut self, to: Member) {
-        if self.now >= self.outbox.alive_sent_at(to) + self.settings.longest_silence() {
+        if self.now >= self.outbox.alive_sent_at(to) + self.settings.keepalive_delay() {
             self.outbox.on_alive_sent(self.now, to);
             self.send(to, Body::Alive);
         }
@@ -279,14 +282,14 @@ impl Node {
             Event::BecameLeader { term, .. } => {
                 self.leadership = Leadership {
                     budget_controller: self.new_budget_controller(),
-                    search: self.new_search(),
+                    leader_search: self.new_search(),
                     ..Leadership::default()
                 };
                 self.on_new_leader(self.origin.member, term);
             }
             Event::SteppedDown { .. } => self.leadership = Leadership::default(),
             Event::LeaderHeard { leader, term } => self.on_new_leader(leader, term),
-            Event::LeaderGivenUp { .. } => self.stats.evidence_mut().on_given_up(),
+            Event::LeaderGivenUp { .. } => self.stats.evidence_mut().on_leader_timed_out(),
             _ => {}
         }
     }
@@ -306,7 +309,7 @@ impl Node {
 
     /// Sends a frame at once. A message of the core must be safe: see `send_when_safe`.
     pub(super) fn send(&mut self, to: Member, body: Body) {
-        if body.shows_trouble() {
+        if body.suggests_dead_connection() {
             self.outbox.push(Action::CheckConnection(to));
         }
         let bytes = self.encode_frame(to, body);
@@ -331,7 +334,7 @@ impl Node {
             }
             // The confirmation of a read may carry an old commit index.
             if append.cause != Cause::Confirm {
-                self.leadership.notices.on_append(self.now, to);
+                self.leadership.commit_notices.on_append(self.now, to);
             }
         }
         self.stats.on_sent(to, &frame.body, encoded.len());

@@ -55,19 +55,19 @@ mod value_repair;
 use laconic_raft::{Index, Input, Member, MemberSet, Micros, Raft, Term};
 use laconic_records::Fact;
 
-pub use crate::apply::{Applied, ApplyJob, replay};
+pub use crate::apply::{ApplyJob, ApplyResult, replay};
 pub use crate::command::RequestId;
-pub use action::{Action, Adjustment, PlacementEvent};
+pub use action::{Action, PlacementEvent, TuningChange};
 pub use settings::Settings;
 
 use crate::command::Origin;
-use crate::control::{Placement, Timers};
-use crate::disk::{Recovered, may_repeat};
-use crate::measure::Costs;
+use crate::control::{LeaderPlacement, TimerController};
+use crate::disk::{RecoveredState, may_reuse_incarnation};
+use crate::measure::CostCounters;
 use crate::state::{RANKS, State};
 use parts::{
-    Applier, DiskLag, Leadership, Liveness, LogRepair, LogWriter, NodeStats, Outbox,
-    ReceivedAnnouncement, Repairs, Requests, Scrub, SnapshotTransfers, Snapshotter, Subscription,
+    Applier, DiskLag, EarlyCommitPermission, Leadership, Liveness, LogRepair, LogWriter, NodeStats,
+    Outbox, Repairs, Requests, Scrub, SnapshotTransfers, Snapshotter, Subscription,
 };
 
 /// One member of the store.
@@ -97,13 +97,13 @@ pub struct Node {
     /// The leader's state is empty unless this member leads, and begins anew with each term.
     leadership: Leadership,
     /// The latest leader's gap between batches. The next leader begins with it (rule R85).
-    last_gap: Micros,
+    last_batch_gap: Micros,
     /// Until when a leader's read lease may rely on this member's promises (rule R91).
     leased_until: Micros,
     liveness: Liveness,
-    announced: Option<ReceivedAnnouncement>,
-    placement: Placement,
-    timers: Timers,
+    early_commit: Option<EarlyCommitPermission>,
+    placement: LeaderPlacement,
+    timers: TimerController,
     stats: NodeStats,
 }
 
@@ -114,12 +114,12 @@ impl Node {
         settings: Settings,
         seed: u64,
         now: Micros,
-        recovered: Recovered,
+        recovered: RecoveredState,
     ) -> Node {
-        let Recovered { stored, state, incarnation, incarnations, replayed, .. } = recovered;
+        let RecoveredState { stored, state, incarnation, incarnations, replayed, .. } = recovered;
         let origin = Origin { member: me, incarnation };
         // An entry of an earlier start must not answer a request of this one (rule R67).
-        let requests = if may_repeat(incarnation, stored.joined_in) {
+        let requests = if may_reuse_incarnation(incarnation, stored.joined_in) {
             Requests::numbered_at_random(seed)
         } else {
             Requests::default()
@@ -130,7 +130,7 @@ impl Node {
         if let Some(loss) = recovered.loss {
             raft.recover_from(loss);
         }
-        raft.begin_vote_restriction(now, recovered.is_in_doubt);
+        raft.begin_vote_restriction(now, recovered.has_dropped_torn_write);
         let mut snapshotter = Snapshotter::new(replayed);
         if recovered.lacks_parity {
             snapshotter.request_soon(&state.keys);
@@ -162,12 +162,12 @@ impl Node {
             log_repair,
             scrub,
             leadership: Leadership::default(),
-            last_gap: Micros(0),
+            last_batch_gap: Micros(0),
             leased_until,
             liveness: Liveness::default(),
-            announced: None,
-            placement: Placement::default(),
-            timers: Timers::default(),
+            early_commit: None,
+            placement: LeaderPlacement::default(),
+            timers: TimerController::default(),
             stats: NodeStats::default(),
         }
     }
@@ -188,7 +188,7 @@ impl Node {
     }
 
     /// What this member has spent since its start.
-    pub const fn costs(&self) -> &Costs {
+    pub const fn costs(&self) -> &CostCounters {
         self.stats.costs()
     }
 
@@ -197,7 +197,7 @@ impl Node {
         self.now = now;
         self.allow_for_pauses();
         self.expire_requests();
-        self.check_own_write();
+        self.react_to_slow_write();
         self.tune();
         self.stats.count_idle_time(now, &self.raft, &self.settings);
         // The first wake can make this member the leader. The second pass then proposes the waiting
@@ -209,8 +209,8 @@ impl Node {
                 self.step(Input::Wake);
             }
         }
-        self.announce_topics();
-        self.send_notices();
+        self.send_watched_topics();
+        self.send_commit_notices();
         self.enforce_budget();
         self.repair();
         self.repair_log();
@@ -222,7 +222,7 @@ impl Node {
         self.save_snapshot_if_synced();
         self.start_apply_job();
         self.finish_reads();
-        self.finish_reads_of_users();
+        self.finish_auth_reads();
         self.check_disk_lag();
         self.assert_invariants();
         self.outbox.take_actions()

@@ -20,10 +20,10 @@ const MAX_DELAYED_BYTES: u64 = 1 << 20;
 impl Node {
     /// Sends a message of the core, or holds it until the state that it reveals is synced.
     pub(super) fn send_when_safe(&mut self, to: Member, message: Message) {
-        if self.writer.is_safe(&self.raft, &message) {
+        if self.writer.is_safe_to_send(&self.raft, &message) {
             self.send(to, Body::Raft(message));
         } else {
-            self.writer.hold(to, message, self.now + self.settings.longest_silence());
+            self.writer.hold(to, message, self.now + self.settings.keepalive_delay());
         }
     }
 
@@ -97,7 +97,7 @@ impl Node {
     fn may_delay_sync(&self) -> bool {
         let is_awaited = self.writer.has_held_messages()
             || self.snapshotter.is_waiting_for_sync()
-            || self.uncommitted_announcement().is_some();
+            || self.pending_early_commit_index().is_some();
         if is_awaited || !self.is_steady_follower() {
             return false;
         }
@@ -149,7 +149,7 @@ impl Node {
         let (write, released) = self.writer.end_write();
         self.timers.on_synced(now, written.took);
         self.placement.on_delay(now, written.took);
-        self.stats.on_synced(now, write.since, written);
+        self.stats.on_synced(now, write.started_at, written);
         if let Some(budget_controller) = &mut self.leadership.budget_controller {
             budget_controller.spending.on_synced();
         }
@@ -183,15 +183,15 @@ impl Node {
     /// Whether this member's disk has stalled.
     pub fn is_stalled(&self, now: Micros) -> bool {
         let write = self.writer.in_progress();
-        write.is_some_and(|write| now >= write.since + self.settings.stall_time())
+        write.is_some_and(|write| now >= write.started_at + self.settings.disk_stall_threshold())
     }
 
     fn disk_fault(&self) -> Option<DiskFault> {
         if self.writer.has_lost_directory() {
-            return Some(DiskFault::FilesGone);
+            return Some(DiskFault::DirectoryLost);
         }
         let write = self.writer.in_progress().filter(|_| self.is_stalled(self.now))?;
-        Some(DiskFault::Stalled { after: write.after, began_at: write.since })
+        Some(DiskFault::Stalled { after: write.after, began_at: write.started_at })
     }
 
     /// Compares the progress of a member whose disk has a fault with that of the others.
@@ -204,14 +204,14 @@ impl Node {
                 self.now,
                 fault,
                 self.indexes(),
-                self.settings.stall_time(),
+                self.settings.disk_stall_threshold(),
             ),
         };
     }
 
     /// Storing a part of an arriving snapshot has taken `write_time`, and has not ended.
     pub fn on_snapshot_stalled(&mut self, write_time: Micros) {
-        let stall_time = self.settings.stall_time();
+        let stall_time = self.settings.disk_stall_threshold();
         self.disk_lag = self.disk_lag.with_stalled_snapshot(write_time, self.indexes(), stall_time);
     }
 
@@ -238,7 +238,7 @@ impl Node {
                 // Round trips include the followers' syncs. If those are as slow, nothing helps.
                 let fastest = self.raft.followers().filter_map(|one| one.round_trip).min();
                 let usual = Micros(2 * fastest.unwrap_or_default().0);
-                write.since + usual.max(self.settings.tuning.resend_timeout())
+                write.started_at + usual.max(self.settings.tuning.resend_timeout())
             }
             SlowWriteReaction::Overdue => write.hand_over_at.unwrap_or(Micros::NEVER),
         }
@@ -246,12 +246,12 @@ impl Node {
 
     /// A leader with an overdue write commits through its followers. If they stay ahead of its
     /// disk, it transfers its role to one of them.
-    pub(super) fn check_own_write(&mut self) {
+    pub(super) fn react_to_slow_write(&mut self) {
         let now = self.now;
         let Some(write) = self.writer.in_progress() else { return };
 
         let is_due = now >= self.stall_deadline();
-        self.writer.on_commit(self.raft.commit(), now + self.settings.stall_time());
+        self.writer.on_commit(self.raft.commit(), now + self.settings.disk_stall_threshold());
         if !is_due {
             return;
         }
@@ -263,7 +263,7 @@ impl Node {
             }
             SlowWriteReaction::Overdue => {
                 // Writes pause during a transfer, so a failed one is not repeated at once.
-                let pause = self.settings.request_timeout + self.settings.stall_time();
+                let pause = self.settings.request_timeout + self.settings.disk_stall_threshold();
                 self.writer.postpone_handover(now + pause);
 
                 let patience = self.settings.tuning.election_timeout_min();

@@ -9,7 +9,8 @@ use laconic_raft::{Member, MemberSet, Micros};
 use super::Node;
 use super::action::{Action, PlacementEvent};
 use crate::control::{
-    LeaderSearch, MAX_PADDING, MoveOutcome, Protocol, RequestKind, SearchStep, Survey, commit_time,
+    LeaderSearch, MAX_PADDING, PingSurvey, ProtocolOptions, RequestKind, SearchStep,
+    TransferOutcome, commit_time,
 };
 use crate::frame::{Body, LatencyGain, SurveyReport, SurveyStep, TransferReason};
 
@@ -27,7 +28,7 @@ impl Node {
     /// Takes the next step in the search for a better leader. Heartbeats wake the leader for that.
     pub(super) fn search_for_better_leader(&mut self) {
         let now = self.now;
-        if !self.leadership.search.is_due(now) {
+        if !self.leadership.leader_search.is_due(now) {
             return;
         }
         let followers = self.other_voters();
@@ -35,36 +36,36 @@ impl Node {
         if !self.may_transfer_leadership()
             || !self.usual_commit_time().is_some_and(LeaderSearch::may_gain)
         {
-            return self.leadership.search.postpone(now, voters);
+            return self.leadership.leader_search.postpone(now, voters);
         }
 
         // If all followers are late, the cause is probably this leader's own link.
-        let late = self.leadership.spares.unreliable();
+        let late = self.leadership.spare_followers.recently_late_followers();
         let unfit = if followers.is_subset_of(late) { MemberSet::EMPTY } else { late };
-        let protocol = Protocol {
+        let protocol = ProtocolOptions {
             has_read_lease: self.settings.tuning.reads == Reads::Lease,
-            announces: self.settings.announces,
+            has_early_commits: self.settings.has_early_commits,
         };
 
-        match self.leadership.search.next_step(now, self.origin.member, protocol, unfit) {
+        match self.leadership.leader_search.next_step(now, self.origin.member, protocol, unfit) {
             SearchStep::Survey if self.has_busy_links() => {}
             SearchStep::Survey => {
-                let number = self.leadership.search.begin_survey(now, followers);
+                let number = self.leadership.leader_search.begin_survey(now, followers);
                 self.ping_voters(number, 0);
             }
             SearchStep::TestBandwidth { member, padding } => {
-                let number = self.leadership.search.begin_survey(now, followers);
+                let number = self.leadership.leader_search.begin_survey(now, followers);
                 self.send(member, Body::Survey(number, SurveyStep::TestBandwidth { padding }));
             }
-            SearchStep::Move { to, gain } => {
-                self.leadership.search.postpone(now, voters);
+            SearchStep::TransferLeadership { to, gain } => {
+                self.leadership.leader_search.postpone(now, voters);
                 self.transfer_for_latency(to, gain);
             }
-            SearchStep::Stay => self.leadership.search.postpone(now, voters),
+            SearchStep::KeepLeadership => self.leadership.leader_search.postpone(now, voters),
             SearchStep::LowBandwidth => {
                 // Each bandwidth test fills those links for a moment, so it must stay rare.
-                self.leadership.search.postpone(now, voters);
-                self.placement.pause(now, self.placement.next_pause());
+                self.leadership.leader_search.postpone(now, voters);
+                self.placement.begin_cooldown(now, self.placement.next_cooldown());
             }
         }
     }
@@ -72,13 +73,14 @@ impl Node {
     /// How long this leader's commits take; `None` until it has timed all its followers.
     fn usual_commit_time(&self) -> Option<Micros> {
         let trips = self.other_voters().iter().map(|member| self.timers.round_trip(member));
-        commit_time(self.timers.sync(), trips.collect::<Option<_>>()?)
+        commit_time(self.timers.sync_time(), trips.collect::<Option<_>>()?)
     }
 
     fn may_transfer_leadership(&self) -> bool {
-        let is_upgraded = |member: Member| self.leadership.syncs[member.rank()].is_some();
-        self.settings.places_leader
-            && !self.placement.is_paused(self.now)
+        let is_upgraded =
+            |member: Member| self.leadership.follower_sync_times[member.rank()].is_some();
+        self.settings.has_leader_placement
+            && !self.placement.is_in_cooldown(self.now)
             && self.leadership.handover.is_none()
             && self.raft.leads_healthy_cluster()
             && self.other_voters().iter().all(is_upgraded)
@@ -92,17 +94,17 @@ impl Node {
     }
 
     fn transfer_for_latency(&mut self, to: Member, gain: LatencyGain) {
-        let pause = self.placement.next_pause();
+        let pause = self.placement.next_cooldown();
         let transfer_reason =
-            TransferReason { to: to.0.into(), gain: Some(gain), pause_us: pause.0 };
+            TransferReason { to: to.0.into(), gain: Some(gain), cooldown_us: pause.0 };
         self.placement.on_transfer_reason(self.now, self.origin.member, transfer_reason);
-        self.outbox.push(Action::Placement(PlacementEvent::Moving { to, gain }));
+        self.outbox.push(Action::Placement(PlacementEvent::TransferStarted { to, gain }));
         self.begin_handover(MemberSet::only(to), Some(transfer_reason));
     }
 
     fn ping_voters(&mut self, number: u64, padding: u64) {
         let others = self.other_voters();
-        self.placement.survey = Survey::new(self.now, (self.raft.term(), number), others);
+        self.placement.survey = PingSurvey::new(self.now, (self.raft.term(), number), others);
         for member in others.iter() {
             self.send(member, Body::Survey(number, SurveyStep::Ping { padding }));
         }
@@ -113,7 +115,7 @@ impl Node {
         let is_from_leader = self.raft.leader() == Some(from);
         match step {
             SurveyStep::Ping { .. } => {
-                self.send(from, Body::Survey(number, SurveyStep::Pong(self.timers.sync())));
+                self.send(from, Body::Survey(number, SurveyStep::Pong(self.timers.sync_time())));
                 // A member that does not want to lead still speaks for its clients.
                 if is_from_leader {
                     self.ping_voters(number, 0);
@@ -129,20 +131,24 @@ impl Node {
                     self.report(number, round_trips_us);
                 }
             }
-            SurveyStep::Report(report) => self.leadership.search.on_report(number, from, report),
-            SurveyStep::Regression => self.undo_move(from),
+            SurveyStep::Report(report) => {
+                self.leadership.leader_search.on_report(number, from, report)
+            }
+            SurveyStep::LatencyRegression => self.revert_transfer(from),
         }
     }
 
     fn offers_to_lead(&self) -> bool {
         let has_working_disk = !self.is_stalled(self.now) && !self.writer.has_lost_directory();
-        self.settings.places_leader && has_working_disk && self.placement.is_eligible(self.now)
+        self.settings.has_leader_placement
+            && has_working_disk
+            && self.placement.is_eligible(self.now)
     }
 
     fn report(&mut self, number: u64, round_trips_us: BTreeMap<u32, u64>) {
         let mut report = SurveyReport {
             round_trips_us,
-            sync_us: self.timers.sync().0,
+            sync_us: self.timers.sync_time().0,
             reads: self.placement.clients.take_count(RequestKind::Read),
             writes: self.placement.clients.take_count(RequestKind::Write),
             offers_to_lead: self.offers_to_lead(),
@@ -169,40 +175,43 @@ impl Node {
     /// A request of this member's clients has ended. After a move, it counts for or against that.
     pub(super) fn evaluate_placement(&mut self, kind: RequestKind, took: Micros) {
         self.placement.clients.on_request(kind, took);
-        if self.raft.leader().and_then(|it| self.placement.move_on_trial(it)).is_none() {
+        if self.raft.leader().and_then(|it| self.placement.transfer_on_trial(it)).is_none() {
             return;
         }
 
-        match self.placement.clients.evaluate_move(self.now, kind, took) {
-            Some(MoveOutcome::Measured { before, after }) => {
-                self.outbox.push(Action::Placement(PlacementEvent::Measured {
+        match self.placement.clients.evaluate_transfer(self.now, kind, took) {
+            Some(TransferOutcome::Measured { before, after }) => {
+                self.outbox.push(Action::Placement(PlacementEvent::TransferMeasured {
                     kind,
                     before,
                     after,
                 }));
             }
             // A report of a regression belongs to no survey, and surveys are numbered from 1.
-            Some(MoveOutcome::WorseOff) => self.send_to_leader(0, SurveyStep::Regression),
+            Some(TransferOutcome::Slower) => self.send_to_leader(0, SurveyStep::LatencyRegression),
             None => {}
         }
     }
 
     /// The clients of `harmed_member` are worse off since this member has got leadership.
-    fn undo_move(&mut self, harmed_member: Member) {
-        let Some(last) = self.placement.move_on_trial(self.origin.member) else { return };
-        let is_free = self.leadership.handover.is_none() && !self.leadership.search.is_pinned;
+    fn revert_transfer(&mut self, harmed_member: Member) {
+        let Some(last) = self.placement.transfer_on_trial(self.origin.member) else { return };
+        let is_free =
+            self.leadership.handover.is_none() && !self.leadership.leader_search.is_pinned;
         if !self.raft.is_leader() || !is_free || self.raft.has_stalled_disk(last.from) {
             return;
         }
         // The link of a member with few clients may have got worse, and the others would pay.
-        if !self.leadership.shares.is_major(harmed_member) {
+        if !self.leadership.load_shares.has_major_share(harmed_member) {
             return;
         }
 
         // Writes wait during each attempt, so there is only one.
         self.placement.end_trial();
-        self.outbox
-            .push(Action::Placement(PlacementEvent::Undoing { to: last.from, harmed_member }));
+        self.outbox.push(Action::Placement(PlacementEvent::TransferReverted {
+            to: last.from,
+            harmed_member,
+        }));
         self.transfer_back(last.from);
     }
 }

@@ -19,12 +19,18 @@ impl Node {
     pub(super) fn enqueue(&mut self, from: Member, commands: Vec<Arc<[u8]>>) {
         assert!(self.raft.is_leader(), "a follower queues writes");
         let until = self.now + self.settings.request_timeout;
-        let Leadership { proposals, notices, shares, budget_controller, .. } = &mut self.leadership;
+        let Leadership {
+            proposals,
+            commit_notices: notices,
+            load_shares: shares,
+            budget_controller,
+            ..
+        } = &mut self.leadership;
 
         for command in commands {
             shares.on_request(self.now, from, command.len());
             let proposal = Proposal::new(self.now, from, command, until);
-            if !proposal.is_announcement {
+            if !proposal.is_member_publish {
                 // A follower can answer a write before this leader has committed it (rule R93).
                 let ended = self.raft.commit().max(proposal.seen_index);
                 let overlaps = proposals.has_write_in_flight(ended);
@@ -52,7 +58,7 @@ impl Node {
 
             // Under a budget, each decision has its own report.
             let is_on = pacer.has_wait_credit();
-            if self.settings.goals.budget.is_empty() && proposals.note_batching(is_on) {
+            if self.settings.goals.budget.is_empty() && proposals.set_batching(is_on) {
                 self.on_batching_changed(is_on);
             }
         }
@@ -88,10 +94,18 @@ impl Node {
     }
 
     fn append(&mut self, proposal: Proposal) {
-        let Proposal { command, origin, request, revokes, since, changes_only_keys, .. } = proposal;
-        let write = LeaderWrite { origin: origin.member, since, changes_only_keys };
+        let Proposal {
+            command,
+            origin,
+            request,
+            revokes,
+            arrived_at: since,
+            changes_only_keys,
+            ..
+        } = proposal;
+        let write = LeaderWrite { origin: origin.member, arrived_at: since, changes_only_keys };
 
-        self.leadership.search.on_appended(command.len());
+        self.leadership.leader_search.on_appended(command.len());
 
         // The entry names its request, so the core's ticket is not needed.
         let handled = self.step(Input::Propose { ticket: 0, command });

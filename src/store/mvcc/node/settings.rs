@@ -3,7 +3,7 @@
 use laconic_raft::tuning::{FanOut, HeartbeatTo};
 use laconic_raft::{Micros, Tuning};
 
-use crate::control::{Goals, Timers};
+use crate::control::{Goals, TimerController};
 
 /// A member's timers and limits.
 #[derive(Clone, Debug)]
@@ -22,23 +22,23 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// How many applied entries stay in memory for slow followers. The log grows to twice as many
     /// before it drops any, and further while a follower is catching up.
-    pub kept_entries: u64,
+    pub retained_log_entries: u64,
     /// The limit on the size of those entries, which works in the same way.
-    pub kept_bytes: u64,
+    pub retained_log_bytes: u64,
     /// The size of the unsynced or unapplied entries at which a member stops taking more.
     pub backlog_bytes: u64,
     /// How long the members' recent pauses can keep one of them silent. The controller sets it.
-    pub usual_silence: Micros,
+    pub tolerated_silence: Micros,
     /// The time in which the scrub reads all that the member has stored.
     pub scrub_period: Micros,
     /// Whether this member gives or takes leadership to serve the clients faster.
-    pub places_leader: bool,
+    pub has_leader_placement: bool,
     /// Whether a leader lets its followers commit before it does (rule R93). Only the simulator
     /// turns this off, to compare.
-    pub announces: bool,
+    pub has_early_commits: bool,
     /// Whether a leader asks spare followers after late answers (rule R90). Only replays turn this
     /// off.
-    pub asks_spares: bool,
+    pub uses_spare_followers: bool,
 }
 
 impl Settings {
@@ -92,14 +92,14 @@ impl Settings {
             request_timeout: Micros::from_seconds(5) + election_timeout,
             snapshot_entries: 100_000,
             snapshot_bytes: 16 << 20,
-            kept_entries: 5_000,
-            kept_bytes: 8 << 20,
+            retained_log_entries: 5_000,
+            retained_log_bytes: 8 << 20,
             backlog_bytes: 32 << 20,
-            usual_silence: Micros(0),
+            tolerated_silence: Micros(0),
             scrub_period: Micros::from_seconds(7 * 24 * 3_600),
-            places_leader: false,
-            announces: true,
-            asks_spares: true,
+            has_leader_placement: false,
+            has_early_commits: true,
+            uses_spare_followers: true,
         }
     }
 
@@ -115,23 +115,23 @@ impl Settings {
         }
         // Nothing is measured yet, so the first election must work on any network.
         let timeout = self.tuning.election_timeout_min().max(Settings::ELECTION_TIMEOUT);
-        Timers::with_timeout(&self.tuning, timeout, &self.goals)
+        TimerController::with_timeout(&self.tuning, timeout, &self.goals)
     }
 
     /// How long a request waits before its member checks on the leader. A client needs about as
     /// long to find a new one.
     pub(super) fn leader_check_delay(&self) -> Micros {
-        Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
+        Micros(self.tuning.election_timeout_min_us / 2).max(self.tolerated_silence)
     }
 
     /// How long a write may take before its disk counts as stalled.
-    pub(super) fn stall_time(&self) -> Micros {
-        Micros(self.tuning.election_timeout_min_us / 2).max(self.usual_silence)
+    pub(super) fn disk_stall_threshold(&self) -> Micros {
+        Micros(self.tuning.election_timeout_min_us / 2).max(self.tolerated_silence)
     }
 
     /// How long a member that owes an answer stays silent. Then it gives a keepalive, long before
     /// an election timeout has passed.
-    pub(super) const fn longest_silence(&self) -> Micros {
+    pub(super) const fn keepalive_delay(&self) -> Micros {
         Micros(self.tuning.election_timeout_min_us / 10)
     }
 }

@@ -27,7 +27,7 @@ use crate::repair::DamageEvent;
 use crate::rescue;
 use crate::snapshot::Snapshot;
 use crate::state::State;
-use crate::values::Removal;
+use crate::values::RemovalResult;
 
 /// What the log in memory may keep for a follower, unless the state is very small or very large.
 const CATCH_UP_BYTES: u64 = 128 << 20;
@@ -44,8 +44,8 @@ impl Node {
     }
 
     /// How the last [`Node::defragment`] has ended; `None` while it goes on.
-    pub fn defragmented(&self) -> Option<Result<(), Error>> {
-        self.snapshotter.defragmented()
+    pub fn defragmentation_result(&self) -> Option<Result<(), Error>> {
+        self.snapshotter.defragmentation_result()
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
@@ -73,7 +73,7 @@ impl Node {
     }
 
     /// The last [`Action::Save`] has ended, and this `removal` has followed it.
-    pub fn on_saved(&mut self, now: Micros, result: SaveResult, removal: Removal) {
+    pub fn on_saved(&mut self, now: Micros, result: SaveResult, removal: RemovalResult) {
         self.now = now;
         self.snapshotter.end_save(now, &self.state, result, removal);
     }
@@ -104,7 +104,7 @@ impl Node {
         self.transfers.begin(member, transfer);
         let body = match transfer {
             Transfer::CatchUp => Body::Snapshot,
-            Transfer::Repair => Body::State,
+            Transfer::Repair => Body::StateResponse,
         };
         let frame = self.encode_frame(member, body);
         self.outbox.push(Action::SendSnapshot(member, frame, Box::new(self.snapshot())));
@@ -125,7 +125,7 @@ impl Node {
         let pause_until = now + self.settings.tuning.election_timeout_min();
         if self.transfers.end(member, pause_until) == Transfer::CatchUp {
             // The follower's answer to the next append shows whether it has the snapshot.
-            self.call_core(|raft, out| raft.resume_after(now, member, index, out));
+            self.call_core(|raft, out| raft.resume_after_snapshot(now, member, index, out));
         }
     }
 
@@ -134,7 +134,7 @@ impl Node {
     pub(super) fn on_state_arrived(&mut self, arrived: &State) {
         self.snapshotter.on_files_added();
         let damage = arrived.keys.damage().expect("a received state has files");
-        let lacks_values = damage.backlog().has_background;
+        let lacks_values = damage.summary().has_background;
         if lacks_values {
             let log = self.raft.log();
             let unapplied = log.range(self.state.index + 1, log.last_index());
@@ -181,16 +181,16 @@ impl Node {
         self.snapshotter.request_soon(&self.state.keys);
         self.leadership.leases.on_applied(self.now, &self.state, &lease_ids);
         if is_repair {
-            self.outbox.push(Action::Damage(DamageEvent::TookState { from: from.0 }));
+            self.outbox.push(Action::Damage(DamageEvent::InstalledPeerState { from: from.0 }));
         }
     }
 
     fn replace_state(&mut self, state: State) {
         assert!(state.index > self.state.index, "a snapshot takes the state back");
         self.state = state;
-        self.applier.on_install();
-        self.snapshotter.on_install(&self.state.keys);
-        self.repairs.on_install();
+        self.applier.on_snapshot_installed();
+        self.snapshotter.on_snapshot_installed(&self.state.keys);
+        self.repairs.on_snapshot_installed();
         // The snapshot may contain these writes, so they must not be repeated (rule R49).
         for id in self.requests.sent_writes() {
             self.fail(id, Error::Timeout);
@@ -205,8 +205,8 @@ impl Node {
             let first_kept = log.back_from(self.state.index, kept_entries, kept_bytes);
             first_kept - 1
         };
-        let kept_entries = self.settings.kept_entries;
-        let kept_bytes = self.settings.kept_bytes;
+        let kept_entries = self.settings.retained_log_entries;
+        let kept_bytes = self.settings.retained_log_bytes;
         // Dropping takes linear time, so the log first grows to twice what is kept.
         let has_doubled = last_droppable(2 * kept_entries, 2 * kept_bytes) > log.cleaned_through();
         if !has_doubled {

@@ -5,8 +5,8 @@ use laconic_raft::{Cause, Input, Member, Message, Micros, Round, Tuning};
 use laconic_records::{Decision, Fact, Knob, Reason};
 
 use super::Node;
-use super::action::{Action, Adjustment};
-use crate::control::{BudgetController, Delays, Goals, TimerPlan, Timers};
+use super::action::{Action, TuningChange};
+use crate::control::{BudgetController, Delays, Goals, TimerController, TimerPlan};
 use crate::frame::Body;
 use crate::measure::ExtraFollowerReason;
 
@@ -39,15 +39,15 @@ impl Node {
     /// Keeps this member from taking a pause like the recent ones for a crash or a stalled disk.
     pub(super) fn allow_for_pauses(&mut self) {
         if self.settings.goals.failover.is_some() {
-            self.settings.usual_silence =
+            self.settings.tolerated_silence =
                 TimerPlan::max_silence_after(self.timers.longest_pause(self.now));
         }
     }
 
     /// What a leader with a failover goal has measured, and the timers that it aims at.
-    pub fn plan(&self) -> Option<(Delays, TimerPlan)> {
+    pub fn timer_plan(&self) -> Option<(Delays, TimerPlan)> {
         let (delays, plan) = self.plan_for_goal()?;
-        let speedup = self.budget_controller().map_or(1, BudgetController::speedup);
+        let speedup = self.budget_controller().map_or(1, BudgetController::heartbeat_speedup);
         Some((delays, plan.sped_up(speedup, delays.shortest_timeout(&self.settings.tuning))))
     }
 
@@ -72,7 +72,7 @@ impl Node {
         if !self.timers.is_due(self.now) {
             return;
         }
-        let Some((delays, plan)) = self.plan() else { return };
+        let Some((delays, plan)) = self.timer_plan() else { return };
         let goals = self.settings.goals;
         let Some(next) = self.timers.step(self.now, plan, self.raft.tuning(), &goals) else {
             return;
@@ -84,14 +84,14 @@ impl Node {
             failover: plan.failover,
         };
         self.retune(next, delays.round_trip);
-        self.outbox.push(Action::Adjusted(Adjustment::Timers(delays, step)));
+        self.outbox.push(Action::TuningChanged(TuningChange::Timers(delays, step)));
     }
 
     /// A follower that is left out of the quorums gets only commit notices. Without a question, the
     /// leader would never learn that it has become fast again.
-    pub(super) fn time_spare_follower(&mut self, member: Member) {
+    pub(super) fn probe_excluded_follower(&mut self, member: Member) {
         let now = self.now;
-        if self.raft.is_left_out(member) && self.timers.is_stale(now, member) {
+        if self.raft.is_excluded_as_slow(member) && self.timers.is_stale(now, member) {
             self.call_core(|raft, out| raft.probe(now, member, out));
         }
     }
@@ -99,8 +99,8 @@ impl Node {
     /// Lets the core ask one more follower for each that has been late, if the budget allows that.
     pub(super) fn choose_spares(&mut self) {
         let present = self.raft.tuning().quorum_spares;
-        let mut wanted = self.leadership.spares.unreliable().len() as u64;
-        if !self.settings.asks_spares || !self.can_afford_followers(wanted <= present) {
+        let mut wanted = self.leadership.spare_followers.recently_late_followers().len() as u64;
+        if !self.settings.uses_spare_followers || !self.can_afford_followers(wanted <= present) {
             wanted = 0;
         }
         if wanted != present {
@@ -121,13 +121,13 @@ impl Node {
 
     /// An `append` that wants an answer leaves for `to`.
     pub(super) fn time_append(&mut self, to: Member, append: &Append) {
-        let spares = &mut self.leadership.spares;
-        self.timers.on_asked(self.now, to, append.round);
-        spares.on_asked(self.now, to, append.round);
+        let spares = &mut self.leadership.spare_followers;
+        self.timers.on_append_sent(self.now, to, append.round);
+        spares.on_append_sent(self.now, to, append.round);
 
         let has_spares = self.raft.tuning().quorum_spares > 0;
         let surplus = match append.cause {
-            Cause::Replicate if self.leadership.announcements.sends_third_copy => {
+            Cause::Replicate if self.leadership.early_commits.sends_third_copy => {
                 ExtraFollowerReason::ThirdCopy
             }
             Cause::Replicate | Cause::Confirm if has_spares => ExtraFollowerReason::Spares,
@@ -138,7 +138,7 @@ impl Node {
     }
 
     fn time_answer(&mut self, from: Member, round: Round) {
-        let spares = &mut self.leadership.spares;
+        let spares = &mut self.leadership.spare_followers;
         self.timers.on_answer(self.now, from, round);
         if let Some((surplus, place)) = spares.count_answer(round) {
             self.stats.on_fan_out(&self.raft, surplus, place);
@@ -147,7 +147,7 @@ impl Node {
         // No client waits for a learner, or for a follower that is too slow for the quorums.
         spares.on_answer(self.now, from, round, || {
             let voter = self.raft.followers().find(|follower| follower.member == from)?;
-            voter.round_trip.filter(|_| !self.raft.is_left_out(from))
+            voter.round_trip.filter(|_| !self.raft.is_excluded_as_slow(from))
         });
     }
 
@@ -172,7 +172,7 @@ impl Node {
         if is_pinned || !is_new || timeout > Goals::MAX_FAILOVER {
             return;
         }
-        let next = Timers::with_timeout(self.raft.tuning(), timeout, &self.settings.goals);
+        let next = TimerController::with_timeout(self.raft.tuning(), timeout, &self.settings.goals);
         // The leader may have other goals, and its timeout may not fit this member's other
         // settings.
         if next.check().is_ok() {
@@ -208,6 +208,6 @@ impl Node {
         let decision =
             Decision { knob: Knob::LingerUs, before, after, reason: Reason::Arrivals, measured: 0 };
         self.record(Fact::Decided(decision));
-        self.outbox.push(Action::Adjusted(Adjustment::BatchWait(Micros(after))));
+        self.outbox.push(Action::TuningChanged(TuningChange::BatchWait(Micros(after))));
     }
 }

@@ -12,17 +12,17 @@ use crate::command::{CommandSummary, RequestId};
 use crate::frame::ReadResult;
 
 impl Node {
-    /// Starts a linearizable read of the users and roles. It ends with an [`Action::Read`]. The
-    /// rest of the state may then still be old.
+    /// Starts a linearizable read of the users and roles. It ends with an [`Action::ReplyToRead`].
+    /// The rest of the state may then still be old.
     pub fn read_users(&mut self, now: Micros) -> RequestId {
         let id = self.read(now);
-        self.requests.limit_to_users(id);
+        self.requests.mark_as_auth_read(id);
         id
     }
 
     /// Ends the reads of users that wait only for entries without a change of users.
-    pub(super) fn finish_reads_of_users(&mut self) {
-        if !self.requests.has_reads_of_users() {
+    pub(super) fn finish_auth_reads(&mut self) {
+        if !self.requests.has_auth_reads() {
             return;
         }
         let mut through = self.same_users_through.max(self.state.index);
@@ -30,9 +30,9 @@ impl Node {
             through += 1;
         }
         self.same_users_through = through;
-        for id in self.requests.take_reads_of_users(through) {
-            if let Some((_, timeline)) = self.finish(id, RequestOutcome::Read) {
-                self.outbox.push(Action::Read(id, Ok(ReadResult::Confirmed), timeline));
+        for id in self.requests.take_auth_reads(through) {
+            if let Some((_, timeline)) = self.finish_request(id, RequestOutcome::Read) {
+                self.outbox.push(Action::ReplyToRead(id, Ok(ReadResult::Confirmed), timeline));
             }
         }
     }

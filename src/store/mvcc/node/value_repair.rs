@@ -1,8 +1,8 @@
 //! Repairs damaged values from the other members, and serves their repairs (rule R61).
 //!
-//! Whoever fails to read a value reports it to the state's [`Damage`]. This member then checks the
-//! rest of that file, and asks all others for copies, in rounds of a limited size. The next save
-//! stores the copies, and moves everything else out of the file.
+//! Whoever fails to read a value reports it to the state's [`DamageTracker`]. This member then
+//! checks the rest of that file, and asks all others for copies, in rounds of a limited size. The
+//! next save stores the copies, and moves everything else out of the file.
 //!
 //! An entry that needs a damaged value is *blocked*. If no copy comes, there are two ways on:
 //!
@@ -14,20 +14,20 @@ use laconic_raft::{Index, Member, MemberSet, Micros};
 use super::Node;
 use super::action::Action;
 use super::parts::FetchRound;
-use crate::frame::{Body, Copy, FetchResponse};
+use crate::frame::{Body, FetchResponse, ValueCopy};
 use crate::repair::{DamageEvent, RepairJob, RepairJobKind, RepairResult, TaskResult};
-use crate::values::{Damage, DamageSummary, Version};
+use crate::values::{DamageSummary, DamageTracker, Version};
 
 /// One round asks for as much as the smallest segment has, but at least for one value.
-const ROUND_SEGMENTS: usize = 1;
+const FETCH_SIZE_SEGMENTS: usize = 1;
 /// What a value takes in the messages of a round, besides its key and its bytes.
-const ROUND_OVERHEAD_BYTES: usize = 256;
+const FETCH_OVERHEAD_BYTES: usize = 256;
 /// The repaired values that may wait in memory for a save, in the smallest segments. Beyond that,
 /// only those that someone waits for are fetched.
-const REPAIRED_SEGMENTS: usize = 16;
+const MAX_UNSAVED_REPAIR_SEGMENTS: usize = 16;
 
 impl Node {
-    fn damage(&self) -> &Damage {
+    fn damage(&self) -> &DamageTracker {
         self.state.keys.damage().expect("a member's state has files")
     }
 
@@ -36,13 +36,13 @@ impl Node {
     }
 
     /// Whether so many repaired values wait in memory that they must be saved first.
-    fn has_many_repaired(&self, backlog: DamageSummary) -> bool {
-        backlog.repaired_bytes >= REPAIRED_SEGMENTS * self.segment_bytes()
+    fn must_save_repaired_values(&self, backlog: DamageSummary) -> bool {
+        backlog.repaired_bytes >= MAX_UNSAVED_REPAIR_SEGMENTS * self.segment_bytes()
     }
 
-    fn should_begin_round(&self, backlog: DamageSummary) -> bool {
-        let has_work =
-            backlog.has_awaited || (backlog.has_background && !self.has_many_repaired(backlog));
+    fn should_begin_fetch(&self, backlog: DamageSummary) -> bool {
+        let has_work = backlog.has_awaited
+            || (backlog.has_background && !self.must_save_repaired_values(backlog));
         has_work && !self.repairs.has_round() && !self.repairs.has_given_up()
     }
 
@@ -52,13 +52,13 @@ impl Node {
             self.damage().retry_lost();
         }
         self.end_round_if_over();
-        let backlog = self.damage().backlog();
+        let backlog = self.damage().summary();
         if backlog.has_findings {
             for finding in self.damage().take_findings() {
-                self.outbox.push(Action::Damage(DamageEvent::Found(finding)));
+                self.outbox.push(Action::Damage(DamageEvent::DamageFound(finding)));
             }
         }
-        if self.should_begin_round(backlog) {
+        if self.should_begin_fetch(backlog) {
             self.begin_round();
             // A member that is alone has its answer at once.
             self.end_round_if_over();
@@ -71,7 +71,7 @@ impl Node {
         let expects_more = expects_copies || backlog.has_unchecked;
         let is_settled = !expects_more && !self.repairs.is_job_running();
         let has_unsaved = backlog.repaired_bytes > 0 || backlog.has_bad_files;
-        if (has_unsaved && is_settled) || self.has_many_repaired(backlog) {
+        if (has_unsaved && is_settled) || self.must_save_repaired_values(backlog) {
             self.snapshotter.request_repair(&self.state.keys);
         }
     }
@@ -79,7 +79,7 @@ impl Node {
     /// Whether a repair is in progress that this member can soon finish without the others. A
     /// member that stops waits for that, because a deleted file is lost once it is closed.
     pub fn is_repairing(&self) -> bool {
-        let backlog = self.damage().backlog();
+        let backlog = self.damage().summary();
         let has_work = backlog.has_bad_files
             || backlog.repaired_bytes > 0
             || self.snapshotter.is_storing_repair();
@@ -101,10 +101,10 @@ impl Node {
     }
 
     pub(super) fn repair_deadline(&self) -> Micros {
-        let backlog = self.damage().backlog();
+        let backlog = self.damage().summary();
         let can_start_job = !self.repairs.is_job_running();
         let has_work = backlog.has_findings
-            || self.should_begin_round(backlog)
+            || self.should_begin_fetch(backlog)
             || (backlog.has_unchecked && can_start_job);
         if has_work {
             return self.now;
@@ -123,12 +123,12 @@ impl Node {
     }
 
     fn begin_round(&mut self) {
-        let max_bytes = ROUND_SEGMENTS * self.segment_bytes();
+        let max_bytes = FETCH_SIZE_SEGMENTS * self.segment_bytes();
         let mut bytes = 0;
-        let mut versions = self.damage().wanted(|version| {
+        let mut versions = self.damage().versions_to_fetch(|version| {
             let has_room = bytes < max_bytes;
-            bytes += version.key().len() + version.numbers().value_bytes as usize;
-            bytes += ROUND_OVERHEAD_BYTES;
+            bytes += version.key().len() + version.metadata().value_bytes as usize;
+            bytes += FETCH_OVERHEAD_BYTES;
             has_room
         });
         // The newest values are still in memory, and the kernel may have cached others before the
@@ -137,7 +137,7 @@ impl Node {
         let copy_of = |version: &Version| {
             let value =
                 values.in_memory(version).or_else(|| values.storage()?.read_cached(version))?;
-            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+            Some(ValueCopy { revision: version.revision(), digest: version.digest(), value })
         };
         let own = Vec::from_iter(versions.iter().filter_map(copy_of));
         self.take_copies(self.origin.member, own);
@@ -150,7 +150,7 @@ impl Node {
         let until = self.now + self.settings.tuning.election_timeout_min();
         let fetch = self.repairs.begin_round(versions, others, until);
         for member in others.iter() {
-            self.send(member, Body::Fetch(fetch.clone()));
+            self.send(member, Body::FetchRequest(fetch.clone()));
         }
     }
 
@@ -158,17 +158,17 @@ impl Node {
     pub(super) fn resend_fetch(&mut self, member: Member) {
         self.repairs.expedite_retry(self.now);
         if let Some(fetch) = self.repairs.unanswered_fetch(member) {
-            self.send(member, Body::Fetch(fetch));
+            self.send(member, Body::FetchRequest(fetch));
         }
     }
 
     /// Takes the values that `from` has sent. Each is checked, so even a late answer is good.
-    pub(super) fn on_copies(&mut self, from: Member, answer: FetchResponse) {
-        self.repairs.on_answer(from, answer.round, answer.applied);
+    pub(super) fn on_fetch_response(&mut self, from: Member, answer: FetchResponse) {
+        self.repairs.on_answer(from, answer.round, answer.applied_index);
         self.take_copies(from, answer.copies);
     }
 
-    fn take_copies(&mut self, from: Member, copies: Vec<Copy>) {
+    fn take_copies(&mut self, from: Member, copies: Vec<ValueCopy>) {
         let mut values = 0;
         for copy in copies {
             if self.damage().repair(copy.revision, copy.digest, copy.value) {
@@ -186,9 +186,9 @@ impl Node {
         let values = self.state.keys.values();
         let copy_of = |version: &Version| {
             let value = values.in_memory(version)?;
-            Some(Copy { revision: version.revision(), digest: version.digest(), value })
+            Some(ValueCopy { revision: version.revision(), digest: version.digest(), value })
         };
-        let wanted = self.damage().wanted(|_| true);
+        let wanted = self.damage().versions_to_fetch(|_| true);
         let copies = Vec::from_iter(wanted.iter().filter_map(copy_of));
         self.take_copies(self.origin.member, copies);
     }
@@ -201,16 +201,16 @@ impl Node {
             self.take_copies_from_memory();
         }
         // A member that is cut off has learnt nothing, and asks again.
-        if round.answers.is_empty() && !round.silent.is_empty() {
+        if round.answers.is_empty() && !round.awaited_members.is_empty() {
             return;
         }
         for version in &round.versions {
             if !self.damage().is_wanted(version) {
                 continue;
             }
-            if self.damage().give_up(version) {
+            if self.damage().mark_lost(version) {
                 let key = version.key().to_vec();
-                let lost = DamageEvent::Lost { key, revision: version.revision() };
+                let lost = DamageEvent::ValueLost { key, revision: version.revision() };
                 self.outbox.push(Action::Damage(lost));
             }
             self.repairs.plan_retry(self.now);
@@ -227,19 +227,20 @@ impl Node {
         // Only a leader's state can also be ahead of this member's log.
         let best = past.max_by_key(|(member, _)| Some(*member) == self.raft.leader());
         if let Some(&(member, _)) = best {
-            return self.send(member, Body::WantState(blocked));
+            return self.send(member, Body::StateRequest(blocked));
         }
         // A member that is silent or behind may yet apply the entry with the value.
         let are_all_here = round.answers.iter().all(|(_, applied)| *applied + 1 == blocked);
-        if round.silent.is_empty() && are_all_here {
+        if round.awaited_members.is_empty() && are_all_here {
             self.applier.skip_lost_values();
-            let event = DamageEvent::AppliedWithout { index: blocked, key: version.key().to_vec() };
+            let event =
+                DamageEvent::AppliedWithoutValue { index: blocked, key: version.key().to_vec() };
             self.outbox.push(Action::Damage(event));
         }
     }
 
     /// The last apply job has ended before an entry that needs the value of `version`.
-    pub(super) fn on_blocked(&mut self, version: Version) {
+    pub(super) fn on_apply_blocked(&mut self, version: Version) {
         let is_unrepaired = self.damage().expedite(&version);
         // By then a round has ended, and a state that it has led to may have come.
         let pause = if is_unrepaired { self.settings.request_timeout } else { Micros(0) };
@@ -251,9 +252,9 @@ impl Node {
             return;
         }
         let task = if let Some((member, fetch)) = self.repairs.take_fetch() {
-            RepairJobKind::Serve(member, fetch)
+            RepairJobKind::ServeCopies(member, fetch)
         } else if backlog.has_unchecked {
-            RepairJobKind::Check(self.damage().take_unchecked())
+            RepairJobKind::CheckFiles(self.damage().take_unchecked())
         } else if let Some(step) = self.scrub.take_step(self.now, &self.state.keys) {
             RepairJobKind::Scrub(step)
         } else {
@@ -269,7 +270,7 @@ impl Node {
         self.now = now;
         self.repairs.end_job();
         match result.0 {
-            TaskResult::Served(member, copies) => self.send(member, Body::Copies(copies)),
+            TaskResult::Served(member, copies) => self.send(member, Body::FetchResponse(copies)),
             TaskResult::Checked => {}
             TaskResult::Scrubbed(next) => self.scrub.continue_at(next),
         }

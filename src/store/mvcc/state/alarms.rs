@@ -16,14 +16,17 @@ impl Alarms {
         self.0.iter().any(|(active, _)| *active == kind)
     }
 
-    /// Only [`AlarmMember::CLOSED`] if `is_closed`, and otherwise none.
+    /// Only [`AlarmMember::CLOSED_FOR_MIGRATION`] if `is_closed`, and otherwise none.
     pub fn closed_if(is_closed: bool) -> Alarms {
-        is_closed.then_some(AlarmMember::CLOSED).into_iter().collect()
+        is_closed.then_some(AlarmMember::CLOSED_FOR_MIGRATION).into_iter().collect()
     }
 
     /// Whether a move has closed the store.
     pub fn is_closed(&self) -> bool {
-        self.0.contains(&(AlarmMember::CLOSED.alarm, AlarmMember::CLOSED.member_id))
+        self.0.contains(&(
+            AlarmMember::CLOSED_FOR_MIGRATION.alarm,
+            AlarmMember::CLOSED_FOR_MIGRATION.member_id,
+        ))
     }
 
     /// The alarms of this type. As in etcd, [`alarm::NONE`] asks for all.
@@ -40,7 +43,7 @@ impl Alarms {
     /// Fails while the states differ, but not in a store that is only closed. Patroni demotes its
     /// database if it cannot read for 10 s.
     pub(super) fn check_readable(&self) -> Result<(), Error> {
-        if self.is_closed() && self.list(alarm::CORRUPT) == [AlarmMember::CLOSED] {
+        if self.is_closed() && self.list(alarm::CORRUPT) == [AlarmMember::CLOSED_FOR_MIGRATION] {
             return Ok(());
         }
         self.check_corruption()

@@ -7,7 +7,7 @@ use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType};
 use prost::{DecodeError, Message};
 
-use super::coverage::{Coverage, CoverageCache};
+use super::coverage::{PermissionCache, UserPermissions};
 use super::keys::in_range;
 use super::table::Table;
 use crate::api::{Bytes, GrantPermissionRequest, Permission, Role, User, UserRoleRequest};
@@ -30,12 +30,12 @@ pub struct Auth {
     pub roles: Table<Role>,
     /// The key that signs simple tokens. It is empty until the first login, and in no backup.
     pub token_key: Bytes,
-    coverages: CoverageCache,
+    permission_cache: PermissionCache,
 }
 
 /// An [`Auth`] as it is stored on disk, so field numbers must never change.
 #[derive(PartialEq, Message)]
-struct Stored {
+struct StoredAuth {
     #[prost(bool, tag = "1")]
     is_enabled: bool,
     #[prost(uint64, tag = "2")]
@@ -48,24 +48,29 @@ struct Stored {
     token_key: Bytes,
 }
 
-impl Stored {
-    fn without_tables(auth: &Auth) -> Stored {
+impl StoredAuth {
+    fn without_tables(auth: &Auth) -> StoredAuth {
         let Auth { is_enabled, changes, .. } = *auth;
-        Stored { is_enabled, changes, token_key: auth.token_key.clone(), ..Stored::default() }
+        StoredAuth {
+            is_enabled,
+            changes,
+            token_key: auth.token_key.clone(),
+            ..StoredAuth::default()
+        }
     }
 
-    fn of(auth: &Auth) -> Stored {
-        Stored {
+    fn of(auth: &Auth) -> StoredAuth {
+        StoredAuth {
             users: auth.users.values().map(|user| (user.name.clone(), user.clone())).collect(),
             roles: auth.roles.values().map(|role| (role.name.clone(), role.clone())).collect(),
-            ..Stored::without_tables(auth)
+            ..StoredAuth::without_tables(auth)
         }
     }
 }
 
 impl Message for Auth {
     fn encode_raw(&self, out: &mut impl BufMut) {
-        Stored::of(self).encode_raw(out);
+        StoredAuth::of(self).encode_raw(out);
     }
 
     fn merge_field(
@@ -75,7 +80,7 @@ impl Message for Auth {
         input: &mut impl Buf,
         context: DecodeContext,
     ) -> Result<(), DecodeError> {
-        let mut stored = Stored::without_tables(self);
+        let mut stored = StoredAuth::without_tables(self);
         stored.merge_field(tag, wire_type, input, context)?;
         self.is_enabled = stored.is_enabled;
         self.changes = stored.changes;
@@ -86,7 +91,7 @@ impl Message for Auth {
     }
 
     fn encoded_len(&self) -> usize {
-        Stored::of(self).encoded_len()
+        StoredAuth::of(self).encoded_len()
     }
 
     fn clear(&mut self) {
@@ -96,7 +101,7 @@ impl Message for Auth {
 
 impl PartialEq for Auth {
     fn eq(&self, other: &Auth) -> bool {
-        Stored::without_tables(self) == Stored::without_tables(other)
+        StoredAuth::without_tables(self) == StoredAuth::without_tables(other)
             && self.users == other.users
             && self.roles == other.roles
     }
@@ -104,7 +109,7 @@ impl PartialEq for Auth {
 
 impl fmt::Debug for Auth {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Stored::of(self).fmt(out)
+        StoredAuth::of(self).fmt(out)
     }
 }
 
@@ -145,19 +150,19 @@ impl Auth {
 
     /// Whether anything has ever changed. Members of 0.1.3 cannot follow such a cluster.
     pub fn is_used(&self) -> bool {
-        let Auth { is_enabled, changes, users, roles, token_key, coverages: _ } = self;
+        let Auth { is_enabled, changes, users, roles, token_key, permission_cache: _ } = self;
         let is_empty = users.is_empty() && roles.is_empty() && token_key.is_empty();
         *is_enabled || *changes > 0 || !is_empty
     }
 
     /// What `user` may read and write, if that has been computed since the last change.
-    pub(crate) fn known_coverage(&self, user: &User) -> Option<Coverage> {
-        self.coverages.get(user)
+    pub(crate) fn cached_permissions(&self, user: &User) -> Option<UserPermissions> {
+        self.permission_cache.get(user)
     }
 
     /// Computes what `user` may read and write. That takes as long as it has permissions.
-    pub(crate) fn compute_coverage(&self, user: &User) -> Coverage {
-        self.coverages.compute(user, &self.roles)
+    pub(crate) fn compute_permissions(&self, user: &User) -> UserPermissions {
+        self.permission_cache.compute(user, &self.roles)
     }
 
     /// A copy of a user, to change and insert again.
@@ -233,7 +238,7 @@ impl Auth {
                 self.roles.insert(role);
             }
         }
-        self.coverages = CoverageCache::default();
+        self.permission_cache = PermissionCache::default();
         self.changes = self.changes.saturating_add(1);
         Ok(())
     }

@@ -14,7 +14,7 @@ use crate::lock::locked;
 
 /// A role with more permissions is merged once for all its users. Smaller ones are merged for each
 /// user, so that a check need not search each of many roles.
-const SMALL_ROLE: usize = 64;
+const MAX_SMALL_ROLE_PERMISSIONS: usize = 64;
 
 /// What a permission allows.
 #[derive(Clone, Copy)]
@@ -50,7 +50,7 @@ impl MergedRanges {
         Arc::new(MergedRanges { readable: merge(&all, READ), writable: merge(&all, WRITE) })
     }
 
-    fn reach(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
+    fn allowed_range_end(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
         let ranges = match access {
             Access::Read => &self.readable,
             Access::Write => &self.writable,
@@ -62,42 +62,42 @@ impl MergedRanges {
 
 /// The permissions of one user.
 #[derive(Clone)]
-pub struct Coverage(Arc<[Arc<MergedRanges>]>);
+pub struct UserPermissions(Arc<[Arc<MergedRanges>]>);
 
-impl Coverage {
+impl UserPermissions {
     /// The end of an allowed range that has `key`; `None` if `key` is not allowed.
-    pub fn reach(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
-        self.0.iter().filter_map(|merged| merged.reach(access, key)).max()
+    pub fn allowed_range_end(&self, access: Access, key: &[u8]) -> Option<&RangeEnd> {
+        self.0.iter().filter_map(|merged| merged.allowed_range_end(access, key)).max()
     }
 }
 
 /// What has been computed for one set of users and roles. Its locks are held only for a look-up.
 #[derive(Default)]
-pub struct CoverageCache {
-    users: Mutex<BTreeMap<String, Coverage>>,
+pub struct PermissionCache {
+    users: Mutex<BTreeMap<String, UserPermissions>>,
     large_roles: Mutex<BTreeMap<String, Arc<MergedRanges>>>,
 }
 
 /// Users and roles are cloned to be changed, so the clone starts empty.
-impl Clone for CoverageCache {
-    fn clone(&self) -> CoverageCache {
-        CoverageCache::default()
+impl Clone for PermissionCache {
+    fn clone(&self) -> PermissionCache {
+        PermissionCache::default()
     }
 }
 
-impl CoverageCache {
+impl PermissionCache {
     /// The coverage of `user`, if it has been computed.
-    pub fn get(&self, user: &User) -> Option<Coverage> {
+    pub fn get(&self, user: &User) -> Option<UserPermissions> {
         locked(&self.users).get(&user.name).cloned()
     }
 
     /// Computes the coverage of `user`, and keeps it.
-    pub fn compute(&self, user: &User, roles: &Table<Role>) -> Coverage {
+    pub fn compute(&self, user: &User, roles: &Table<Role>) -> UserPermissions {
         let own = user.roles.iter().filter_map(|name| roles.get(name));
         let (small, large): (Vec<_>, Vec<_>) =
-            own.partition(|role| role.permissions.len() <= SMALL_ROLE);
+            own.partition(|role| role.permissions.len() <= MAX_SMALL_ROLE_PERMISSIONS);
         let large = large.into_iter().map(|role| self.of_large_role(role));
-        let coverage = Coverage(large.chain([MergedRanges::of(small)]).collect());
+        let coverage = UserPermissions(large.chain([MergedRanges::of(small)]).collect());
         locked(&self.users).insert(user.name.clone(), coverage.clone());
         coverage
     }

@@ -7,31 +7,31 @@ use crate::error::Error;
 use crate::values::Version;
 
 /// The versions whose values are missing, each with its position among those of the response.
-pub(super) type Missing = Vec<(usize, Version)>;
+pub(super) type MissingValues = Vec<(usize, Version)>;
 
 /// Puts versions into one response, within its limit.
-pub(super) struct Loader {
+pub(super) struct ValueLoader {
     pub limit: ReadLimit,
     /// How many versions the response has so far.
     count: usize,
     /// `None` if values are read at once.
-    pub missing: Option<Missing>,
+    pub missing: Option<MissingValues>,
 }
 
-impl Loader {
+impl ValueLoader {
     /// A loader that reads from the disk.
-    pub const fn eager(limit: ReadLimit) -> Loader {
-        Loader { limit, count: 0, missing: None }
+    pub const fn eager(limit: ReadLimit) -> ValueLoader {
+        ValueLoader { limit, count: 0, missing: None }
     }
 
     /// A loader that takes only the values that are in memory.
-    pub const fn lazy(limit: ReadLimit) -> Loader {
-        Loader { limit, count: 0, missing: Some(Vec::new()) }
+    pub const fn lazy(limit: ReadLimit) -> ValueLoader {
+        ValueLoader { limit, count: 0, missing: Some(Vec::new()) }
     }
 
     /// Counts the next version of the response with its value, and returns its position.
     fn admit(&mut self, version: &Version) -> Result<usize, Error> {
-        self.limit.spend(version.key().len() as u64 + version.numbers().value_bytes)?;
+        self.limit.spend(version.key().len() as u64 + version.metadata().value_bytes)?;
         self.count += 1;
         Ok(self.count - 1)
     }

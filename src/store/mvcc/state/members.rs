@@ -16,19 +16,19 @@ const INCARNATIONS_PER_SLOT: u32 = 1 << 22;
 
 /// The latest member with a given rank.
 #[derive(Clone, PartialEq, Message)]
-pub struct Slot {
+pub struct MemberSlot {
     /// The member as clients see it.
     #[prost(message, required, tag = "1")]
     pub member: MemberInfo,
     /// The member's first incarnation; 0 for an initial member (rule R39).
     #[prost(uint32, tag = "2")]
-    pub since: u32,
+    pub first_incarnation: u32,
     /// The index of its removal. Protobuf has 0 for an absent number, so a member has 0.
     #[prost(uint64, tag = "3")]
     pub removed_at: u64,
 }
 
-impl Slot {
+impl MemberSlot {
     /// Whether the slot's member was removed.
     pub const fn is_removed(&self) -> bool {
         self.removed_at > 0
@@ -47,24 +47,25 @@ impl MemberInfo {
 pub struct Members {
     /// The slots that were ever used, by rank.
     #[prost(message, repeated, tag = "1")]
-    pub slots: Vec<Slot>,
+    pub slots: Vec<MemberSlot>,
 }
 
 impl Members {
     /// The members of a new cluster, in the order of their ranks.
     pub fn initial(members: impl IntoIterator<Item = MemberInfo>) -> Members {
-        let slots = members.into_iter().map(|member| Slot { member, ..Slot::default() });
+        let slots =
+            members.into_iter().map(|member| MemberSlot { member, ..MemberSlot::default() });
         Members { slots: slots.collect() }
     }
 
     /// All slots, including those of removed members.
-    pub fn ranked(&self) -> impl Iterator<Item = (Member, &Slot)> {
+    pub fn slots_by_rank(&self) -> impl Iterator<Item = (Member, &MemberSlot)> {
         (0..).map(Member).zip(&self.slots)
     }
 
     /// The current members.
     pub fn current(&self) -> impl Iterator<Item = (Member, &MemberInfo)> {
-        self.ranked()
+        self.slots_by_rank()
             .filter(|(_, slot)| !slot.is_removed())
             .map(|(rank, slot)| (rank, &slot.member))
     }
@@ -77,7 +78,7 @@ impl Members {
         self.current().find(|(_, member)| member.id == id).ok_or(Error::MemberNotFound)
     }
 
-    fn slot(&mut self, id: u64) -> Result<&mut Slot, Error> {
+    fn slot(&mut self, id: u64) -> Result<&mut MemberSlot, Error> {
         let (rank, _) = self.find(id)?;
         Ok(&mut self.slots[rank.rank()])
     }
@@ -101,15 +102,22 @@ impl Members {
             return Err(Error::TooManyMembers);
         }
         if self.slots.len() < RANKS {
-            self.slots.push(Slot { member, since: INCARNATIONS_PER_SLOT, removed_at: 0 });
+            self.slots.push(MemberSlot {
+                member,
+                first_incarnation: INCARNATIONS_PER_SLOT,
+                removed_at: 0,
+            });
             return Ok(());
         }
         // The rank that has been free the longest is the least likely to be in any log. The new
         // member's incarnations follow all of the old one's, so no member confuses them (rule R39).
         let free = self.slots.iter_mut().filter(|slot| slot.is_removed());
         let slot = free.min_by_key(|slot| slot.removed_at).ok_or(Error::TooManyMembers)?;
-        let since = slot.since.checked_add(INCARNATIONS_PER_SLOT).ok_or(Error::TooManyMembers)?;
-        *slot = Slot { member, since, removed_at: 0 };
+        let since = slot
+            .first_incarnation
+            .checked_add(INCARNATIONS_PER_SLOT)
+            .ok_or(Error::TooManyMembers)?;
+        *slot = MemberSlot { member, first_incarnation: since, removed_at: 0 };
         Ok(())
     }
 

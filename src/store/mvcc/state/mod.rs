@@ -35,12 +35,12 @@ use laconic_raft::Index;
 pub use crate::values::{Revision, Version};
 pub use alarms::Alarms;
 pub use auth::{Auth, ROOT};
-pub(crate) use coverage::{Access, Coverage};
+pub(crate) use coverage::{Access, UserPermissions};
 pub use keys::{Change, Keys, NEVER_COMPACTED, in_range};
 pub use leases::Leases;
 pub use limits::Limits;
 pub(crate) use limits::StoredLimits;
-pub use members::{MAX_MEMBERS, Members, RANKS, Slot};
+pub use members::{MAX_MEMBERS, MemberSlot, Members, RANKS};
 pub(crate) use read_limit::returned_bytes;
 pub(crate) use restorer::MAX_NUMBER;
 pub use restorer::Restorer;
@@ -53,12 +53,12 @@ use crate::api::{AlarmMember, Bytes, Request, Response, alarm};
 use crate::command::{Lease, Write};
 use crate::error::{ApplyError, Error};
 use crate::values::SourceEntry;
-use loader::Loader;
+use loader::ValueLoader;
 use read_limit::ReadLimit;
 use txn::{ResponseStatus, Txn, needs_prior_state};
 
 /// What a lease or a member costs towards the quota. A lease takes at least that in etcd.
-const ITEM_BYTES: u64 = 28;
+const LEASE_OR_MEMBER_BYTES: u64 = 28;
 /// The longest lease that etcd grants, in seconds.
 const MAX_TTL: i64 = 9_000_000_000;
 
@@ -109,7 +109,7 @@ impl State {
     /// The size that counts towards the quota, in bytes.
     pub fn size(&self) -> u64 {
         let items = self.leases.len() + self.members.slots.len();
-        self.keys.quota_bytes() + items as u64 * ITEM_BYTES
+        self.keys.quota_bytes() + items as u64 * LEASE_OR_MEMBER_BYTES
     }
 
     /// Whether any member has raised an alarm of this type.
@@ -127,7 +127,7 @@ impl State {
     /// # Errors
     /// As in etcd, or if a value is damaged.
     pub fn read(&self, request: &Request) -> Result<Response, Error> {
-        self.answer(request, Loader::eager(ReadLimit::of(&self.keys)))
+        self.answer(request, ValueLoader::eager(ReadLimit::of(&self.keys)))
             .map(DraftResponse::into_response)
     }
 
@@ -136,11 +136,11 @@ impl State {
     ///
     /// # Errors
     /// As in etcd.
-    pub fn draft(&self, request: &Request) -> Result<DraftResponse, Error> {
-        self.answer(request, Loader::lazy(ReadLimit::of(&self.keys)))
+    pub fn read_lazily(&self, request: &Request) -> Result<DraftResponse, Error> {
+        self.answer(request, ValueLoader::lazy(ReadLimit::of(&self.keys)))
     }
 
-    fn answer(&self, request: &Request, mut loader: Loader) -> Result<DraftResponse, Error> {
+    fn answer(&self, request: &Request, mut loader: ValueLoader) -> Result<DraftResponse, Error> {
         // The ranges are counted while they run. The comparisons must be counted before.
         ReadLimit::of(&self.keys).estimate(&self.keys, request, &|_, _| Ok(()))?;
         self.alarms.check_readable()?;
@@ -157,10 +157,10 @@ impl State {
 
         let mut keys = self.keys.clone();
         let txn = Txn::new(&mut keys, None, &self.leases, Some(loader), LostValuePolicy::Wait);
-        match txn.run(request).map_err(ApplyError::on_a_view)? {
+        match txn.run(request).map_err(ApplyError::into_read_error)? {
             ResponseStatus::Built(draft) => Ok(draft),
             ResponseStatus::Failed(error) => Err(error),
-            ResponseStatus::Unwanted => unreachable!("the client of a read is here"),
+            ResponseStatus::NotNeeded => unreachable!("the client of a read is here"),
         }
     }
 
@@ -204,10 +204,10 @@ impl State {
             ClientLocation::Here,
             LostValuePolicy::Wait,
         );
-        let mut outcome = applied.map_err(ApplyError::on_a_view)?;
+        let mut outcome = applied.map_err(ApplyError::into_read_error)?;
 
         if let Outcome::Keys(draft) = &mut outcome {
-            draft.read().map_err(Error::after_effect)?;
+            draft.read().map_err(Error::for_applied_write)?;
         }
         Ok(outcome)
     }
@@ -280,7 +280,7 @@ impl State {
         // While a clone exists, each change copies its nodes. So most requests do without one.
         let before = needs_prior_state(request).then(|| self.keys.clone());
         let loader =
-            (client == ClientLocation::Here).then(|| Loader::lazy(ReadLimit::of(&self.keys)));
+            (client == ClientLocation::Here).then(|| ValueLoader::lazy(ReadLimit::of(&self.keys)));
         let txn = Txn::new(&mut self.keys, before.as_ref(), &self.leases, loader, on_loss);
         let result = txn.run(request);
         if result.is_err() {
@@ -294,15 +294,15 @@ impl State {
         self.close_revision(source);
         match answer {
             ResponseStatus::Built(draft) => Ok(Outcome::Keys(draft)),
-            ResponseStatus::Unwanted => Ok(Outcome::Done(self.keys.revision())),
-            ResponseStatus::Failed(error) => Err(error.after_effect().into()),
+            ResponseStatus::NotNeeded => Ok(Outcome::Done(self.keys.revision())),
+            ResponseStatus::Failed(error) => Err(error.for_applied_write().into()),
         }
     }
 
     /// Ends the revision in progress, whose values came from `source`, and counts it for the
     /// limits.
     fn close_revision(&mut self, source: SourceEntry) {
-        if self.limits.are_touched(&self.keys) {
+        if self.limits.is_any_touched(&self.keys) {
             Arc::make_mut(&mut self.limits).on_revision(&self.keys);
         }
         self.keys.close_revision(source);
@@ -334,7 +334,7 @@ impl State {
     fn delete_lease(&mut self, id: i64) -> Result<(), Error> {
         self.leases.remove(id).ok_or(Error::LeaseNotFound)?;
 
-        let keys = self.keys.of_lease(id, &[]);
+        let keys = self.keys.keys_of_lease(id, &[]);
         for key in Vec::from_iter(keys.map(Bytes::copy_from_slice)) {
             self.keys.delete(key);
         }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::keys::Keys;
-use super::loader::Loader;
+use super::loader::ValueLoader;
 use super::read_limit::ReadLimit;
 use crate::api::{
     Bytes, KeyValue, RangeRequest, RangeResponse, ResponseHeader, sort_order, sort_target,
@@ -61,9 +61,9 @@ impl RangeRequest {
 pub(super) fn read(
     keys: &Keys,
     request: &RangeRequest,
-    loader: &mut Loader,
+    loader: &mut ValueLoader,
 ) -> Result<RangeResponse, Error> {
-    let revision = keys.resolve(request.revision)?;
+    let revision = keys.resolve_revision(request.revision)?;
     let (mut found, count) = find(keys, request, revision, &mut loader.limit)?;
     if request.needs_sorting() {
         found = sorted(keys, found, request, loader.limit)?;
@@ -86,9 +86,9 @@ pub(super) fn measure(
     request: &RangeRequest,
     limit: &mut ReadLimit,
 ) -> Result<u64, Error> {
-    let revision = keys.resolve(request.revision)?;
+    let revision = keys.resolve_revision(request.revision)?;
     let (mut found, _) = find(keys, request, revision, limit)?;
-    let whole_bytes = |it: &Version| it.key().len() as u64 + it.numbers().value_bytes;
+    let whole_bytes = |it: &Version| it.key().len() as u64 + it.metadata().value_bytes;
     let shown_bytes =
         |it: &Version| if request.keys_only { it.key().len() as u64 } else { whole_bytes(it) };
 
@@ -145,7 +145,7 @@ fn find<'a>(
 fn load_key(
     version: &Version,
     request: &RangeRequest,
-    loader: &mut Loader,
+    loader: &mut ValueLoader,
 ) -> Result<KeyValue, Error> {
     let mut found = loader.load_key(version)?;
     // etcd 3.7 answers from its index, which has no leases, unless it must read values to sort.
@@ -172,7 +172,7 @@ fn sorted<'a>(
     request: &RangeRequest,
     limit: ReadLimit,
 ) -> Result<Vec<&'a Version>, Error> {
-    let mut loader = Loader::eager(limit);
+    let mut loader = ValueLoader::eager(limit);
     let sort = |keyed: &mut Vec<(SortKey, &Version)>| {
         if request.sort_order == sort_order::DESCEND {
             keyed.sort_by(|(one, _), (other, _)| other.cmp(one));
@@ -184,7 +184,7 @@ fn sorted<'a>(
     let mut keyed = Vec::new();
     for (position, version) in found.into_iter().enumerate() {
         let sort_key = match request.sort_target {
-            sort_target::VERSION => SortKey::Number(version.numbers().version),
+            sort_target::VERSION => SortKey::Number(version.metadata().version),
             sort_target::CREATE => SortKey::Number(version.create_revision()),
             sort_target::MOD => SortKey::Number(version.revision()),
             sort_target::VALUE => SortKey::Value(loader.load(keys, version)?.value),

@@ -7,15 +7,15 @@ use crate::error::Error;
 use crate::values::Version;
 
 /// How much a request may return beyond the size of the store.
-const SPARE_BYTES: u64 = 64 << 20;
+const EXTRA_READ_BYTES: u64 = 64 << 20;
 /// How many keys a request may look at beyond the number in the store.
-const SPARE_VISITS: u64 = 4_000_000;
+const EXTRA_KEY_VISITS: u64 = 4_000_000;
 /// The memory of a version in a response, besides its key and value.
-pub(super) const RETURNED_BYTES: u64 = 128;
+pub(super) const RESPONSE_OVERHEAD_BYTES: u64 = 128;
 
 /// The memory that `version` takes in a response. The index knows this without the value.
 pub fn returned_bytes(version: &Version) -> u64 {
-    version.key().len() as u64 + version.numbers().value_bytes + RETURNED_BYTES
+    version.key().len() as u64 + version.metadata().value_bytes + RESPONSE_OVERHEAD_BYTES
 }
 
 /// What a request may still read.
@@ -29,7 +29,10 @@ impl ReadLimit {
     /// The limit of a new request. It may always read each stored version once.
     pub fn of(keys: &Keys) -> ReadLimit {
         let most_versions = keys.bytes() / OVERHEAD_BYTES;
-        ReadLimit { bytes: keys.bytes() + SPARE_BYTES, visits: most_versions + SPARE_VISITS }
+        ReadLimit {
+            bytes: keys.bytes() + EXTRA_READ_BYTES,
+            visits: most_versions + EXTRA_KEY_VISITS,
+        }
     }
 
     /// How many bytes the request may still return.
@@ -50,7 +53,8 @@ impl ReadLimit {
 
     /// Counts one version, of which the response has this many `bytes`.
     pub fn spend(&mut self, bytes: u64) -> Result<(), Error> {
-        self.bytes = self.bytes.checked_sub(bytes + RETURNED_BYTES).ok_or(Error::ReadsTooMuch)?;
+        self.bytes =
+            self.bytes.checked_sub(bytes + RESPONSE_OVERHEAD_BYTES).ok_or(Error::ReadsTooMuch)?;
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::keys::{Keys, NEVER_COMPACTED};
 use crate::api::KeyValue;
 use crate::chunks::invalid;
-use crate::values::{Copier, Revision, ValueFiles, Version};
+use crate::values::{Revision, ValueCopier, ValueFiles, Version};
 
 /// No index, term or revision gets this large. Larger ones could overflow later.
 pub(crate) const MAX_NUMBER: u64 = 1 << 60;
@@ -18,7 +18,7 @@ pub(crate) const MAX_NUMBER: u64 = 1 << 60;
 pub struct Restorer {
     keys: Keys,
     /// `None` if the values stay in memory, and after the last one is synced.
-    copier: Option<Copier>,
+    copier: Option<ValueCopier>,
 }
 
 impl Restorer {
@@ -32,7 +32,7 @@ impl Restorer {
             return Err(invalid("the snapshot's compacted revision is out of range"));
         }
         let keys = Keys::new(compacted, files);
-        let copier = files.map(Copier::new).transpose()?;
+        let copier = files.map(ValueCopier::new).transpose()?;
         Ok(Restorer { keys, copier })
     }
 
@@ -82,7 +82,7 @@ impl Restorer {
         let is_before_history = (1..keys.compacted().max(2)).contains(&revision);
         let is_in_base = is_before_history && !keys.has_open_revision();
         let is_in_order = is_in_base || revision == keys.next_revision();
-        let has_valid_version = (0..=MAX_NUMBER as i64).contains(&version.numbers().version);
+        let has_valid_version = (0..=MAX_NUMBER as i64).contains(&version.metadata().version);
         if !is_in_order || !has_valid_version {
             return Err(invalid("the snapshot's revisions are out of order"));
         }

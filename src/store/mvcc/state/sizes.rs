@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 use super::keys::{Keys, in_range};
 use super::range;
-use super::read_limit::{RETURNED_BYTES, ReadLimit, returned_bytes};
+use super::read_limit::{RESPONSE_OVERHEAD_BYTES, ReadLimit, returned_bytes};
 use crate::api::{PutRequest, RangeRequest, Request};
 use crate::error::Error;
 
@@ -13,9 +13,9 @@ use crate::error::Error;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RangeSizes {
     /// The bytes that the ranges return. Of a transaction's branches, the larger one counts.
-    pub returned: u64,
+    pub returned_bytes: u64,
     /// The bytes that the ranges load in order to sort by value.
-    pub sorted: u64,
+    pub sorted_bytes: u64,
 }
 
 impl RangeSizes {
@@ -36,13 +36,13 @@ impl RangeSizes {
         let whole = ReadLimit::of(keys);
         let mut left = whole;
         left.estimate(keys, request, &count_range)?;
-        Ok(RangeSizes { returned: left.bytes_since(whole), sorted: sorted.get() })
+        Ok(RangeSizes { returned_bytes: left.bytes_since(whole), sorted_bytes: sorted.get() })
     }
 
     /// The most that any request loads from `keys` before it is refused.
     pub fn largest(keys: &Keys) -> RangeSizes {
         let bytes = ReadLimit::of(keys).bytes();
-        RangeSizes { returned: bytes, sorted: bytes }
+        RangeSizes { returned_bytes: bytes, sorted_bytes: bytes }
     }
 }
 
@@ -68,7 +68,7 @@ fn reread_bytes(request: &Request) -> u64 {
     let mut total = 0;
     let mut bytes_before = vec![total];
     for put in &puts {
-        total += (put.key.len() + put.value.len()) as u64 + RETURNED_BYTES;
+        total += (put.key.len() + put.value.len()) as u64 + RESPONSE_OVERHEAD_BYTES;
         bytes_before.push(total);
     }
 

@@ -5,13 +5,13 @@
 
 use std::cmp::Ordering;
 
-use super::keys::{Keys, Slot};
+use super::keys::{KeyPosition, Keys};
 use super::leases::Leases;
-use super::loader::Loader;
+use super::loader::ValueLoader;
 use super::range::{self, header};
 use super::unread::{DeferredRange, DraftResponse};
 use crate::api::*;
-use crate::error::{ApplyError, Blocked, Error};
+use crate::error::{ApplyError, BlockedOnValue, Error};
 use crate::values::Version;
 
 /// Where the client of a write waits.
@@ -37,15 +37,15 @@ pub enum LostValuePolicy {
 pub(super) enum ResponseStatus {
     Built(DraftResponse),
     /// The client is elsewhere.
-    Unwanted,
+    NotNeeded,
     /// The response is too large, or has a value that this member cannot read.
     Failed(Error),
 }
 
 /// How far the response has come.
 enum ResponseProgress {
-    Within(Loader),
-    Unwanted,
+    Building(ValueLoader),
+    NotNeeded,
     Failed(Error),
 }
 
@@ -56,8 +56,8 @@ pub(super) struct Txn<'a> {
     /// The keys before the request, if it needs them after a write.
     before: Option<&'a Keys>,
     leases: &'a Leases,
-    responding: ResponseProgress,
-    on_loss: LostValuePolicy,
+    response_progress: ResponseProgress,
+    lost_value_policy: LostValuePolicy,
     /// How many ranges the response has so far, and those that are left to the client's thread.
     ranges: usize,
     deferred: Vec<DeferredRange>,
@@ -92,16 +92,16 @@ impl<'a> Txn<'a> {
         keys: &'a mut Keys,
         before: Option<&'a Keys>,
         leases: &'a Leases,
-        loader: Option<Loader>,
+        loader: Option<ValueLoader>,
         on_loss: LostValuePolicy,
     ) -> Txn<'a> {
-        let responding = loader.map_or(ResponseProgress::Unwanted, ResponseProgress::Within);
+        let responding = loader.map_or(ResponseProgress::NotNeeded, ResponseProgress::Building);
         Txn {
             keys,
             before,
             leases,
-            responding,
-            on_loss,
+            response_progress: responding,
+            lost_value_policy: on_loss,
             ranges: 0,
             deferred: Vec::new(),
             operations: 0,
@@ -113,13 +113,13 @@ impl<'a> Txn<'a> {
     pub fn run(mut self, request: &Request) -> Result<ResponseStatus, ApplyError> {
         self.check(request)?;
         let response = self.execute(request)?;
-        Ok(match self.responding {
-            ResponseProgress::Within(loader) => {
+        Ok(match self.response_progress {
+            ResponseProgress::Building(loader) => {
                 let mut draft = DraftResponse::new(response, self.keys, loader, self.deferred);
                 draft.is_no_op = self.operations > 0 && self.no_op_puts == self.operations;
                 ResponseStatus::Built(draft)
             }
-            ResponseProgress::Unwanted => ResponseStatus::Unwanted,
+            ResponseProgress::NotNeeded => ResponseStatus::NotNeeded,
             ResponseProgress::Failed(error) => ResponseStatus::Failed(error),
         })
     }
@@ -132,20 +132,20 @@ impl<'a> Txn<'a> {
     /// Builds a part of the response, unless that is unwanted or has failed.
     fn respond<T>(
         &mut self,
-        build: impl FnOnce(&Keys, &mut Loader) -> Result<T, Error>,
+        build: impl FnOnce(&Keys, &mut ValueLoader) -> Result<T, Error>,
     ) -> Option<T> {
-        let ResponseProgress::Within(loader) = &mut self.responding else { return None };
+        let ResponseProgress::Building(loader) = &mut self.response_progress else { return None };
         match build(self.keys, loader) {
             Ok(part) => Some(part),
             Err(error) => {
-                self.responding = ResponseProgress::Failed(error);
+                self.response_progress = ResponseProgress::Failed(error);
                 None
             }
         }
     }
 
     /// Whether all comparisons of `txn` hold.
-    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, Blocked> {
+    fn succeeds(&self, txn: &TxnRequest) -> Result<bool, BlockedOnValue> {
         for compare in &txn.compare {
             if !holds(self.before(), compare)? {
                 return Ok(false);
@@ -159,7 +159,7 @@ impl<'a> Txn<'a> {
     fn check(&self, request: &Request) -> Result<(), ApplyError> {
         match request {
             Request::Range(range) => {
-                self.before().resolve(range.revision)?;
+                self.before().resolve_revision(range.revision)?;
             }
             Request::Put(put) => self.check_put(put)?,
             Request::DeleteRange(_) => {}
@@ -214,8 +214,10 @@ impl<'a> Txn<'a> {
         self.ranges += 1;
         let may_be_slow =
             !request.range_end.is_empty() || request.sort_target == sort_target::VALUE;
-        let is_lazy =
-            matches!(&self.responding, ResponseProgress::Within(it) if it.missing.is_some());
+        let is_lazy = matches!(
+            &self.response_progress,
+            ResponseProgress::Building(it) if it.missing.is_some()
+        );
         if may_be_slow && is_lazy {
             let keys = self.keys.clone();
             self.deferred.push(DeferredRange { position, keys, request: request.clone() });
@@ -236,14 +238,14 @@ impl<'a> Txn<'a> {
         };
         let (slot, current) = self.keys.slot(&put.key);
         if let Some(old) = current {
-            let numbers = old.numbers();
+            let numbers = old.metadata();
             new.create_revision = numbers.create_revision;
             new.version = numbers.version + 1;
             if put.ignore_lease {
                 new.lease = numbers.lease;
             }
             // Only the client's member counts these, so the others need not hash the value.
-            let is_asked = matches!(self.responding, ResponseProgress::Within(_));
+            let is_asked = matches!(self.response_progress, ResponseProgress::Building(_));
             if is_asked && numbers.lease == new.lease && old.has_value(&put.value) {
                 self.no_op_puts += 1;
             }
@@ -260,13 +262,17 @@ impl<'a> Txn<'a> {
     }
 
     /// Stores `new` with the current value of its key, which must exist. Returns the old version.
-    fn keep_value(&mut self, slot: Slot, new: KeyValue) -> Result<Option<Version>, Blocked> {
+    fn keep_value(
+        &mut self,
+        slot: KeyPosition,
+        new: KeyValue,
+    ) -> Result<Option<Version>, BlockedOnValue> {
         let old = self.keys.get(&new.key).expect("the caller has found the key").clone();
         // The digest of the new version covers its value.
         match self.keys.required_value(&old) {
-            Ok(value) => Ok(self.keys.set_same(slot, KeyValue { value, ..new }, &old)),
-            Err(_) if self.on_loss == LostValuePolicy::Proceed => {
-                Ok(self.keys.set_lost(slot, &new, &old))
+            Ok(value) => Ok(self.keys.set_with_same_value(slot, KeyValue { value, ..new }, &old)),
+            Err(_) if self.lost_value_policy == LostValuePolicy::Proceed => {
+                Ok(self.keys.set_with_lost_value(slot, &new, &old))
             }
             Err(blocked) => Err(blocked),
         }
@@ -289,7 +295,7 @@ impl<'a> Txn<'a> {
 }
 
 /// Whether `compare` holds for every key in its range. An empty range counts as one missing key.
-fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Blocked> {
+fn holds(keys: &Keys, compare: &Compare) -> Result<bool, BlockedOnValue> {
     let mut found = keys.range(&compare.key, &compare.range_end, keys.revision()).peekable();
     if found.peek().is_none() {
         return holds_for(keys, compare, None);
@@ -304,8 +310,12 @@ fn holds(keys: &Keys, compare: &Compare) -> Result<bool, Blocked> {
 
 /// Whether `compare` holds for one key. As in etcd, a missing key has zeros, and fails every
 /// comparison of its value. An unknown target counts as equal, and an unknown operator holds.
-fn holds_for(keys: &Keys, compare: &Compare, found: Option<&Version>) -> Result<bool, Blocked> {
-    let numbers = found.map(Version::numbers).unwrap_or_default();
+fn holds_for(
+    keys: &Keys,
+    compare: &Compare,
+    found: Option<&Version>,
+) -> Result<bool, BlockedOnValue> {
+    let numbers = found.map(Version::metadata).unwrap_or_default();
     let order = match compare.target {
         compare_target::VERSION => numbers.version.cmp(&compare.version),
         compare_target::CREATE => numbers.create_revision.cmp(&compare.create_revision),

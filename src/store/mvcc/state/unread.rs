@@ -2,12 +2,12 @@
 //! applies entries serves everyone, so it leaves that work to the client's own thread (rule R64).
 
 use super::keys::Keys;
-use super::loader::{Loader, Missing};
+use super::loader::{MissingValues, ValueLoader};
 use super::range;
 use super::read_limit::ReadLimit;
 use crate::api::{Bytes, KeyValue, RangeRequest, RangeResponse, Response};
 use crate::error::Error;
-use crate::values::Storage;
+use crate::values::ValueStorage;
 
 /// A range of a transaction that has not run yet.
 #[derive(Clone, Debug)]
@@ -21,9 +21,9 @@ pub(super) struct DeferredRange {
 
 #[derive(Clone, Debug)]
 struct UnloadedValues {
-    missing: Missing,
+    missing: MissingValues,
     /// The storage keeps the files of those values. It is `None` only if none is missing.
-    storage: Option<Storage>,
+    storage: Option<ValueStorage>,
     deferred: Vec<DeferredRange>,
     /// What those ranges may still read.
     limit: ReadLimit,
@@ -99,7 +99,7 @@ impl UnloadedValues {
         let mut all = Vec::new();
         collect_ranges(response, &mut all);
         while let Some(DeferredRange { position, keys, request }) = self.deferred.last() {
-            let mut loader = Loader::eager(self.limit);
+            let mut loader = ValueLoader::eager(self.limit);
             *all[*position] = range::read(keys, request, &mut loader)?;
             self.limit = loader.limit;
             self.deferred.pop();
@@ -113,7 +113,7 @@ impl DraftResponse {
     pub(super) fn new(
         response: Response,
         keys: &Keys,
-        loader: Loader,
+        loader: ValueLoader,
         deferred: Vec<DeferredRange>,
     ) -> DraftResponse {
         let missing = loader.missing.unwrap_or_default();
@@ -135,7 +135,7 @@ impl DraftResponse {
         let Response::Range(range) = &self.response else { return 0 };
         let loaded = range.kvs.iter().map(|version| version.value.len() as u64);
         let missing = self.unread.iter().flat_map(|unread| &unread.missing);
-        loaded.chain(missing.map(|(_, version)| version.numbers().value_bytes)).sum()
+        loaded.chain(missing.map(|(_, version)| version.metadata().value_bytes)).sum()
     }
 
     /// Whether the response lacks nothing.

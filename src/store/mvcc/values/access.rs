@@ -10,7 +10,7 @@ use laconic_raft::{Index, Term};
 use super::damage::Unavailable;
 use super::files::ValueFiles;
 use super::positions::LogPositions;
-use super::storage::Storage;
+use super::storage::ValueStorage;
 use super::version::{Revision, Version};
 use crate::api::Bytes;
 use crate::list::{List, Marked};
@@ -114,13 +114,13 @@ impl CachedRevision {
 /// file or in `memory_only`. So every value can always be read.
 #[derive(Clone, Debug, Default)]
 pub struct Values {
-    storage: Option<Storage>,
+    storage: Option<ValueStorage>,
     /// The values of the revision in progress.
     in_progress: Vec<CachedValue>,
     /// The latest revisions, oldest first.
     recent: List<Arc<CachedRevision>>,
     /// How many of the recent revisions no longer wait for the log. Only they may be evicted.
-    located: usize,
+    located_revisions: usize,
     /// The memory of the located revisions.
     located_bytes: usize,
     /// The evicted values that no entry has, by revision and key. A put with `ignore_value` makes
@@ -133,15 +133,15 @@ pub struct Values {
 impl Values {
     /// The values of a new lineage of states, which will be in `files`.
     pub fn on_disk(files: &Arc<ValueFiles>) -> Values {
-        Values { storage: Some(Storage::new(files)), ..Values::default() }
+        Values { storage: Some(ValueStorage::new(files)), ..Values::default() }
     }
 
     /// `None` if all values stay in memory.
-    pub const fn storage(&self) -> Option<&Storage> {
+    pub const fn storage(&self) -> Option<&ValueStorage> {
         self.storage.as_ref()
     }
 
-    pub const fn storage_mut(&mut self) -> Option<&mut Storage> {
+    pub const fn storage_mut(&mut self) -> Option<&mut ValueStorage> {
         self.storage.as_mut()
     }
 
@@ -165,7 +165,7 @@ impl Values {
     }
 
     /// Adds a version of the revision in progress that has the same `value` as `old`.
-    pub fn add_same(&mut self, version: &Version, value: Bytes, old: &Version) {
+    pub fn add_with_same_value(&mut self, version: &Version, value: Bytes, old: &Version) {
         // A repaired value still has its damaged location.
         let storage = self.storage.as_ref().filter(|storage| !storage.damage().is_repaired(old));
         match storage.and_then(|storage| storage.files().share_location(old, version.revision())) {
@@ -208,18 +208,18 @@ impl Values {
 
     /// Gives new values their locations, and frees the memory of the oldest. Call this between two
     /// entries, when all up to `applied` are applied.
-    pub fn settle(&mut self, applied: Index) {
+    pub fn locate_and_evict(&mut self, applied: Index) {
         assert!(self.in_progress.is_empty(), "a revision is still in progress");
         let Some(storage) = &self.storage else { return };
 
         // The log writes in order, so the first entry that it lacks ends the search.
         let mut first_awaited = applied + 1;
-        for revision in self.recent.iter_from(self.located) {
+        for revision in self.recent.iter_from(self.located_revisions) {
             if !revision.locate(storage.positions()) {
                 first_awaited = revision.source.index;
                 break;
             }
-            self.located += 1;
+            self.located_revisions += 1;
             self.located_bytes += revision.bytes();
         }
         storage.positions().forget_before(first_awaited);
@@ -236,9 +236,9 @@ impl Values {
     }
 
     fn evict_oldest_revision(&mut self) {
-        assert!(self.located > 0, "a value leaves memory before the log has it");
+        assert!(self.located_revisions > 0, "a value leaves memory before the log has it");
         let oldest = self.recent.remove(0);
-        self.located -= 1;
+        self.located_revisions -= 1;
         self.located_bytes -= oldest.bytes();
         for cached in &oldest.values {
             if !cached.has_location() {
@@ -247,7 +247,7 @@ impl Values {
         }
     }
 
-    /// See [`Storage::next_generation`].
+    /// See [`ValueStorage::next_generation`].
     pub fn next_generation(&mut self) {
         if let Some(storage) = &mut self.storage {
             storage.next_generation();
@@ -256,7 +256,7 @@ impl Values {
 
     /// The value of `version`, unless only a file has it.
     pub fn in_memory(&self, version: &Version) -> Option<Bytes> {
-        if version.numbers().value_bytes == 0 {
+        if version.metadata().value_bytes == 0 {
             return Some(Bytes::new());
         }
         let cached = self
@@ -274,7 +274,7 @@ impl Values {
         }
     }
 
-    /// See [`Storage::read_run`]. It is empty if the first value may be in memory.
+    /// See [`ValueStorage::read_run`]. It is empty if the first value may be in memory.
     pub fn read_run(&self, versions: &[&Version]) -> Vec<Bytes> {
         match (&self.storage, versions.first()) {
             (Some(storage), Some(first)) if !self.may_be_recent(first) => {

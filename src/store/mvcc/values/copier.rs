@@ -14,7 +14,7 @@ use super::location::{FileId, ValueLocation};
 use super::version::Version;
 
 /// A file of copies is as large as this many of the smallest segments.
-const FILE_SEGMENTS: usize = 16;
+const COPY_FILE_SEGMENTS: usize = 16;
 /// Values are collected into writes of this size.
 const WRITE_BYTES: usize = 256 << 10;
 
@@ -51,17 +51,17 @@ impl UnsyncedFile {
 }
 
 /// Copies values into new files. If it is dropped, it deletes the file that it has not finished.
-pub struct Copier {
+pub struct ValueCopier {
     files: Arc<ValueFiles>,
     directory: Box<dyn Files>,
     unfinished: Option<UnsyncedFile>,
     finished: Vec<FileId>,
 }
 
-impl Copier {
-    pub fn new(files: &Arc<ValueFiles>) -> io::Result<Copier> {
+impl ValueCopier {
+    pub fn new(files: &Arc<ValueFiles>) -> io::Result<ValueCopier> {
         let directory = files.volume().files()?;
-        Ok(Copier { files: files.clone(), directory, unfinished: None, finished: Vec::new() })
+        Ok(ValueCopier { files: files.clone(), directory, unfinished: None, finished: Vec::new() })
     }
 
     /// Adds the `value` that these `versions` share. They point to the copy when its file is
@@ -73,12 +73,12 @@ impl Copier {
     ) -> io::Result<()> {
         let file = match &mut self.unfinished {
             Some(file) => file,
-            None => self.unfinished.insert(UnsyncedFile::new(self.files.next_copies()?)),
+            None => self.unfinished.insert(UnsyncedFile::new(self.files.next_copy_file()?)),
         };
         let location = ValueLocation::new(file.id, file.bytes());
         file.moves.extend(versions.into_iter().map(|version| (version.clone(), location)));
         file.buffer.extend(value);
-        if file.bytes() >= FILE_SEGMENTS * self.files.segment_bytes() {
+        if file.bytes() >= COPY_FILE_SEGMENTS * self.files.segment_bytes() {
             self.finish_file()
         } else if file.buffer.len() >= WRITE_BYTES {
             file.write_buffer(&mut *self.directory)
@@ -95,7 +95,7 @@ impl Copier {
         self.directory.sync(&file.id.name())?;
         self.directory.sync_folder()?;
         // If somebody has deleted the new file, the versions must keep their locations (rule R89).
-        self.files.opened(file.id)?;
+        self.files.get_or_open(file.id)?;
         for (version, location) in &file.moves {
             version.move_to(*location);
         }
@@ -119,7 +119,7 @@ impl Copier {
     }
 }
 
-impl Drop for Copier {
+impl Drop for ValueCopier {
     fn drop(&mut self) {
         // The copying may have failed for lack of space, which the log needs too.
         if let Some(file) = &self.unfinished {

@@ -28,27 +28,27 @@ pub enum Urgency {
 }
 
 /// Tells a version from all others: its revision and its digest.
-type Name = (Revision, u64);
+type VersionId = (Revision, u64);
 
-fn name_of(version: &Version) -> Name {
+fn id_of(version: &Version) -> VersionId {
     (version.revision(), version.digest())
 }
 
 /// Each damaged value is in exactly one of the four maps.
 #[derive(Debug, Default)]
 struct DamagedValues {
-    awaited: BTreeMap<Name, Version>,
-    background: BTreeMap<Name, Version>,
-    lost: BTreeMap<Name, Version>,
-    repaired: BTreeMap<Name, (Version, Bytes)>,
+    awaited: BTreeMap<VersionId, Version>,
+    background: BTreeMap<VersionId, Version>,
+    lost: BTreeMap<VersionId, Version>,
+    repaired: BTreeMap<VersionId, (Version, Bytes)>,
     /// The lost values, and those of them that are being asked for again.
-    ever_lost: BTreeSet<Name>,
+    ever_lost: BTreeSet<VersionId>,
     /// The size of the repaired values.
     repaired_bytes: usize,
     /// The files with damage. The next save moves all values out of them.
     bad_files: BTreeSet<FileId>,
     /// Those of them whose other values are not checked yet.
-    unchecked: BTreeSet<FileId>,
+    unchecked_files: BTreeSet<FileId>,
     /// What was wrong with each file that was newly marked as bad, until the node has passed that
     /// on.
     findings: Vec<String>,
@@ -57,7 +57,7 @@ struct DamagedValues {
 impl DamagedValues {
     fn mark_bad(&mut self, file: FileId, finding: String) {
         if self.bad_files.insert(file) {
-            self.unchecked.insert(file);
+            self.unchecked_files.insert(file);
             self.findings.push(finding);
         }
     }
@@ -74,7 +74,7 @@ impl DamagedValues {
         });
     }
 
-    fn take_unrepaired(&mut self, name: &Name) -> Option<Version> {
+    fn take_unrepaired(&mut self, name: &VersionId) -> Option<Version> {
         let wanted = self.awaited.remove(name).or_else(|| self.background.remove(name));
         wanted.or_else(|| self.lost.remove(name))
     }
@@ -82,9 +82,9 @@ impl DamagedValues {
 
 /// The damage to the values of one lineage of states.
 #[derive(Debug, Default)]
-pub struct Damage(Mutex<DamagedValues>);
+pub struct DamageTracker(Mutex<DamagedValues>);
 
-impl Damage {
+impl DamageTracker {
     /// Reports that `version` cannot be read. `finding` is the file that has failed, and why; it is
     /// `None` if no file has the value. Returns the value if it is repaired already.
     pub(super) fn report(
@@ -93,7 +93,7 @@ impl Damage {
         finding: Option<(FileId, String)>,
         urgency: Urgency,
     ) -> Result<Bytes, Unavailable> {
-        let name = name_of(version);
+        let name = id_of(version);
         let mut cases = locked(&self.0);
         if let Some((_, value)) = cases.repaired.get(&name) {
             return Ok(value.clone());
@@ -125,13 +125,13 @@ impl Damage {
     }
 
     /// Reports a `finding` whose repair needs no save.
-    pub fn note(&self, finding: String) {
+    pub fn report_finding(&self, finding: String) {
         locked(&self.0).findings.push(finding);
     }
 
     /// `version` was read and is sound, so an earlier failure has passed.
     pub(super) fn on_verified(&self, version: &Version) {
-        let name = name_of(version);
+        let name = id_of(version);
         let mut cases = locked(&self.0);
         cases.take_unrepaired(&name);
         cases.ever_lost.remove(&name);
@@ -139,7 +139,7 @@ impl Damage {
 
     /// Asks for `version` next, even if it counts as lost. Returns false if it is repaired.
     pub fn expedite(&self, version: &Version) -> bool {
-        let name = name_of(version);
+        let name = id_of(version);
         let mut cases = locked(&self.0);
         let Some(version) = cases.take_unrepaired(&name) else { return false };
         cases.awaited.insert(name, version);
@@ -147,7 +147,7 @@ impl Damage {
     }
 
     /// The first values to ask for, while they `fit`. The awaited ones come first.
-    pub fn wanted(&self, mut fits: impl FnMut(&Version) -> bool) -> Vec<Version> {
+    pub fn versions_to_fetch(&self, mut fits: impl FnMut(&Version) -> bool) -> Vec<Version> {
         let cases = locked(&self.0);
         let all = cases.awaited.values().chain(cases.background.values());
         all.take_while(|version| fits(version)).cloned().collect()
@@ -172,19 +172,19 @@ impl Damage {
 
     /// Whether the good copy of `version` is only in memory.
     pub fn is_repaired(&self, version: &Version) -> bool {
-        locked(&self.0).repaired.contains_key(&name_of(version))
+        locked(&self.0).repaired.contains_key(&id_of(version))
     }
 
     /// Whether `version` is neither repaired nor given up.
     pub fn is_wanted(&self, version: &Version) -> bool {
-        let name = name_of(version);
+        let name = id_of(version);
         let cases = locked(&self.0);
         cases.awaited.contains_key(&name) || cases.background.contains_key(&name)
     }
 
     /// Marks `version` as lost, unless it is repaired. Returns whether that is new.
-    pub fn give_up(&self, version: &Version) -> bool {
-        let name = name_of(version);
+    pub fn mark_lost(&self, version: &Version) -> bool {
+        let name = id_of(version);
         let mut cases = locked(&self.0);
         let Some(version) = cases.take_unrepaired(&name) else { return false };
         cases.lost.insert(name, version);
@@ -200,7 +200,7 @@ impl Damage {
     }
 
     /// The versions of which no member has had a good copy, oldest first.
-    pub fn lost(&self) -> Vec<Version> {
+    pub fn lost_versions(&self) -> Vec<Version> {
         let mut cases = locked(&self.0);
         cases.forget_compacted();
         let all = [&cases.lost, &cases.awaited, &cases.background];
@@ -209,7 +209,7 @@ impl Damage {
     }
 
     /// The repaired values, which a save must store.
-    pub fn repaired(&self) -> Vec<(Version, Bytes)> {
+    pub fn repaired_values(&self) -> Vec<(Version, Bytes)> {
         locked(&self.0).repaired.values().cloned().collect()
     }
 
@@ -217,7 +217,7 @@ impl Damage {
     pub fn on_stored(&self, stored: &[(Version, Bytes)]) {
         let mut cases = locked(&self.0);
         for (version, value) in stored {
-            if cases.repaired.remove(&name_of(version)).is_some() {
+            if cases.repaired.remove(&id_of(version)).is_some() {
                 cases.repaired_bytes -= value.len();
             }
         }
@@ -238,7 +238,7 @@ impl Damage {
 
     /// Takes the files whose values must be checked, because one failure seldom comes alone.
     pub fn take_unchecked(&self) -> BTreeSet<FileId> {
-        std::mem::take(&mut locked(&self.0).unchecked)
+        std::mem::take(&mut locked(&self.0).unchecked_files)
     }
 
     /// Takes the texts that name each newly damaged file.
@@ -247,11 +247,11 @@ impl Damage {
     }
 
     /// What is left to do.
-    pub fn backlog(&self) -> DamageSummary {
+    pub fn summary(&self) -> DamageSummary {
         let cases = locked(&self.0);
         DamageSummary {
             has_findings: !cases.findings.is_empty(),
-            has_unchecked: !cases.unchecked.is_empty(),
+            has_unchecked: !cases.unchecked_files.is_empty(),
             has_awaited: !cases.awaited.is_empty(),
             has_background: !cases.background.is_empty(),
             has_bad_files: !cases.bad_files.is_empty(),
@@ -260,7 +260,7 @@ impl Damage {
     }
 }
 
-/// A summary of [`Damage`].
+/// A summary of [`DamageTracker`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DamageSummary {
     pub has_findings: bool,

@@ -12,7 +12,7 @@ use super::current::CurrentFiles;
 use super::location::{FileId, ValueLocation};
 use super::open_file::OpenFile;
 use super::retention::{Generation, PinnedView, Retention, UnusedFiles};
-use super::space::Space;
+use super::space::DiskSpace;
 use super::version::{Revision, Version};
 use crate::lock::locked;
 
@@ -23,23 +23,23 @@ pub struct ValueFiles {
     device: Box<dyn Volume>,
     segment_bytes: usize,
     /// The highest number of a file of copies. A number is not used twice in one run.
-    last_copies: AtomicU64,
+    last_copy_file_number: AtomicU64,
     /// The files that are open for reading.
     open: Mutex<BTreeMap<FileId, OpenFile>>,
     retention: Mutex<Retention>,
     /// Whoever lists unused files or deletes them holds this, so that no list gets outdated.
-    clean_up: Mutex<()>,
-    space: Space,
+    gc_lock: Mutex<()>,
+    space: DiskSpace,
     current: CurrentFiles,
 }
 
 /// The result of [`ValueFiles::remove_unused`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Removal {
+pub enum RemovalResult {
     /// No unused file is left.
     Done,
     /// A view may still read the unused files, so nothing was deleted. Try again later.
-    HeldBack,
+    RetainedByView,
     /// Only the files that a backup or a transfer needs are left. Try again later.
     Pinned {
         /// The size of the files.
@@ -63,7 +63,7 @@ impl ValueFiles {
         segment_bytes: usize,
     ) -> io::Result<Arc<ValueFiles>> {
         let volume: Arc<dyn Volume> = Arc::new(volume);
-        let space = Space::new(volume.clone(), segment_bytes);
+        let space = DiskSpace::new(volume.clone(), segment_bytes);
         // The start writes to the log, and may need a new segment for that.
         space.make_room(2 * segment_bytes as u64)?;
         let copies = list(&*volume)?.into_iter().filter(|file| !file.is_segment());
@@ -72,10 +72,10 @@ impl ValueFiles {
             device: volume.uncached()?,
             volume,
             segment_bytes,
-            last_copies: AtomicU64::new(last_copies),
+            last_copy_file_number: AtomicU64::new(last_copies),
             open: Mutex::default(),
             retention: Mutex::default(),
-            clean_up: Mutex::default(),
+            gc_lock: Mutex::default(),
             space,
             current: CurrentFiles::default(),
         }))
@@ -92,7 +92,7 @@ impl ValueFiles {
     }
 
     /// The size of the directory, and the room on its disk.
-    pub const fn space(&self) -> &Space {
+    pub const fn space(&self) -> &DiskSpace {
         &self.space
     }
 
@@ -126,8 +126,8 @@ impl ValueFiles {
     }
 
     /// A name for a new file of copies.
-    pub(super) fn next_copies(&self) -> io::Result<FileId> {
-        let number = self.last_copies.fetch_add(1, Ordering::Relaxed) + 1;
+    pub(super) fn next_copy_file(&self) -> io::Result<FileId> {
+        let number = self.last_copy_file_number.fetch_add(1, Ordering::Relaxed) + 1;
         if number > FileId::MAX_NUMBER {
             return Err(io::Error::other("no number is left for a file of values"));
         }
@@ -172,7 +172,7 @@ impl ValueFiles {
 
     /// Reads bytes that the operating system has in memory, and returns whether it had them.
     pub(super) fn read_cached(&self, location: ValueLocation, buffer: &mut [u8]) -> bool {
-        let file = self.if_open(location.file());
+        let file = self.get_if_open(location.file());
         file.is_some_and(|file| file.reader.read_cached(location.offset(), buffer))
     }
 
@@ -188,7 +188,7 @@ impl ValueFiles {
     /// Reads bytes without checking them.
     pub(crate) fn read(&self, location: ValueLocation, buffer: &mut [u8]) -> io::Result<()> {
         // The read itself holds no lock, so a slow one does not delay the others.
-        let file = self.opened(location.file())?;
+        let file = self.get_or_open(location.file())?;
         file.reader.read_at(location.offset(), buffer)
     }
 
@@ -196,7 +196,7 @@ impl ValueFiles {
     /// somebody has deleted it.
     pub(crate) fn keep_open(&self, id: FileId) {
         // A read would meet the same error, and report it.
-        let _ = self.opened(id);
+        let _ = self.get_or_open(id);
     }
 
     /// The files that are open. Somebody may have deleted some of them.
@@ -204,7 +204,7 @@ impl ValueFiles {
         locked(&self.open).keys().copied().collect()
     }
 
-    pub(crate) fn if_open(&self, id: FileId) -> Option<OpenFile> {
+    pub(crate) fn get_if_open(&self, id: FileId) -> Option<OpenFile> {
         locked(&self.open).get(&id).cloned()
     }
 
@@ -220,8 +220,8 @@ impl ValueFiles {
         drop((oldest, replaced));
     }
 
-    pub(super) fn opened(&self, id: FileId) -> io::Result<OpenFile> {
-        if let Some(file) = self.if_open(id) {
+    pub(super) fn get_or_open(&self, id: FileId) -> io::Result<OpenFile> {
+        if let Some(file) = self.get_if_open(id) {
             return Ok(file);
         }
         let file = OpenFile::open(self.volume(), &id.name())?;
@@ -231,14 +231,14 @@ impl ValueFiles {
 
     /// Forgets the unused files, until [`ValueFiles::set_unused`] lists them again.
     pub(crate) fn clear_unused(&self) {
-        let _clean_up = locked(&self.clean_up);
+        let _clean_up = locked(&self.gc_lock);
         locked(&self.retention).clear_unused();
     }
 
     /// Marks `files` for deletion. Neither the log needs them, nor the snapshot that was just
     /// saved, whose state is of the generation `saved` and at this `revision`.
     pub(crate) fn set_unused(&self, saved: Generation, revision: Revision, files: Vec<FileId>) {
-        let _clean_up = locked(&self.clean_up);
+        let _clean_up = locked(&self.gc_lock);
         locked(&self.retention).set_unused(saved, revision, files);
     }
 
@@ -248,25 +248,25 @@ impl ValueFiles {
     ///
     /// # Errors
     /// Any I/O error. The next snapshot finds the remaining files again.
-    pub fn remove_unused(&self) -> io::Result<Removal> {
+    pub fn remove_unused(&self) -> io::Result<RemovalResult> {
         let removal = self.remove_unneeded()?;
-        if removal != Removal::HeldBack {
+        if removal != RemovalResult::RetainedByView {
             self.space.set_borrowed_bytes(0);
         }
         Ok(removal)
     }
 
-    fn remove_unneeded(&self) -> io::Result<Removal> {
-        let clean_up = locked(&self.clean_up);
+    fn remove_unneeded(&self) -> io::Result<RemovalResult> {
+        let clean_up = locked(&self.gc_lock);
         let mut retention = locked(&self.retention);
-        if retention.is_held_back() {
-            return Ok(Removal::HeldBack);
+        if retention.is_retained_by_view() {
+            return Ok(RemovalResult::RetainedByView);
         }
         if retention.is_pinned() {
             drop(retention);
-            return Ok(Removal::Pinned { bytes: self.unused_bytes() });
+            return Ok(RemovalResult::Pinned { bytes: self.unused_bytes() });
         }
-        let Some(unused) = retention.take_unused() else { return Ok(Removal::Done) };
+        let Some(unused) = retention.take_unused() else { return Ok(RemovalResult::Done) };
         let pinned = retention.pinned();
         // The rest takes time, and each sweep of the state needs this lock.
         drop(retention);
@@ -274,11 +274,15 @@ impl ValueFiles {
         let needed = BTreeSet::from_iter(pinned.iter().flat_map(|view| view.files()));
         let (files, free): (Vec<_>, Vec<_>) =
             unused.files.into_iter().partition(|file| needed.contains(file));
-        let mut removal = Removal::Done;
+        let mut removal = RemovalResult::Done;
         if !files.is_empty() {
             let holders = pinned.iter().map(Arc::downgrade).collect();
-            locked(&self.retention).keep_unused(UnusedFiles { files, holders, ..unused });
-            removal = Removal::Pinned { bytes: self.unused_bytes() };
+            locked(&self.retention).keep_unused(UnusedFiles {
+                files,
+                pinning_views: holders,
+                ..unused
+            });
+            removal = RemovalResult::Pinned { bytes: self.unused_bytes() };
         }
         drop(clean_up);
         for file in &free {

@@ -8,7 +8,7 @@ use laconic_wal::names::RESERVE;
 
 /// The size of the reserve, in multiples of the smallest segment. Half of the largest file of
 /// values fits into it, and so do a few segments and a small state file.
-const SEGMENTS: usize = 12;
+const RESERVE_SEGMENTS: usize = 12;
 /// The reserve is made only where this many times its size is free, so that it never fills a disk
 /// itself.
 const MIN_FREE_FACTOR: u64 = 3;
@@ -23,7 +23,7 @@ fn free_bytes(volume: &dyn Volume) -> io::Result<u64> {
 
 /// Makes the reserve, if it is missing and the disk has room.
 pub fn restore(volume: &dyn Volume, segment_bytes: usize) -> io::Result<()> {
-    let bytes = SEGMENTS * segment_bytes;
+    let bytes = RESERVE_SEGMENTS * segment_bytes;
     let is_whole = volume.size(RESERVE).is_ok_and(|size| size == bytes as u64);
     if is_whole || free_bytes(volume)? < MIN_FREE_FACTOR * bytes as u64 {
         return Ok(());

@@ -43,7 +43,7 @@ pub struct UnusedFiles {
     pub saved: Generation,
     pub files: Vec<FileId>,
     /// The pinned views that were found to need all of these files; empty if none was asked.
-    pub holders: Vec<Weak<dyn PinnedView>>,
+    pub pinning_views: Vec<Weak<dyn PinnedView>>,
 }
 
 /// The unused files, and the views that keep them.
@@ -55,7 +55,7 @@ pub struct Retention {
     pinned: Vec<Weak<dyn PinnedView>>,
     /// The files in which a new version has taken over the location of an old one, each with the
     /// latest such revision. An earlier snapshot does not know that they are in use.
-    shared: BTreeMap<FileId, Revision>,
+    shared_files: BTreeMap<FileId, Revision>,
     unused: Option<UnusedFiles>,
 }
 
@@ -90,7 +90,7 @@ impl Retention {
     /// The location of `old`, for a version of `revision` that has the same value.
     pub fn share_location(&mut self, old: &Version, revision: Revision) -> Option<ValueLocation> {
         let location = old.location()?;
-        let latest = self.shared.entry(location.file()).or_default();
+        let latest = self.shared_files.entry(location.file()).or_default();
         *latest = revision.max(*latest);
         Some(location)
     }
@@ -98,11 +98,11 @@ impl Retention {
     /// A state of the generation `saved` at `revision` is on disk, and needs none of these `files`.
     /// They replace the earlier list: each snapshot lists all unused files again.
     pub fn set_unused(&mut self, saved: Generation, revision: Revision, mut files: Vec<FileId>) {
-        self.shared.retain(|_, latest| *latest > revision);
+        self.shared_files.retain(|_, latest| *latest > revision);
         // The snapshot has moved all its values out of the others, so no version can share them.
-        files.retain(|file| !self.shared.contains_key(file));
+        files.retain(|file| !self.shared_files.contains_key(file));
         self.unused =
-            (!files.is_empty()).then_some(UnusedFiles { saved, files, holders: Vec::new() });
+            (!files.is_empty()).then_some(UnusedFiles { saved, files, pinning_views: Vec::new() });
     }
 
     /// Forgets the unused files, until the next snapshot lists them again.
@@ -116,7 +116,7 @@ impl Retention {
     }
 
     /// Whether there are unused files that a view without a pin may still read.
-    pub fn is_held_back(&self) -> bool {
+    pub fn is_retained_by_view(&self) -> bool {
         let Some(unused) = &self.unused else { return false };
         let mut in_use = self.generations.iter().filter_map(Weak::upgrade);
         in_use.any(|generation| generation.may_need_more_than(unused.saved))
@@ -124,13 +124,13 @@ impl Retention {
 
     /// Whether all unused files are known to be needed by pinned views that still exist.
     pub fn is_pinned(&self) -> bool {
-        let Some(UnusedFiles { holders, .. }) = &self.unused else { return false };
+        let Some(UnusedFiles { pinning_views: holders, .. }) = &self.unused else { return false };
         !holders.is_empty() && holders.iter().all(|view| view.strong_count() > 0)
     }
 
     /// Takes the unused files. Only pinned views may need them.
     pub fn take_unused(&mut self) -> Option<UnusedFiles> {
-        assert!(!self.is_held_back(), "a file would be deleted under its reader");
+        assert!(!self.is_retained_by_view(), "a file would be deleted under its reader");
         self.unused.take()
     }
 
@@ -155,10 +155,10 @@ mod tests {
         let saved = retention.after_sweep(*view);
         let _newer_view = retention.after_sweep(*saved);
         retention.set_unused(*saved, 1, FILES.into());
-        assert!(retention.is_held_back());
+        assert!(retention.is_retained_by_view());
 
         drop(view);
-        assert!(!retention.is_held_back());
+        assert!(!retention.is_retained_by_view());
         assert_eq!(retention.take_unused().unwrap().files, FILES);
         assert!(retention.take_unused().is_none());
     }
@@ -169,7 +169,7 @@ mod tests {
         let saved = retention.begin_lineage();
         let _arriving = retention.begin_lineage();
         retention.set_unused(*saved, 1, FILES.into());
-        assert!(retention.is_held_back());
+        assert!(retention.is_retained_by_view());
     }
 
     #[test]

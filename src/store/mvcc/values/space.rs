@@ -10,19 +10,19 @@ use laconic_wal::{Room, Volume};
 use super::reserve;
 
 /// The size of a member's directory, and the room on its disk. All threads of a member share it.
-pub struct Space {
+pub struct DiskSpace {
     volume: Arc<dyn Volume>,
     segment_bytes: usize,
-    /// See [`Space::directory_bytes`].
+    /// See [`DiskSpace::directory_bytes`].
     directory_bytes: AtomicU64,
-    /// See [`Space::borrowed_bytes`].
+    /// See [`DiskSpace::borrowed_bytes`].
     borrowed_bytes: AtomicU64,
 }
 
-impl Space {
-    /// Counts nothing until the first [`Space::measure`].
-    pub(super) fn new(volume: Arc<dyn Volume>, segment_bytes: usize) -> Space {
-        Space {
+impl DiskSpace {
+    /// Counts nothing until the first [`DiskSpace::measure`].
+    pub(super) fn new(volume: Arc<dyn Volume>, segment_bytes: usize) -> DiskSpace {
+        DiskSpace {
             volume,
             segment_bytes,
             directory_bytes: AtomicU64::new(0),
@@ -36,12 +36,12 @@ impl Space {
         self.directory_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts a new file towards [`Space::directory_bytes`].
+    /// Counts a new file towards [`DiskSpace::directory_bytes`].
     pub(crate) fn count_added(&self, bytes: u64) {
         self.directory_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Measures [`Space::directory_bytes`] anew: the reserve, and the files that `list` names.
+    /// Measures [`DiskSpace::directory_bytes`] anew: the reserve, and the files that `list` names.
     pub(crate) fn measure(&self, list: impl FnOnce() -> io::Result<Vec<String>>) -> io::Result<()> {
         // This comes before the list. So a file that is added meanwhile may count twice, but is
         // never missed.
@@ -66,7 +66,7 @@ impl Space {
     ///
     /// # Errors
     /// Any I/O error.
-    pub fn room(&self) -> io::Result<Room> {
+    pub fn disk_capacity(&self) -> io::Result<Room> {
         self.volume.room()
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
 
-use super::damage::{Damage, Unavailable, Urgency};
+use super::damage::{DamageTracker, Unavailable, Urgency};
 use super::files::ValueFiles;
 use super::location::{FileId, ValueLocation};
 use super::positions::LogPositions;
@@ -13,7 +13,7 @@ use super::version::Version;
 use crate::api::Bytes;
 
 /// A way to fill a buffer from a location: through the kernel's cache, or from the device.
-type Read = fn(&ValueFiles, ValueLocation, &mut [u8]) -> io::Result<()>;
+type ReadFn = fn(&ValueFiles, ValueLocation, &mut [u8]) -> io::Result<()>;
 
 /// One read of several values takes at most this much.
 const MAX_RUN_BYTES: u64 = 64 << 10;
@@ -28,7 +28,7 @@ fn run_at(start: ValueLocation, versions: &[&Version]) -> (usize, u64) {
         let Some(location) = version.location().filter(|it| it.file() == start.file()) else {
             break;
         };
-        let own_end = location.offset() + version.numbers().value_bytes;
+        let own_end = location.offset() + version.metadata().value_bytes;
         let is_close = (end..=end + MAX_GAP_BYTES).contains(&location.offset());
         if !is_close || own_end - start.offset() > MAX_RUN_BYTES {
             break;
@@ -41,18 +41,18 @@ fn run_at(start: ValueLocation, versions: &[&Version]) -> (usize, u64) {
 
 /// What a state needs to find its values on disk.
 #[derive(Clone, Debug)]
-pub struct Storage {
+pub struct ValueStorage {
     files: Arc<ValueFiles>,
     positions: Arc<LogPositions>,
-    damage: Arc<Damage>,
+    damage: Arc<DamageTracker>,
     /// While any clone of the state holds this, the files that it may read are not deleted.
     generation: Arc<Generation>,
 }
 
-impl Storage {
+impl ValueStorage {
     /// The storage of a new lineage of states.
-    pub(super) fn new(files: &Arc<ValueFiles>) -> Storage {
-        Storage {
+    pub(super) fn new(files: &Arc<ValueFiles>) -> ValueStorage {
+        ValueStorage {
             files: files.clone(),
             positions: Arc::default(),
             damage: Arc::default(),
@@ -69,7 +69,7 @@ impl Storage {
         &self.positions
     }
 
-    pub fn damage(&self) -> &Damage {
+    pub fn damage(&self) -> &DamageTracker {
         &self.damage
     }
 
@@ -90,7 +90,7 @@ impl Storage {
     }
 
     /// This state takes the place of one with the storage `earlier`, and goes on with its log.
-    pub fn continue_log_of(&mut self, earlier: &Storage) {
+    pub fn continue_log_of(&mut self, earlier: &ValueStorage) {
         self.positions = earlier.positions.clone();
     }
 
@@ -101,12 +101,12 @@ impl Storage {
     }
 
     /// The values of the first few `versions`, if one read gets several. Keys that were written in
-    /// order are like that. It stops at any failure, which [`Storage::read`] then finds again.
+    /// order are like that. It stops at any failure, which [`ValueStorage::read`] then finds again.
     pub fn read_run(&self, versions: &[&Version]) -> Vec<Bytes> {
         self.read_run_with(versions, ValueFiles::read)
     }
 
-    fn read_run_with(&self, versions: &[&Version], read: Read) -> Vec<Bytes> {
+    fn read_run_with(&self, versions: &[&Version], read: ReadFn) -> Vec<Bytes> {
         let Some(start) = versions.first().and_then(|it| it.location()) else { return Vec::new() };
         let (count, bytes) = run_at(start, versions);
         if count < 2 {
@@ -120,7 +120,7 @@ impl Storage {
         let value_of = |version: &&Version| {
             // A save may have moved the value meanwhile. Then the check fails.
             let first = version.location()?.offset().checked_sub(start.offset())? as usize;
-            let value = run.get(first..first + version.numbers().value_bytes as usize)?;
+            let value = run.get(first..first + version.metadata().value_bytes as usize)?;
             version.has_value(value).then(|| run.slice_ref(value))
         };
         versions[..count].iter().map_while(value_of).collect()
@@ -128,7 +128,7 @@ impl Storage {
 
     /// The value of `version`, if the operating system has it in memory.
     pub fn read_cached(&self, version: &Version) -> Option<Bytes> {
-        let mut value = vec![0; version.numbers().value_bytes as usize];
+        let mut value = vec![0; version.metadata().value_bytes as usize];
         let is_read = self.files.read_cached(version.location()?, &mut value);
         (is_read && version.has_value(&value)).then(|| value.into())
     }
@@ -159,14 +159,18 @@ impl Storage {
         }
     }
 
-    /// Starts the repair of a value that nobody waits for. See [`Damage::report`].
+    /// Starts the repair of a value that nobody waits for. See [`DamageTracker::report`].
     pub fn report(&self, version: &Version, finding: Option<(FileId, String)>) {
         // The value itself is not needed here.
         let _ = self.damage.report(version, finding, Urgency::Background);
     }
 
     /// Describes the failure to read the value at `location`.
-    pub fn finding(&self, location: ValueLocation, error: &dyn Display) -> (FileId, String) {
+    pub fn describe_failure(
+        &self,
+        location: ValueLocation,
+        error: &dyn Display,
+    ) -> (FileId, String) {
         let path = self.files.volume().path_of(&location.file().name());
         (
             location.file(),
@@ -178,9 +182,9 @@ impl Storage {
     fn read_checked(
         &self,
         version: &Version,
-        read: Read,
+        read: ReadFn,
     ) -> Result<Bytes, Option<(FileId, String)>> {
-        let mut value = vec![0; version.numbers().value_bytes as usize];
+        let mut value = vec![0; version.metadata().value_bytes as usize];
         loop {
             let location = version.location().ok_or(None)?;
             let error = match read(&self.files, location, &mut value) {
@@ -192,7 +196,7 @@ impl Storage {
             // Then the next attempt finds it.
             let has_moved = version.location() != Some(location);
             if !has_moved {
-                return Err(Some(self.finding(location, &error)));
+                return Err(Some(self.describe_failure(location, &error)));
             }
         }
     }

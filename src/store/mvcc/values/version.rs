@@ -93,7 +93,7 @@ impl Version {
     /// The version that `whole` describes, but with the value of `old`, which is lost. No value
     /// matches its digest, and all members that make it get the same one.
     pub(crate) fn with_lost_value(whole: &KeyValue, old: &Version) -> Version {
-        let value_bytes = old.numbers().value_bytes;
+        let value_bytes = old.metadata().value_bytes;
         let numbers = VersionMetadata { value_bytes, ..VersionMetadata::of(whole) };
         let digest = digest_of(&whole.key, whole.mod_revision, numbers, &[]) ^ old.digest();
         Version::new(&whole.key, whole.mod_revision, numbers, digest, None)
@@ -139,7 +139,7 @@ impl Version {
         self.header().revision
     }
 
-    pub(crate) fn numbers(&self) -> VersionMetadata {
+    pub(crate) fn metadata(&self) -> VersionMetadata {
         let mut rest = &self.0.slice[self.key().len()..];
         let mut next = || take_varint(&mut rest);
         let value_bytes = next();
@@ -151,12 +151,12 @@ impl Version {
 
     /// The revision that created its key.
     pub fn create_revision(&self) -> Revision {
-        self.numbers().create_revision
+        self.metadata().create_revision
     }
 
     /// The version's lease, or 0.
     pub fn lease(&self) -> i64 {
-        self.numbers().lease
+        self.metadata().lease
     }
 
     /// A hash of all its parts. It is also the checksum of its value (rule R61).
@@ -166,7 +166,7 @@ impl Version {
 
     /// Whether `value` is the one that this version was written with.
     pub fn has_value(&self, value: &[u8]) -> bool {
-        let numbers = self.numbers();
+        let numbers = self.metadata();
         numbers.value_bytes == value.len() as u64
             && digest_of(self.key(), self.revision(), numbers, value) == self.digest()
     }
@@ -197,7 +197,7 @@ impl Version {
 
     /// The version as the API shows it.
     pub fn with_value(&self, value: Bytes) -> KeyValue {
-        let VersionMetadata { create_revision, version, lease, .. } = self.numbers();
+        let VersionMetadata { create_revision, version, lease, .. } = self.metadata();
         let key = Bytes::copy_from_slice(self.key());
         KeyValue { key, create_revision, mod_revision: self.revision(), version, value, lease }
     }

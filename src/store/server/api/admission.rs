@@ -12,7 +12,7 @@ use std::time::Duration;
 use laconic_history::counts::prefixes;
 use laconic_history::{ServedRequest, Stage};
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{Flow, MAX_WAITING_BYTES, RateLimiter, Window, cost_of};
+use laconic_mvcc::admission::{ConcurrencyLimit, Flow, MAX_WAITING_BYTES, RateLimiter, cost_of};
 use laconic_mvcc::frame::{Query, ReadResult};
 use laconic_raft::Micros;
 use rustc_hash::FxBuildHasher;
@@ -44,7 +44,7 @@ fn resource(key: &[u8]) -> &[u8] {
 fn flow_of(served: &ServedRequest) -> Flow {
     Flow {
         client: FxBuildHasher.hash_one(&served.client),
-        part: FxBuildHasher.hash_one((
+        subflow: FxBuildHasher.hash_one((
             served.connection,
             resource(&served.key),
             &served.controller,
@@ -55,7 +55,7 @@ fn flow_of(served: &ServedRequest) -> Flow {
 /// The flow of the current call, and the memory of its request.
 pub fn sender() -> (Flow, u64) {
     let flow = account::current().map(|account| flow_of(&account.served()));
-    (flow.unwrap_or(Flow { client: 0, part: 0 }), account::request_bytes())
+    (flow.unwrap_or(Flow { client: 0, subflow: 0 }), account::request_bytes())
 }
 
 /// Admits the calls of clients.
@@ -84,13 +84,13 @@ impl Admission {
             node,
             subscribers,
             profiler,
-            requests: Gate::new(Window::fixed(MAX_WAITING_BYTES)),
-            writes: Gate::new(Window::for_writes(cpus)),
-            reads: Gate::new(Window::fixed(MAX_READS)),
+            requests: Gate::new(ConcurrencyLimit::fixed(MAX_WAITING_BYTES)),
+            writes: Gate::new(ConcurrencyLimit::for_writes(cpus)),
+            reads: Gate::new(ConcurrencyLimit::fixed(MAX_READS)),
             // The threads that encode the results have the other half of the CPUs.
-            lists: Gate::new(Window::fixed(cpus.div_ceil(2))),
-            scans: Gate::new(Window::fixed(MAX_SCANS)),
-            sorts: Gate::new(Window::fixed(1)),
+            lists: Gate::new(ConcurrencyLimit::fixed(cpus.div_ceil(2))),
+            scans: Gate::new(ConcurrencyLimit::fixed(MAX_SCANS)),
+            sorts: Gate::new(ConcurrencyLimit::fixed(1)),
             rates: Mutex::default(),
         }
     }

@@ -68,7 +68,7 @@ fn set_members(api: &Api) {
     gauge!(SERVER_ID.name, "server_id" => own.clone()).set(1);
     let voters = view.state.members.current().filter(|(_, member)| !member.is_learner);
     gauge!(VOTERS.name).set(voters.count() as f64);
-    for (rank, slot) in view.state.members.ranked() {
+    for (rank, slot) in view.state.members.slots_by_rank() {
         let other = format!("{:x}", slot.member.id);
         let is_member = !slot.is_removed();
         gauge!(KNOWN_PEERS.name, "Local" => own.clone(), "Remote" => other.clone())

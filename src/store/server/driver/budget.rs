@@ -36,10 +36,11 @@ pub fn report(event: BudgetEvent, profiler: &Profiler) {
 
 /// Refreshes the gauges. A follower has them too, so that no former leader's figures remain.
 pub fn publish(node: &Node) {
-    gauge!(BATCH_WAIT.name).set(node.budget_controller().map_or(0.0, |it| it.wait().as_seconds()));
+    gauge!(BATCH_WAIT.name)
+        .set(node.budget_controller().map_or(0.0, |it| it.max_batch_wait().as_seconds()));
     for (resource, allowed) in node.goals().budget.limits() {
         let mut balances =
-            node.budget_controller().into_iter().flat_map(BudgetController::balances);
+            node.budget_controller().into_iter().flat_map(BudgetController::compliance);
         let shortfall = balances.find(|it| it.resource == resource).and_then(|it| it.shortfall);
         let labels = [("limit", resource.name())];
         gauge!(BUDGET_LIMIT.name, &labels).set(allowed);

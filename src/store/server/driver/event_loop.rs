@@ -10,7 +10,7 @@ use laconic_history::counts::{NotableEvent, adjustment_words, explain};
 use laconic_history::{Event, NodeReading};
 use laconic_mvcc::disk::Disk;
 use laconic_mvcc::frame::ReadResult;
-use laconic_mvcc::node::{Action, Adjustment, ApplyJob, Node, RequestId};
+use laconic_mvcc::node::{Action, ApplyJob, Node, RequestId, TuningChange};
 use laconic_mvcc::repair::DamageEvent;
 use laconic_raft::{Member, Micros};
 use laconic_records::{MonotonicClock, OperationKind, Record};
@@ -273,7 +273,7 @@ impl Driver {
     }
 
     fn turn(&mut self) {
-        self.node.withdraw(|id| self.waiting.is_abandoned(id));
+        self.node.withdraw_abandoned_writes(|id| self.waiting.is_abandoned(id));
         if self.publisher.redirects_clients() {
             self.node.fail_retryable_requests();
         }
@@ -398,7 +398,7 @@ impl Driver {
                 self.add_read(id, waiter);
             }
             DriverEvent::CatchUp(waiter) => {
-                let id = self.node.catch_up(now);
+                let id = self.node.read_for_watch(now);
                 self.add_read(id, waiter);
             }
             DriverEvent::ReadUsers(waiter) => {
@@ -448,7 +448,7 @@ impl Driver {
                 self.node.on_connected(now, member);
             }
             LinkState::Closed => self.node.on_disconnected(now, member),
-            LinkState::Refused => self.node.on_refused(now, member),
+            LinkState::Refused => self.node.on_connection_refused(now, member),
             LinkState::Open { .. } | LinkState::Unreachable => {}
         }
     }
@@ -456,7 +456,7 @@ impl Driver {
     /// Starts `job`. A small job runs here, which is quicker than the way to a worker and back.
     fn apply(&mut self, mut job: Box<ApplyJob>) {
         let began = Instant::now();
-        if job.is_quick() {
+        if job.can_run_inline() {
             self.own_results.push(workers::applied(job.run(), began));
         } else {
             self.workers.apply(job);
@@ -477,20 +477,20 @@ impl Driver {
             Action::Save(job) => self.workers.save(job),
             Action::Repair(job) => self.workers.repair(job),
             Action::Damage(event) => {
-                let is_own = !matches!(event, DamageEvent::Refused { .. });
+                let is_own = !matches!(event, DamageEvent::PeerOutdated { .. });
                 let words = damage::report(event, &self.node.state().members);
                 if is_own {
                     self.telemetry.profiler.record(Event::Damage { words });
                 }
             }
             Action::Apply(job) => self.apply(job),
-            Action::Written(id, result, timeline) => {
+            Action::ReplyToWrite(id, result, timeline) => {
                 self.waiting.on_written(id, result, timeline, self.node.batch_time());
             }
-            Action::Read(id, result, timeline) => self.waiting.on_read(id, result, timeline),
+            Action::ReplyToRead(id, result, timeline) => self.waiting.on_read(id, result, timeline),
             Action::Record(_) if self.telemetry.profiler.is_off => {}
             Action::Record(record) => self.record(record),
-            Action::Adjusted(adjustment) => self.on_adjusted(adjustment),
+            Action::TuningChanged(adjustment) => self.on_adjusted(adjustment),
             Action::Budget(news) => budget::report(*news, &self.telemetry.profiler),
             Action::Placement(news) => placement::report(news, &self.node),
             Action::LeaderChanged(change) => {
@@ -511,13 +511,13 @@ impl Driver {
         self.instruments.record(&record, &self.node);
     }
 
-    fn on_adjusted(&self, adjustment: Adjustment) {
+    fn on_adjusted(&self, adjustment: TuningChange) {
         let goals = self.node.goals();
         let words = adjustment_words(&adjustment, &goals);
         match adjustment {
             // This changes with the load, so it would flood the log.
-            Adjustment::BatchWait(_) => tracing::debug!("{words}"),
-            Adjustment::Timers(_, plan) => {
+            TuningChange::BatchWait(_) => tracing::debug!("{words}"),
+            TuningChange::Timers(_, plan) => {
                 let meets_goal = goals.failover.is_some_and(|goal| plan.failover <= goal);
                 let failover_us = plan.failover.0;
                 if meets_goal {

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use laconic_history::counts::{Spent, printable, with_names};
 use laconic_instruments::metrics::{MetricsSink, core_status_json, family};
 use laconic_instruments::{RecordingCost, Sinks};
-use laconic_mvcc::measure::{Costs, Purpose};
+use laconic_mvcc::measure::{CostCounters, Purpose};
 use laconic_mvcc::node::Node;
 use laconic_raft::{Event, Member, Micros, To};
 use laconic_records::{Fact, Membership, MonotonicClock, OperationKind, Record, Sink};
@@ -63,9 +63,9 @@ fn new_sink(ranks: &Membership, flags: &Flags, started: f64) -> MetricsSink {
 }
 
 /// Publishes the totals and the minimum that `laconic budget` reports.
-fn publish_costs(sink: &mut MetricsSink, costs: &Costs) {
-    let Costs { sent, minimum, commits, .. } = costs;
-    let mut spent = Spent { bytes_written: costs.written, ..Spent::default() };
+fn publish_costs(sink: &mut MetricsSink, costs: &CostCounters) {
+    let CostCounters { sent_messages: sent, lower_bound: minimum, commits, .. } = costs;
+    let mut spent = Spent { bytes_written: costs.log_bytes_written, ..Spent::default() };
     count_disk_writes(&mut spent);
     for (purpose, name) in PURPOSES {
         let rows = sent.iter().filter(|((of, ..), _)| *of == purpose);

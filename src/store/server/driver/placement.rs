@@ -14,7 +14,7 @@ fn shown(time_us: u64) -> String {
 
 pub fn report(event: PlacementEvent, node: &Node) {
     match event {
-        PlacementEvent::Moving { to, gain: LatencyGain { before_us, predicted_us } } => {
+        PlacementEvent::TransferStarted { to, gain: LatencyGain { before_us, predicted_us } } => {
             counter!(PLACEMENTS.name).increment(1);
             tracing::info!(
                 before_us,
@@ -25,7 +25,7 @@ pub fn report(event: PlacementEvent, node: &Node) {
                 shown(before_us)
             );
         }
-        PlacementEvent::Measured { kind, before, after } => {
+        PlacementEvent::TransferMeasured { kind, before, after } => {
             let request = match kind {
                 RequestKind::Read => "read",
                 RequestKind::Write => "write",
@@ -38,7 +38,7 @@ pub fn report(event: PlacementEvent, node: &Node) {
                 shown(before.0)
             );
         }
-        PlacementEvent::Undoing { to, harmed_member } => {
+        PlacementEvent::TransferReverted { to, harmed_member } => {
             let members = &node.state().members;
             tracing::warn!(
                 "giving the lead back to {}, because the clients of {} are now worse off",

@@ -106,7 +106,7 @@ impl Publisher {
         let has_same_state = old.state.index == state.index
             && old.state.keys.history_from() == state.keys.history_from()
             && old.state.keys.generation() == state.keys.generation();
-        if has_same_leader && has_same_state && old.announced == node.announced() {
+        if has_same_leader && has_same_state && old.announced == node.highest_early_commit_index() {
             return;
         }
         self.views.send_replace(Arc::new(View { leader, availability, ..old.updated(node) }));

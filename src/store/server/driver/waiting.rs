@@ -2,7 +2,7 @@
 
 use laconic_mvcc::Error;
 use laconic_mvcc::frame::ReadResult;
-use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::measure::RequestTimeline;
 use laconic_mvcc::node::RequestId;
 use laconic_mvcc::state::Outcome;
 use laconic_raft::Micros;
@@ -16,8 +16,8 @@ use crate::telemetry::metrics::SERIES;
 
 /// The node's answer to one client.
 enum Answer {
-    Write(Waiter<Outcome>, Result<Outcome, Error>, Timeline, Micros),
-    Read(Waiter<ReadResult>, Result<ReadResult, Error>, Timeline),
+    Write(Waiter<Outcome>, Result<Outcome, Error>, RequestTimeline, Micros),
+    Read(Waiter<ReadResult>, Result<ReadResult, Error>, RequestTimeline),
 }
 
 impl Answer {
@@ -92,7 +92,7 @@ impl WaitingClients {
         &mut self,
         id: RequestId,
         result: Result<Outcome, Error>,
-        timeline: Timeline,
+        timeline: RequestTimeline,
         batch_time: Micros,
     ) {
         let is_overloaded = matches!(result, Err(Error::Timeout | Error::TooManyRequests));
@@ -110,7 +110,7 @@ impl WaitingClients {
         &mut self,
         id: RequestId,
         result: Result<ReadResult, Error>,
-        timeline: Timeline,
+        timeline: RequestTimeline,
     ) {
         if let Some(waiter) = self.reads.remove(&id) {
             self.answer(waiter.is_client(), Answer::Read(waiter, result, timeline));

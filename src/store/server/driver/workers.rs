@@ -12,9 +12,9 @@ use laconic_mvcc::api::alarm;
 use laconic_mvcc::disk::{
     Disk, LogSnapshot, LogState, NeededFiles, SaveJob, SaveResult, SavedSnapshot, WriteJob,
 };
-use laconic_mvcc::node::{Applied, ApplyJob, Node};
+use laconic_mvcc::node::{ApplyJob, ApplyResult, Node};
 use laconic_mvcc::repair::RepairJob;
-use laconic_mvcc::values::{Removal, ValueFiles};
+use laconic_mvcc::values::{RemovalResult, ValueFiles};
 use laconic_raft::{Index, Micros};
 use laconic_records::MonotonicClock;
 use laconic_wal::{Directory, StoreError, Written};
@@ -94,7 +94,7 @@ fn timed<T>(clock: MonotonicClock, meter: &Mutex<WorkMeter>, job: impl FnOnce() 
 }
 
 /// The event that ends an apply job, which `began` then.
-pub fn applied(applied: Applied, began: Instant) -> DriverEvent {
+pub fn applied(applied: ApplyResult, began: Instant) -> DriverEvent {
     SERIES.apply_time.observe(began.elapsed());
     DriverEvent::call(move |node, now| node.on_applied(now, applied))
 }
@@ -253,11 +253,13 @@ fn save(
 }
 
 /// Removes the unused files. It waits for the views that keep them, but only for this `timeout`.
-fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<Removal> {
+fn remove_unused(values: &ValueFiles, timeout: Duration) -> Option<RemovalResult> {
     let until = Instant::now() + timeout;
     loop {
         match values.remove_unused() {
-            Ok(Removal::HeldBack) if Instant::now() < until => thread::sleep(SHORT_REMOVAL_PAUSE),
+            Ok(RemovalResult::RetainedByView) if Instant::now() < until => {
+                thread::sleep(SHORT_REMOVAL_PAUSE)
+            }
             Ok(removal) => return Some(removal),
             Err(error) => {
                 tracing::warn!("cannot remove an unused file: {error}");
@@ -351,15 +353,15 @@ fn run_snapshot_writer(
             check_at = Instant::now() + REMOVAL_PAUSE;
         }
 
-        let lost_values = handle.view().state.keys.lost().len() as u64;
-        DiskFigures::set_measured(values.space().room().ok(), lost_values);
+        let lost_values = handle.view().state.keys.lost_versions().len() as u64;
+        DiskFigures::set_measured(values.space().disk_capacity().ok(), lost_values);
 
         let next = jobs.recv_timeout(REMOVAL_PAUSE);
         update_identity(directory, handle);
         let job = match next {
             // A save would leave new files in a directory that was emptied.
             Ok(_) if is_lost(directory, handle) => {
-                report_save(handle, SaveResult::Failed, Removal::Done);
+                report_save(handle, SaveResult::Failed, RemovalResult::Done);
                 continue;
             }
             Ok(job) => job,
@@ -376,12 +378,12 @@ fn run_snapshot_writer(
         });
         match remove_unused(&values, REMOVAL_TIMEOUT) {
             Some(removal) => report_save(handle, result, removal),
-            None => report_save(handle, SaveResult::Failed, Removal::Done),
+            None => report_save(handle, SaveResult::Failed, RemovalResult::Done),
         }
     }
 }
 
-fn report_save(handle: &Handle, result: SaveResult, removal: Removal) {
+fn report_save(handle: &Handle, result: SaveResult, removal: RemovalResult) {
     let event = DriverEvent::call(move |node, now| node.on_saved(now, result, removal));
     handle.inbox.blocking_send(event);
 }

@@ -27,10 +27,10 @@ impl Flags {
         let pinned_timeout = Micros::from_millis(self.election_timeout.unwrap_or_default());
         let mut settings = Settings::with(self.goals()?, pinned_timeout);
         settings.latency_goal = self.latency_goal();
-        settings.places_leader = self.leader_placement.unwrap_or(false);
+        settings.has_leader_placement = self.leader_placement.unwrap_or(false);
         let count = if self.snapshot_count == 0 { SNAPSHOT_COUNT } else { self.snapshot_count };
         settings.snapshot_entries = count;
-        settings.kept_entries = settings.kept_entries.min(count);
+        settings.retained_log_entries = settings.retained_log_entries.min(count);
         settings.scrub_period = goal(self.scrub_period, None).unwrap_or(settings.scrub_period);
         if !(Micros::from_seconds(1)..=MAX_SCRUB_PERIOD).contains(&settings.scrub_period) {
             return Err(Failure::input("--scrub-period", "must be from 1s to 8760h"));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use laconic_common::Failure;
 use laconic_common::failure::REPLACE;
 use laconic_common::url::sorted;
-use laconic_mvcc::disk::{self, Disk, IntactPrefix, Recovered};
+use laconic_mvcc::disk::{self, Disk, IntactPrefix, RecoveredState};
 use laconic_mvcc::recovery;
 use laconic_mvcc::state::{Members, State};
 use laconic_mvcc::values::ValueFiles;
@@ -32,7 +32,7 @@ pub struct OpenedMember {
     pub lock: DataDirectory,
     pub identity: Identity,
     pub disk: Disk<Directory>,
-    pub recovered: Recovered,
+    pub recovered: RecoveredState,
 }
 
 /// Opens the member's directory, and repairs it if it is damaged. At a first start it finds the
@@ -60,10 +60,10 @@ pub async fn open(flags: &Flags, tls: Option<&Tls>) -> Result<OpenedMember, Fail
     write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
     let rebuild::ReopenedFiles { mut disk, mut recovered, has_own_term } =
         rebuild::open(flags, tls, &identity, &directory, &values).await?;
-    if let Some((file, at)) = &recovered.torn {
+    if let Some((file, at)) = &recovered.torn_write {
         tracing::warn!("{file}: dropped the incomplete write at byte {at}, as after a power loss");
     }
-    if recovered.is_in_doubt {
+    if recovered.has_dropped_torn_write {
         tracing::warn!(
             "the disk may also have lost the last write after it was acknowledged. If there are \
              other members, this one waits up to 10 s for them before it votes"
@@ -158,7 +158,7 @@ fn store_initial_state(
     let has_log = !SEGMENT.numbers(&directory.names().map_err(failed)?).is_empty();
     write_etcd_blocker(&mut lock.outer, &path).map_err(failed)?;
     if let Some(state) = backup.filter(|_| !has_log) {
-        disk::save(&recovery::restored(state, &identity.initial))?;
+        disk::save(&recovery::snapshot_from_backup(state, &identity.initial))?;
     }
     let Identity { since, ref initial, .. } = identity;
     let (mut disk, recovered) =
@@ -173,8 +173,8 @@ fn store_initial_state(
 
 /// Whether a directory without an identity can be new. An interrupted first start leaves nothing
 /// but the state that it starts from.
-fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> bool {
-    let Recovered { stored, state, .. } = recovered;
+fn is_first_start(flags: &Flags, identity: &Identity, recovered: &RecoveredState) -> bool {
+    let RecoveredState { stored, state, .. } = recovered;
     if flags.restore.is_none() {
         return stored.term == 0;
     }
@@ -184,19 +184,19 @@ fn is_first_start(flags: &Flags, identity: &Identity, recovered: &Recovered) -> 
 
 fn origin_of(restored: Option<&State>) -> Origin {
     let empty = State::new(Members::default());
-    Origin { state: recovery::origin(restored.unwrap_or(&empty)), forced: 0 }
+    Origin { state: recovery::initial_state_hash(restored.unwrap_or(&empty)), forced: 0 }
 }
 
 /// Makes this member the only one, with everything in its log (rule R57).
 async fn force_new_cluster(
     identity: &mut Identity,
     disk: &mut Disk<Directory>,
-    recovered: &mut Recovered,
+    recovered: &mut RecoveredState,
     has_own_term: bool,
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
     let refused = |cause: &str| Failure::input("--force-new-cluster", cause);
-    let Recovered { state, stored, loss, .. } = &*recovered;
+    let RecoveredState { state, stored, loss, .. } = &*recovered;
     let intact = loss.as_ref().map(|loss| IntactPrefix::of(state.clone(), &stored.log, loss));
     if intact.is_some_and(|intact| intact.index == 0) {
         let advice = format!("use another member, or {}", rebuild::RESTORE);
@@ -206,8 +206,12 @@ async fn force_new_cluster(
         )));
     }
     let whole = recovery::with_whole_log(recovered.state.clone(), recovered.stored.log.clone());
-    let alone = recovery::alone(whole, identity.member_id, recovered.stored.term + UNSEEN_TERMS)
-        .ok_or_else(|| refused("this member has not received the log: use another member"))?;
+    let alone = recovery::single_member_snapshot(
+        whole,
+        identity.member_id,
+        recovered.stored.term + UNSEEN_TERMS,
+    )
+    .ok_or_else(|| refused("this member has not received the log: use another member"))?;
     let index = alone.state.index;
     let slots = alone.state.members.slots.iter();
     let others = Vec::from_iter(slots.filter(|slot| slot.removed_at == index));

@@ -96,7 +96,7 @@ impl DataDirectory {
         }
         let layout = Layout::of(&self.outer).map_err(|error| self.failed(error))?;
         let doubtful = match layout {
-            Layout::Flat(_) | Layout::Moving(_) => self.upgrade(layout)?,
+            Layout::OldLayout(_) | Layout::MoveInterrupted(_) => self.upgrade(layout)?,
             Layout::Unmarked | Layout::Marked => {
                 layout.convert(&self.outer).map_err(|error| self.failed(error))?
             }
@@ -119,7 +119,7 @@ impl DataDirectory {
     /// Moves the files of an earlier version into the subdirectory. Returns the files that also
     /// stay in their old place.
     fn upgrade(&self, layout: Layout) -> Result<Vec<String>, Failure> {
-        if let Layout::Flat(claims) = &layout {
+        if let Layout::OldLayout(claims) = &layout {
             self.check_subdirectory_is_free()?;
             let frees_reserve = claims.certain.iter().any(|name| name == RESERVE);
             if !frees_reserve {
@@ -255,8 +255,8 @@ pub fn move_member_files(from: &Path, to: &Path) -> Result<(), Failure> {
     let mut moved = Vec::new();
     let mut linked = Vec::new();
     match Layout::of(&directory.outer).map_err(failed)? {
-        Layout::Flat(claims) => (moved, linked) = (claims.certain, claims.possible),
-        interrupted @ Layout::Moving(_) => {
+        Layout::OldLayout(claims) => (moved, linked) = (claims.certain, claims.possible),
+        interrupted @ Layout::MoveInterrupted(_) => {
             interrupted.convert(&directory.outer).map_err(failed)?;
         }
         Layout::Unmarked | Layout::Marked => {}

@@ -184,7 +184,7 @@ impl<'a> NewMember<'a> {
                 member.id
             ));
         }
-        let since = members.slots[rank.rank()].since;
+        let since = members.slots[rank.rank()].first_incarnation;
         // A founder brings its own first state. A later member gets all from the cluster.
         let is_founder = since == 0;
         if is_founder && let Some(conflict) = origin.conflict(self.origin) {

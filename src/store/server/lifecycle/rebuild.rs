@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use laconic_common::Failure;
 use laconic_common::failure::{FORKED, REPLACE};
 use laconic_mvcc::disk::{
-    Disk, IntactPrefix, Recovered, RecoveryStep, Repair, Restart, StartupFailure, TermBound,
+    Disk, IntactPrefix, RecoveredState, RecoveryStep, Repair, Restart, StartupFailure, TermBound,
     readable_end,
 };
-use laconic_mvcc::state::Slot;
+use laconic_mvcc::state::MemberSlot;
 use laconic_mvcc::values::ValueFiles;
 use laconic_raft::Index;
 use laconic_wal::Directory;
@@ -37,7 +37,7 @@ pub const RESTORE: &str = "keep this directory and --restore a backup into an em
 /// The files of a member that has run before.
 pub struct ReopenedFiles {
     pub disk: Disk<Directory>,
-    pub recovered: Recovered,
+    pub recovered: RecoveredState,
     /// False if it has lost its term, and has not asked the others. It cannot rejoin them then.
     pub has_own_term: bool,
 }
@@ -52,9 +52,9 @@ pub async fn open(
 ) -> Result<ReopenedFiles, Failure> {
     let restart = Restart {
         me: identity.me(),
-        since: identity.since,
-        initial: &identity.initial,
-        is_last: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
+        first_incarnation: identity.since,
+        initial_members: &identity.initial,
+        is_last_member: identity.known.slots.len() > 1 && identity.known.current().count() == 1,
         accepts_loss: flags.force_new_cluster,
     };
     let handle = || directory.beside();
@@ -65,11 +65,11 @@ pub async fn open(
     let step = cause.next_step(restart);
     let all = match step {
         RecoveryStep::Exit => None,
-        RecoveryStep::GoOnAlone => {
+        RecoveryStep::ContinueAlone => {
             // The assumed term must never reach the disk of a member that stays in its cluster.
             let slots = identity.known.slots.iter();
             let is_other =
-                |slot: &&Slot| !slot.is_removed() && slot.member.id != identity.member_id;
+                |slot: &&MemberSlot| !slot.is_removed() && slot.member.id != identity.member_id;
             check_majority_is_down(identity, &Vec::from_iter(slots.filter(is_other)), false, tls)
                 .await?;
             Some(TermBound::ALONE)
@@ -104,7 +104,7 @@ fn log_term_recovery(cause: &StartupFailure, directory: &str) {
 /// cluster that works.
 pub async fn check_majority_is_down(
     identity: &Identity,
-    others: &[&Slot],
+    others: &[&MemberSlot],
     has_own_term: bool,
     tls: Option<&Tls>,
 ) -> Result<(), Failure> {
@@ -134,10 +134,10 @@ fn explain(unusable: StartupFailure, directory: &str) -> Failure {
     let alone = "there is no other member with a copy";
     Failure::Environment(match unusable {
         StartupFailure::Failed(error) => return error.into(),
-        StartupFailure::NoCopy { cause, intact } if intact.index == 0 => {
+        StartupFailure::LostOnlyCopy { cause, intact } if intact.index == 0 => {
             format!("{cause}, and {alone}. {NOTHING_LEFT}: {RESTORE}")
         }
-        StartupFailure::NoCopy { cause, intact } => format!(
+        StartupFailure::LostOnlyCopy { cause, intact } => format!(
             "{cause}, and {alone}: {RESTORE}, or start once with --force-new-cluster, which {}",
             describe(intact)
         ),

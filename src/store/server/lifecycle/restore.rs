@@ -59,7 +59,7 @@ pub fn first_state(
     if values.is_some() {
         tracing::info!("restoring {}: {}", path.display(), describe(&state));
     }
-    Ok(Some(recovery::restored(state, &Members::default()).state))
+    Ok(Some(recovery::snapshot_from_backup(state, &Members::default()).state))
 }
 
 /// Reads the file of `--restore`, without touching the member's directory. A pipe can be read only
@@ -129,14 +129,14 @@ impl Reader<'_> {
         }
         let mut database = Database::open(file)?;
         let DatabaseMetadata { mut compacted, leases, auth, limits, is_closed } =
-            database.head()?;
+            database.metadata()?;
         if self.bump > 0 {
             let last = database.versions()?.try_fold(1, |_, it| it.map(|it| it.mod_revision))?;
             compacted = self.bumped(compacted.max(last))?;
         }
         let keys = self.keys_of(compacted, database.versions()?)?;
         Ok(State {
-            limits: Limits::on(&keys, limits).map_err(io::Error::other)?.into(),
+            limits: Limits::applied_to(&keys, limits).map_err(io::Error::other)?.into(),
             keys,
             leases: leases.into_iter().collect(),
             auth: auth.into(),

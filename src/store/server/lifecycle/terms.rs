@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use laconic_common::failure::REPLACE;
 use laconic_mvcc::disk::TermBound;
-use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::state::{MemberSlot, Members};
 
 use crate::flags::Flags;
 use crate::member::identity::Identity;
@@ -21,7 +21,7 @@ const WARN_AFTER: Duration = Duration::from_secs(15);
 struct TermReplies<'a> {
     identity: &'a Identity,
     /// The members that have ever run, by rank.
-    slots: BTreeMap<u32, Slot>,
+    slots: BTreeMap<u32, MemberSlot>,
     /// The last answer of each member ID. A member up to version 0.3 gives no outlook.
     peer_statuses: BTreeMap<u64, Option<PeerStatus>>,
     all: Option<TermBound>,
@@ -30,16 +30,18 @@ struct TermReplies<'a> {
 impl TermReplies<'_> {
     /// Takes what is new in `members`. They may be older or newer than those before.
     fn learn(&mut self, members: &Members) {
-        for (rank, slot) in members.ranked() {
+        for (rank, slot) in members.slots_by_rank() {
             let known = self.slots.entry(rank.0.into()).or_default();
-            if (slot.since, slot.is_removed()) >= (known.since, known.is_removed()) {
+            if (slot.first_incarnation, slot.is_removed())
+                >= (known.first_incarnation, known.is_removed())
+            {
                 known.clone_from(slot);
             }
         }
     }
 
     /// The current members other than this one, with their ranks.
-    fn others(&self) -> Vec<(u32, Slot)> {
+    fn others(&self) -> Vec<(u32, MemberSlot)> {
         let mut others = Vec::from_iter(self.slots.clone());
         others.retain(|(rank, slot)| {
             *rank != self.identity.rank && !slot.is_removed() && slot.member.has_started()
@@ -56,7 +58,7 @@ impl TermReplies<'_> {
     /// Asks each other member. Those that have answered are asked again, because they may remove a
     /// member that is missing.
     async fn ask(&mut self, hello: &Hello, tls: Option<&Tls>) {
-        for (_, Slot { member, .. }) in self.others() {
+        for (_, MemberSlot { member, .. }) in self.others() {
             let Ok(Dialled { hello_response, .. }) = dial(&member.peer_urls, tls, hello).await
             else {
                 continue;
@@ -65,7 +67,7 @@ impl TermReplies<'_> {
                 && hello_response.member_id == member.id
                 && self.identity.origin.conflict(hello_response.origin).is_none();
             if let Some(term_bound) = hello_response.term_bound.filter(|_| is_expected) {
-                self.all = Some(term_bound.joined_with(self.all.unwrap_or_default()));
+                self.all = Some(term_bound.merge(self.all.unwrap_or_default()));
                 self.peer_statuses.insert(member.id, hello_response.peer_status);
                 self.learn(&hello_response.members);
             }
@@ -79,7 +81,7 @@ impl TermReplies<'_> {
         let id = self.identity.member_id;
         let mut parties =
             vec![MemberLog { name: own_name.into(), id, end: own_end, is_waiting: true }];
-        for (rank, Slot { member, .. }) in self.others() {
+        for (rank, MemberSlot { member, .. }) in self.others() {
             let (end, is_waiting) = match self.peer_statuses.get(&member.id) {
                 Some(peer_status) => (peer_status.as_ref()?.end, false),
                 None => {

@@ -8,7 +8,7 @@ use laconic_instruments::metrics::MetricsHandle;
 use laconic_mvcc::Error;
 use laconic_mvcc::command::{Caller, Write};
 use laconic_mvcc::frame::{Frame, Query, ReadResult};
-use laconic_mvcc::measure::Timeline;
+use laconic_mvcc::measure::RequestTimeline;
 use laconic_mvcc::node::Node;
 use laconic_mvcc::state::Outcome;
 use laconic_raft::{Member, Micros};
@@ -77,7 +77,12 @@ impl<T> Waiter<T> {
     }
 
     /// The gate needs the node's `batch_time`.
-    pub fn answer_write(self, result: Result<T, Error>, timeline: Timeline, batch_time: Micros) {
+    pub fn answer_write(
+        self,
+        result: Result<T, Error>,
+        timeline: RequestTimeline,
+        batch_time: Micros,
+    ) {
         if let Some(account) = self.billed_to.into_account() {
             account.served().add_write(timeline);
         }
@@ -87,7 +92,7 @@ impl<T> Waiter<T> {
         self.reply.send(result);
     }
 
-    pub fn answer_read(self, result: Result<T, Error>, timeline: Timeline) {
+    pub fn answer_read(self, result: Result<T, Error>, timeline: RequestTimeline) {
         if let Some(account) = self.billed_to.into_account() {
             account.served().add_read(timeline);
         }

@@ -1,4 +1,4 @@
-//! An [`admission::Gate`] at which tasks wait.
+//! An [`admission::AdmissionGate`] at which tasks wait.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{self, CompletedWrite, Flow, QueuePosition, Window};
+use laconic_mvcc::admission::{self, CompletedWrite, ConcurrencyLimit, Flow, QueuePosition};
 use laconic_raft::Micros;
 use tokio::sync::oneshot;
 
@@ -19,7 +19,7 @@ static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 /// Guards one resource. A clone is the same gate. Requests are woken under its lock, so each is
 /// always either in the queue or answered.
 #[derive(Clone)]
-pub struct Gate(Arc<Mutex<admission::Gate<oneshot::Sender<()>>>>);
+pub struct Gate(Arc<Mutex<admission::AdmissionGate<oneshot::Sender<()>>>>);
 
 fn wake(request: oneshot::Sender<()>) {
     request.send(()).expect("a ticket leaves the queue when it is dropped");
@@ -40,13 +40,13 @@ enum TicketState {
 }
 
 impl Gate {
-    pub fn new(window: Window) -> Gate {
-        Gate(Arc::new(Mutex::new(admission::Gate::new(window))))
+    pub fn new(window: ConcurrencyLimit) -> Gate {
+        Gate(Arc::new(Mutex::new(admission::AdmissionGate::new(window))))
     }
 
     /// How many requests wait.
     pub fn waiting(&self) -> usize {
-        locked(&self.0).waiting()
+        locked(&self.0).queue_length()
     }
 
     /// A request of this `cost` arrives. If it must wait, `sender` gives its flow and its size.
@@ -124,7 +124,10 @@ impl Ticket {
         let now = Instant::now();
         let took = micros(now - at);
         let mut state = locked(&self.gate.0);
-        state.on_ended(micros(now - *ORIGIN), CompletedWrite { cost: self.cost, took, batch_time });
+        state.on_write_completed(
+            micros(now - *ORIGIN),
+            CompletedWrite { cost: self.cost, latency: took, batch_time },
+        );
         state.release(self.cost, wake);
     }
 }
@@ -151,12 +154,12 @@ mod tests {
     use super::*;
 
     fn arrive(gate: &Gate, client: u64) -> Ticket {
-        gate.arrive(1, || (Flow { client, part: 0 }, 0))
+        gate.arrive(1, || (Flow { client, subflow: 0 }, 0))
     }
 
     #[tokio::test]
     async fn r87_a_full_gate_refuses_the_heaviest_client_and_loses_no_place() {
-        let gate = Gate::new(Window::fixed(2));
+        let gate = Gate::new(ConcurrencyLimit::fixed(2));
         let mut flood = Vec::from_iter((0..admission::MAX_WAITING + 2).map(|_| arrive(&gate, 1)));
         let mut quiet = arrive(&gate, 2);
         assert_eq!(flood.pop().unwrap().wait().await, Err(Error::TooManyRequests));

@@ -154,7 +154,7 @@ impl Handle {
 
     /// Makes a write of this member, which needs no permission.
     pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
-        let member = self.views.borrow().state.auth.member();
+        let member = self.views.borrow().state.auth.internal_caller();
         self.write_as(write, member, None).await
     }
 
@@ -221,7 +221,7 @@ impl Handle {
     /// Waits until the view has the newest commit that this member knows of. Even a leader can be
     /// behind: a follower may apply a commit and answer its client first.
     async fn apply_known_commits(&self) -> Result<(), Error> {
-        let newest = self.with_node(|node, _| node.newest_index()).await?;
+        let newest = self.with_node(|node, _| node.highest_served_index()).await?;
         self.until(|view| view.state.index >= newest).await
     }
 

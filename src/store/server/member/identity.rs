@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind};
 use laconic_common::Failure;
 use laconic_common::failure::REPLACE;
 use laconic_mvcc::disk::Repair;
-use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::state::{MemberSlot, Members};
 use laconic_raft::Member;
 use laconic_wal::names::{IDENTITY, IDENTITY_COPY, IDENTITY_MAGIC, TERM, UNFINISHED};
 use laconic_wal::repair::bit_correction::{bit_flips, first_that_works};
@@ -138,7 +138,7 @@ impl Identity {
 
     /// Whether [`Identity::known`] says how to reach all these `members`, and no others.
     pub fn knows(&self, members: &Members) -> bool {
-        fn contact(slot: &Slot) -> (u64, &[String], bool, bool) {
+        fn contact(slot: &MemberSlot) -> (u64, &[String], bool, bool) {
             (slot.member.id, &slot.member.peer_urls, slot.member.has_started(), slot.is_removed())
         }
         self.known.slots.iter().map(contact).eq(members.slots.iter().map(contact))

@@ -39,7 +39,7 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
-            announced: node.announced(),
+            announced: node.highest_early_commit_index(),
             leader: raft.trusted_leader(),
             availability: Availability::Available,
             configured: raft.configuration(),
@@ -89,7 +89,7 @@ impl View {
             state: node.state().clone(),
             term: raft.term(),
             commit: raft.commit(),
-            announced: node.announced(),
+            announced: node.highest_early_commit_index(),
             leader: raft.trusted_leader(),
             configured: raft.configuration(),
             ..*self

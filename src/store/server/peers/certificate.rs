@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use laconic_common::Url;
 use laconic_common::tls::verify::is_valid_for;
-use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::state::{MemberSlot, Members};
 use laconic_raft::Member;
 use tokio::task::JoinSet;
 
@@ -31,15 +31,16 @@ pub async fn may_act_as(
     tls: Option<&Arc<Tls>>,
     caller: &ConnectionInfo,
     rank: Member,
-    claimed: &Slot,
+    claimed: &MemberSlot,
 ) -> bool {
     let (Some(tls), Some(certificate)) = (tls, &caller.certificate) else { return true };
     if flags.peer_skip_client_san_verification {
         return true;
     }
-    let fits = |slot: &Slot| {
+    let fits = |slot: &MemberSlot| {
         let mut urls = slot.member.peer_urls.iter().flat_map(|url| url.parse());
-        let is_same_member = slot.since == claimed.since && slot.member.id == claimed.member.id;
+        let is_same_member = slot.first_incarnation == claimed.first_incarnation
+            && slot.member.id == claimed.member.id;
         is_same_member && urls.any(|url: Url| is_valid_for(certificate, &url.host))
     };
     let is_listed = |members: &Members| members.slots.get(rank.rank()).is_some_and(fits);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use laconic_common::Url;
 use laconic_common::net::{Connected, Failed, Race};
 use laconic_mvcc::disk::TermBound;
-use laconic_mvcc::state::{Members, Slot};
+use laconic_mvcc::state::{MemberSlot, Members};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufStream};
 use tokio::time::timeout;
@@ -51,7 +51,7 @@ pub struct Hello {
     pub rank: u32,
     /// The caller. `None`: it is not a member yet, and only wants the `HelloResponse`.
     #[prost(message, optional, tag = "4")]
-    pub slot: Option<Slot>,
+    pub slot: Option<MemberSlot>,
     /// The caller's version of the protocol; 0 means 1.
     #[prost(uint32, tag = "5")]
     pub version: u32,
@@ -146,7 +146,7 @@ pub struct Dialled {
 
 /// A connection on which this member may send.
 pub struct Outgoing {
-    pub to: Slot,
+    pub to: MemberSlot,
     pub stream: BufStream<Connection>,
     pub version: u32,
     pub dial_kind: DialKind,
@@ -160,7 +160,10 @@ pub enum DialKind {
 }
 
 impl Outgoing {
-    pub fn dialled(to: &Slot, Dialled { stream, hello_response, socket, .. }: Dialled) -> Outgoing {
+    pub fn dialled(
+        to: &MemberSlot,
+        Dialled { stream, hello_response, socket, .. }: Dialled,
+    ) -> Outgoing {
         Outgoing {
             to: to.clone(),
             stream,

@@ -8,7 +8,7 @@ use laconic_common::Url;
 use laconic_mvcc::disk::TermBound;
 use laconic_mvcc::frame::{Frame, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Members, RANKS, Slot};
+use laconic_mvcc::state::{MemberSlot, Members, RANKS};
 use laconic_raft::Member;
 use metrics::counter;
 use prost::Message;
@@ -51,9 +51,9 @@ enum HandshakeOutcome {
     /// The caller has all that it wanted, or is not wanted.
     Done,
     /// The caller will send.
-    Receive(Box<Hello>, Slot),
+    Receive(Box<Hello>, MemberSlot),
     /// The call is a callback, for which a task of this member waits.
-    Send { waiter: oneshot::Sender<Outgoing>, to: Slot, version: u32 },
+    Send { waiter: oneshot::Sender<Outgoing>, to: MemberSlot, version: u32 },
 }
 
 impl Peers {
@@ -114,7 +114,7 @@ impl Peers {
     }
 
     /// `None` if the call fails, or the other member no longer waits for it.
-    async fn call_back(&self, mut slot: Slot, traffic: Traffic) -> Option<Receiver> {
+    async fn call_back(&self, mut slot: MemberSlot, traffic: Traffic) -> Option<Receiver> {
         // A member that takes frames only with TLS must not take them from a plaintext URL.
         if self.flags.listen_peer_urls.iter().all(|url| url.is_tls) {
             slot.member.peer_urls.retain(|url| url.parse().is_ok_and(|url: Url| url.is_tls));
@@ -131,7 +131,7 @@ impl Peers {
         &self,
         input: Receiver,
         from: Member,
-        slot: &Slot,
+        slot: &MemberSlot,
         traffic: Traffic,
         opener: Opener,
     ) -> io::Result<()> {
@@ -163,8 +163,8 @@ impl Peers {
     }
 
     /// Ends the connection of a removed member that sends nothing.
-    async fn until_removed(&self, rank: Member, slot: &Slot) {
-        while !self.handle.view().is_removed(rank, slot.since) {
+    async fn until_removed(&self, rank: Member, slot: &MemberSlot) {
+        while !self.handle.view().is_removed(rank, slot.first_incarnation) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
@@ -217,7 +217,7 @@ impl Peers {
         Ok(greeted)
     }
 
-    fn on_admitted(&self, hello: Hello, slot: Slot) -> HandshakeOutcome {
+    fn on_admitted(&self, hello: Hello, slot: MemberSlot) -> HandshakeOutcome {
         let rank = Member(hello.rank as u8);
         self.on_lifecycle_notice(rank, &hello.lifecycle_notice);
         if !hello.is_callback {
@@ -225,7 +225,9 @@ impl Peers {
         }
 
         // What waits for this rank is not meant for an earlier member that had it.
-        let Some(to) = self.slot(rank).filter(|known| known.since == slot.since) else {
+        let Some(to) =
+            self.slot(rank).filter(|known| known.first_incarnation == slot.first_incarnation)
+        else {
             return HandshakeOutcome::Done;
         };
         match self.link(rank).callbacks.take_waiter(hello.traffic()) {
@@ -243,7 +245,7 @@ impl Peers {
     }
 
     /// Decides on a caller that claims to be the member in `slot`.
-    async fn admit(&self, hello: &Hello, slot: &Slot, caller: &ConnectionInfo) -> Admission {
+    async fn admit(&self, hello: &Hello, slot: &MemberSlot, caller: &ConnectionInfo) -> Admission {
         let identity = &self.handle.identity;
         // Founders with different snapshots have different cluster IDs, but get the advice below.
         let conflict = identity.origin.conflict(hello.origin);
@@ -267,7 +269,7 @@ impl Peers {
             return Admission::Refused(conflict.to_owned());
         }
         let rank = Member(hello.rank as u8);
-        if self.handle.view().is_removed(rank, slot.since) {
+        if self.handle.view().is_removed(rank, slot.first_incarnation) {
             return Admission::Removed;
         }
         if let Some(reason) = self.handle.view().refusal_of(hello.version) {
@@ -287,21 +289,21 @@ impl Peers {
         &self,
         mut input: Receiver,
         from: Member,
-        slot: &Slot,
+        slot: &MemberSlot,
         predecessor: CancellationToken,
     ) -> io::Result<()> {
         let mut predecessor = Some(predecessor);
         let id = format!("{:x}", slot.member.id);
         let received = counter!(families::PEER_BYTES_RECEIVED.name, "From" => id.clone());
         // A removed member learns of its removal when it connects again.
-        while !self.handle.view().is_removed(from, slot.since) {
+        while !self.handle.view().is_removed(from, slot.first_incarnation) {
             let on_heard = || self.liveness(from).on_heard(self.telemetry.profiler.clock.now());
             let on_bytes = || {
                 on_heard();
                 // If the driver's queue is full, the next notice will do.
                 self.handle
                     .inbox
-                    .try_send(DriverEvent::call(move |node, now| node.on_bytes(now, from)));
+                    .try_send(DriverEvent::call(move |node, now| node.on_partial_frame(now, from)));
             };
             let (frame, bytes) = input.next(on_bytes).await?;
             if let Some(predecessor) = predecessor.take() {

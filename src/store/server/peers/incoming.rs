@@ -52,7 +52,7 @@ impl Incoming {
         let mut open = self.open.lock().await;
         *open += 1;
         if *open == 1 {
-            handle.tell_node(move |node, now| node.on_incoming(now, member, true)).await;
+            handle.tell_node(move |node, now| node.on_incoming_connection(now, member, true)).await;
         }
     }
 
@@ -61,7 +61,9 @@ impl Incoming {
         let mut open = self.open.lock().await;
         *open -= 1;
         if *open == 0 {
-            handle.tell_node(move |node, now| node.on_incoming(now, member, false)).await;
+            handle
+                .tell_node(move |node, now| node.on_incoming_connection(now, member, false))
+                .await;
         }
     }
 }

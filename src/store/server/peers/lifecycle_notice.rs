@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use laconic_common::Failure;
 use laconic_history::{ErrorCause, Event};
-use laconic_mvcc::state::Slot;
+use laconic_mvcc::state::MemberSlot;
 use laconic_raft::Member;
 use rustix::fs::statvfs;
 use tokio::task::JoinSet;
@@ -82,7 +82,7 @@ impl Peers {
             _ => return,
         };
         let view = self.handle.view();
-        let is_named = |slot: &Slot| slot.removed_at == 0 && slot.member.name == hello.name;
+        let is_named = |slot: &MemberSlot| slot.removed_at == 0 && slot.member.name == hello.name;
         let Some(rank) = view.state.members.slots.iter().position(is_named) else { return };
         let (from, slot) = (Member(rank as u8), &view.state.members.slots[rank]);
         // A second process of a member that runs fails too, and means nothing.
@@ -113,7 +113,7 @@ impl Peers {
         let _ = tokio::time::timeout(SHUTDOWN_NOTICE_TIMEOUT, calls.join_all()).await;
     }
 
-    async fn send_hello(self: Arc<Peers>, slot: Slot) {
+    async fn send_hello(self: Arc<Peers>, slot: MemberSlot) {
         // Only the `Hello` matters.
         let _ = self.connect(&slot, &self.hello(&slot, Traffic::SideChannel), None).await;
     }

@@ -32,7 +32,9 @@ impl UnappliedLog {
             else {
                 continue;
             };
-            if affects_members(&write) && state.permit(caller.as_deref(), write.need()).is_ok() {
+            if affects_members(&write)
+                && state.authorize(caller.as_deref(), write.permission()).is_ok()
+            {
                 // A change that fails here fails on every member.
                 let _ = state.apply(write);
             }

@@ -11,7 +11,7 @@ use laconic_history::counts::member_name;
 use laconic_history::{Event, Link, Slice};
 use laconic_mvcc::frame::{REPAIRS_SINCE, VERSION};
 use laconic_mvcc::snapshot::Snapshot;
-use laconic_mvcc::state::{Members, RANKS, Slot};
+use laconic_mvcc::state::{MemberSlot, Members, RANKS};
 use laconic_raft::{Member, Micros};
 use metrics::counter;
 use tokio::io::AsyncReadExt;
@@ -55,7 +55,7 @@ pub(super) struct QueuedFrame {
 /// This member's side of its connections with one rank.
 pub(super) struct PeerLink {
     /// The latest known member with this rank.
-    pub slot: watch::Sender<Option<Slot>>,
+    pub slot: watch::Sender<Option<MemberSlot>>,
     queue: mpsc::Sender<QueuedFrame>,
     queue_permits: Arc<Semaphore>,
     /// Signalled when that member has connected to this one, so it is up.
@@ -121,7 +121,7 @@ impl Peers {
         let peers = Arc::new(Peers { handle, flags, telemetry, tls, waiting_members, links });
         peers.learn(&peers.handle.identity.known);
         peers.learn(&peers.handle.view().state.members);
-        for (rank, slot) in logged.ranked() {
+        for (rank, slot) in logged.slots_by_rank() {
             peers.add_urls(rank, slot);
         }
         for (rank, queued) in (0..).map(Member).zip(queues) {
@@ -136,16 +136,20 @@ impl Peers {
 
     /// Updates the members' addresses.
     pub fn learn(&self, members: &Members) {
-        for (rank, slot) in members.ranked() {
+        for (rank, slot) in members.slots_by_rank() {
             self.set_slot(rank, slot);
         }
     }
 
     /// A member has connected. What it says about itself counts, because this member's log may be
     /// far behind.
-    pub(super) fn on_hello(&self, rank: Member, slot: &Slot) {
+    pub(super) fn on_hello(&self, rank: Member, slot: &MemberSlot) {
         let link = &self.links[rank.rank()];
-        let is_newer = link.slot.borrow().as_ref().is_none_or(|known| known.since < slot.since);
+        let is_newer = link
+            .slot
+            .borrow()
+            .as_ref()
+            .is_none_or(|known| known.first_incarnation < slot.first_incarnation);
         // A leader's list is current. A follower that cannot reach the member may have old URLs.
         let may_have_moved =
             !self.handle.is_leader() && !self.handle.view().connected.contains(rank);
@@ -204,10 +208,11 @@ impl Peers {
         all.filter(|(_, times)| !times.is_empty()).collect()
     }
 
-    fn set_slot(&self, rank: Member, slot: &Slot) {
+    fn set_slot(&self, rank: Member, slot: &MemberSlot) {
         self.links[rank.rank()].slot.send_if_modified(|known| {
-            let is_news =
-                known.as_ref().is_none_or(|known| known.since <= slot.since && known != slot);
+            let is_news = known.as_ref().is_none_or(|known| {
+                known.first_incarnation <= slot.first_incarnation && known != slot
+            });
             if is_news {
                 *known = Some(slot.clone());
             }
@@ -217,7 +222,7 @@ impl Peers {
 
     /// Tries the URLs in `slot` first, if it is the known member of `rank`. Until the state shows
     /// which URLs are current, the known ones stay too.
-    fn add_urls(&self, rank: Member, slot: &Slot) {
+    fn add_urls(&self, rank: Member, slot: &MemberSlot) {
         let Some(mut known) = self.slot(rank) else { return };
         if known.member.id != slot.member.id {
             return;
@@ -229,7 +234,7 @@ impl Peers {
         self.set_slot(rank, &known);
     }
 
-    pub(super) fn slot(&self, rank: Member) -> Option<Slot> {
+    pub(super) fn slot(&self, rank: Member) -> Option<MemberSlot> {
         self.links[rank.rank()].slot.borrow().clone()
     }
 
@@ -242,10 +247,10 @@ impl Peers {
     }
 
     /// This member's first message in a call to the member in `to`.
-    pub(super) fn hello(&self, to: &Slot, traffic: Traffic) -> Hello {
+    pub(super) fn hello(&self, to: &MemberSlot, traffic: Traffic) -> Hello {
         let identity = &self.handle.identity;
         // A new member's state does not list it yet.
-        let own = self.slot(identity.me()).filter(|slot| slot.since == identity.since);
+        let own = self.slot(identity.me()).filter(|slot| slot.first_incarnation == identity.since);
         let slot = own.or_else(|| identity.known.slots.get(identity.me().rank()).cloned());
         Hello {
             cluster_id: identity.cluster_id,
@@ -264,7 +269,7 @@ impl Peers {
     /// least 1.
     pub(super) async fn connect(
         &self,
-        to: &Slot,
+        to: &MemberSlot,
         hello: &Hello,
         last_used: Option<SocketAddr>,
     ) -> io::Result<Dialled> {
@@ -288,11 +293,11 @@ impl Peers {
     }
 
     /// Whether this member should have a connection to the one in `slot`.
-    pub(super) fn is_needed(&self, rank: Member, slot: &Slot) -> bool {
+    pub(super) fn is_needed(&self, rank: Member, slot: &MemberSlot) -> bool {
         let view = self.handle.view();
         // A member that is being removed counts until the core's configuration has dropped it.
         let still_counts = !slot.is_removed() || view.configured.has(rank);
-        still_counts && !view.is_removed(rank, slot.since)
+        still_counts && !view.is_removed(rank, slot.first_incarnation)
     }
 
     /// Ends when a member that speaks `version` must be refused. One that has never served may be
@@ -306,7 +311,7 @@ impl Peers {
     }
 
     /// Opens a connection for a snapshot to the member in `slot`, or lets that member open it.
-    async fn connect_for_snapshot(&self, rank: Member, slot: &Slot) -> io::Result<Outgoing> {
+    async fn connect_for_snapshot(&self, rank: Member, slot: &MemberSlot) -> io::Result<Outgoing> {
         let callbacks = &self.link(rank).callbacks;
         let callback = async {
             if !callbacks.are_offered() {

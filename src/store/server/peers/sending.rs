@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use laconic_history::counts::member_name;
-use laconic_mvcc::state::Slot;
+use laconic_mvcc::state::MemberSlot;
 use laconic_raft::Member;
 use metrics::counter;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -39,7 +39,7 @@ enum CloseReason {
     Succeeded(Box<Outgoing>),
 }
 
-fn name_of(slot: &Slot) -> String {
+fn name_of(slot: &MemberSlot) -> String {
     member_name(&slot.member.name, slot.member.id)
 }
 
@@ -55,7 +55,7 @@ struct Dialler<'a> {
 
 impl Dialler<'_> {
     /// The member to call, as soon as there is one.
-    async fn needed_slot(&self) -> Slot {
+    async fn needed_slot(&self) -> MemberSlot {
         let mut slots = self.peers.link(self.rank).slot.subscribe();
         loop {
             let slot = self.peers.slot(self.rank);
@@ -67,7 +67,7 @@ impl Dialler<'_> {
     }
 
     /// Makes one call, and counts its failure.
-    async fn dial(&mut self, slot: &Slot) -> io::Result<Outgoing> {
+    async fn dial(&mut self, slot: &MemberSlot) -> io::Result<Outgoing> {
         let meter = self.peers.meter(self.rank);
         let failures =
             counter!(families::PEER_FAILURES.name, "To" => format!("{:x}", slot.member.id));
@@ -91,7 +91,7 @@ impl Dialler<'_> {
     }
 
     /// Logs `error` if it differs from the last one, and returns whether it does.
-    fn log_if_new(&mut self, slot: &Slot, error: &io::Error) -> bool {
+    fn log_if_new(&mut self, slot: &MemberSlot, error: &io::Error) -> bool {
         let error = error.to_string();
         let is_new = self.last_error.as_ref() != Some(&error);
         if is_new {
@@ -164,9 +164,10 @@ impl Peers {
                 },
             };
 
-            let (name, since) = (name_of(&outgoing.to), outgoing.to.since);
-            let is_replaced =
-                |now: &Option<Slot>| now.as_ref().is_some_and(|now| now.since != since);
+            let (name, since) = (name_of(&outgoing.to), outgoing.to.first_incarnation);
+            let is_replaced = |now: &Option<MemberSlot>| {
+                now.as_ref().is_some_and(|now| now.first_incarnation != since)
+            };
             let ended = tokio::select! {
                 biased;
                 ended = self.use_connection(outgoing, &mut dialler, &mut queued) => ended,

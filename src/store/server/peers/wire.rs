@@ -131,7 +131,7 @@ impl Receiver {
             }
         };
         let mut bytes = Vec::with_capacity(length);
-        let pause = Duration::from_micros(Node::BYTES_NOTICE.0);
+        let pause = Duration::from_micros(Node::PARTIAL_FRAME_INTERVAL.0);
         let mut notice_at = Instant::now() + pause;
         while bytes.len() < length {
             let missing = length - bytes.len();

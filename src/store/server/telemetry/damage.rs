@@ -29,10 +29,11 @@ pub fn show(key: &[u8]) -> String {
 /// Logs and counts `event`, and returns its line.
 pub fn report(event: DamageEvent, members: &Members) -> String {
     let name = |rank| name_of(members, Member(rank));
-    let is_repair = matches!(event, DamageEvent::Repaired { .. } | DamageEvent::TookState { .. });
+    let is_repair =
+        matches!(event, DamageEvent::Repaired { .. } | DamageEvent::InstalledPeerState { .. });
     let mut repaired = None;
     let line = match event {
-        DamageEvent::Found(finding) => {
+        DamageEvent::DamageFound(finding) => {
             DiskFigures::count_damaged_file();
             format!("{finding}; repairing it")
         }
@@ -41,16 +42,16 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
             repaired = Some(values);
             format!("repaired damaged values from member {}", name(from))
         }
-        DamageEvent::Lost { key, revision } => format!(
+        DamageEvent::ValueLost { key, revision } => format!(
             "the value of the key {} at revision {revision} is lost: no member that answered has a \
              good copy. Put or delete the key",
             show(&key)
         ),
-        DamageEvent::AppliedWithout { index, key } => format!(
+        DamageEvent::AppliedWithoutValue { index, key } => format!(
             "the entry {index} depends on the lost value of the key {}, and is applied without it",
             show(&key)
         ),
-        DamageEvent::Refused { rank } => format!(
+        DamageEvent::PeerOutdated { rank } => format!(
             "member {} has an old or empty directory, and may lack committed writes that this \
              member keeps: check its mount. If half of the members have lost their directories, \
              stop them and start this one with --force-new-cluster",
@@ -62,7 +63,7 @@ pub fn report(event: DamageEvent, members: &Members) -> String {
              stop the others and start it with --force-new-cluster. To go on with theirs, replace \
              it and run `etcdctl alarm disarm`"
         ),
-        DamageEvent::TookState { from } => {
+        DamageEvent::InstalledPeerState { from } => {
             SERIES.repaired_states.increment(1);
             format!("took the state of member {} in place of a damaged one", name(from))
         }

@@ -92,7 +92,7 @@ fn r85_a_job_that_comes_back_finds_its_gap_and_a_lone_client_between_does_not() 
     cluster.write_for(leader, Writers::Serial(1), seconds(1));
     assert!(cluster.waited.longest_queue < Micros(200));
     cluster.run_for(seconds(80));
-    assert_eq!(cluster.node(leader).budget_controller().unwrap().wait(), Micros(0));
+    assert_eq!(cluster.node(leader).budget_controller().unwrap().max_batch_wait(), Micros(0));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn r85_spare_messages_buy_a_quicker_failover_with_the_same_margin() {
             with(Budget { messages_per_second: Some(limit), ..Budget::default() });
         let idle = cluster.settle_on(leader, Writers::Independent(0));
         assert!(idle.spent[Resource::Messages as usize] <= limit as f64, "{idle:?}");
-        let (_, plan) = cluster.node(leader).plan().unwrap();
+        let (_, plan) = cluster.node(leader).timer_plan().unwrap();
         let commit = cluster.node(leader).raft().log().last_index();
         cluster.crash(leader, true, seconds(100));
         assert!(cluster.run_until(plan.failover, |it| it.judge.commit() > commit));

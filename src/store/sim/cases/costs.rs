@@ -63,7 +63,13 @@ fn with_the_default_goals_an_idle_cluster_sends_two_heartbeats_in_1_75_s_and_one
         cluster.run_for(seconds(20));
         let leader = cluster.leader().unwrap();
         let sent_by_leader = |cluster: &Cluster| -> u64 {
-            cluster.node(leader).costs().sent.values().map(|traffic| traffic.messages).sum()
+            cluster
+                .node(leader)
+                .costs()
+                .sent_messages
+                .values()
+                .map(|traffic| traffic.messages)
+                .sum()
         };
         let before = sent_by_leader(&cluster);
         let [messages, syncs] = cost(&mut cluster, |cluster| cluster.run_for(seconds(175)));

@@ -308,7 +308,7 @@ fn r93_a_renewal_with_users_passes_an_announced_entry_and_a_read_does_not() {
         }
         cluster.ask(one, put());
         cluster.run_for(Micros::from_millis(100));
-        assert!(cluster.node(leader).announced() > cluster.judge.commit());
+        assert!(cluster.node(leader).highest_early_commit_index() > cluster.judge.commit());
 
         cluster.ask(hosts[place], get());
         cluster.counts.clear();
@@ -342,12 +342,12 @@ fn r93_other_entries_and_other_clusters_wait_for_the_leaders_commit() {
     assert!(time_of(&mut cluster, follower, Call::Write(Write::Compact(2))) > 120);
     cluster.crash(other, false, seconds(60));
     assert!(time_of(&mut cluster, follower, put()) > 120);
-    assert_eq!(cluster.node(leader).announced(), 0);
+    assert_eq!(cluster.node(leader).highest_early_commit_index(), 0);
 
     let with_lease = apart_with(0, 60, |settings| settings.tuning.reads = Reads::Lease);
     for (mut cluster, [leader, follower, _]) in [apart(0, 2), with_lease] {
         cluster.puts(follower, 3);
-        assert_eq!(cluster.node(leader).announced(), 0);
+        assert_eq!(cluster.node(leader).highest_early_commit_index(), 0);
     }
     let (mut cluster, [_, follower, ..]) = apart::<5>(0, 60);
     assert!(time_of(&mut cluster, follower, put()) > 120);

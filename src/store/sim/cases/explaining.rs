@@ -1,6 +1,6 @@
 //! The minimum, the timelines of requests, and the evidence about changes of leader.
 
-use laconic_mvcc::measure::{Bottleneck, Minimum, StepDownCause};
+use laconic_mvcc::measure::{Bottleneck, CostLowerBound, StepDownCause};
 use laconic_raft::{MemberSet, Micros};
 
 use super::script::{seconds, started};
@@ -9,10 +9,11 @@ use crate::workload::{get, put, put_of};
 
 /// What `work` adds to the cluster's minimum of messages and syncs.
 fn minimum(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster)) -> [u64; 2] {
-    let sum = |cluster: &Cluster, of: fn(&Minimum) -> u64| {
-        (0..3).map(|host| of(&cluster.node(host).costs().minimum)).sum::<u64>()
+    let sum = |cluster: &Cluster, of: fn(&CostLowerBound) -> u64| {
+        (0..3).map(|host| of(&cluster.node(host).costs().lower_bound)).sum::<u64>()
     };
-    let both = |cluster: &Cluster| [sum(cluster, Minimum::messages), sum(cluster, |it| it.syncs)];
+    let both =
+        |cluster: &Cluster| [sum(cluster, CostLowerBound::messages), sum(cluster, |it| it.syncs)];
     let before = both(cluster);
     work(cluster);
     [0, 1].map(|place| both(cluster)[place] - before[place])
@@ -42,12 +43,15 @@ fn a_timeline_names_the_stage_that_took_the_time() {
     };
     cluster.hosts[leader].stalled_until = cluster.now + slow;
     let last = timeline(&mut cluster, leader);
-    assert!(last.awaited == Bottleneck::Disk && last.agreement >= slow, "{last:?}");
+    assert!(last.bottleneck == Bottleneck::Disk && last.consensus_time >= slow, "{last:?}");
     cluster.hosts[leader].stalled_until = cluster.now + slow;
-    assert_eq!(timeline(&mut cluster, one).awaited, Bottleneck::Leader);
+    assert_eq!(timeline(&mut cluster, one).bottleneck, Bottleneck::Leader);
     [one, other].iter().for_each(|host| cluster.hosts[*host].stalled_until = cluster.now + slow);
     let last = timeline(&mut cluster, leader);
-    assert!(matches!(last.awaited, Bottleneck::Follower(_)) && last.agreement >= slow, "{last:?}");
+    assert!(
+        matches!(last.bottleneck, Bottleneck::Follower(_)) && last.consensus_time >= slow,
+        "{last:?}"
+    );
 
     cluster.hosts[leader].applies_from = cluster.now + seconds(1);
     cluster.ask(one, put_of(300_000));
@@ -55,8 +59,8 @@ fn a_timeline_names_the_stage_that_took_the_time() {
     cluster.ask(leader, put());
     cluster.run_for(seconds(2));
     let last = &cluster.waited.last;
-    assert!(last.apply > Micros::from_millis(900), "{last:?}");
-    assert_eq!(last.behind.as_ref().unwrap().origin, cluster.hosts[one].rank);
+    assert!(last.apply_time > Micros::from_millis(900), "{last:?}");
+    assert_eq!(last.delayed_by.as_ref().unwrap().origin, cluster.hosts[one].rank);
 }
 
 #[test]
@@ -115,11 +119,11 @@ fn no_member_counts_a_minimum_of_bytes_that_it_has_not_spent() {
     cluster.run_for(seconds(2));
     for host in (0..3).filter(|host| *host != dead) {
         let costs = cluster.node(host).costs();
-        let sent: u64 = costs.sent.values().map(|traffic| traffic.bytes).sum();
-        assert!(costs.minimum.bytes_sent <= sent, "{costs:?}");
-        assert!((250_000..255_000).contains(&costs.minimum.bytes_written), "{costs:?}");
+        let sent: u64 = costs.sent_messages.values().map(|traffic| traffic.bytes).sum();
+        assert!(costs.lower_bound.bytes_sent <= sent, "{costs:?}");
+        assert!((250_000..255_000).contains(&costs.lower_bound.bytes_written), "{costs:?}");
     }
-    assert!(cluster.node(leader).costs().minimum.bytes_sent >= 250_000);
+    assert!(cluster.node(leader).costs().lower_bound.bytes_sent >= 250_000);
 }
 
 #[test]

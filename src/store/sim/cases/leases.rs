@@ -76,7 +76,7 @@ fn r87_a_node_that_refuses_reads_still_takes_a_renewal() {
     let reads = Vec::from_iter((0..10_001).map(|_| node.read(now)));
     node.query(now, Query::Renew(1));
     let refused = node.turn(now).into_iter().filter_map(|action| match action {
-        Action::Read(id, Err(Error::TooManyRequests), _) => Some(id),
+        Action::ReplyToRead(id, Err(Error::TooManyRequests), _) => Some(id),
         _ => None,
     });
     assert_eq!(Vec::from_iter(refused), reads[10_000 - 4_096..]);

@@ -221,7 +221,7 @@ fn the_minimum_has_no_read_that_only_late_notices_make_necessary() {
     let (mut cluster, [leader, follower, _]) = started();
     cluster.call(leader, put()).unwrap();
     let catch_up = |cluster: &mut Cluster| {
-        cluster.input(follower, Node::catch_up);
+        cluster.input(follower, Node::read_for_watch);
         cluster.run_for(AT_ONCE + AT_ONCE);
     };
     assert_eq!(messages(&mut cluster, catch_up), [3, 0]);

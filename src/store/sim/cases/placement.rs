@@ -15,7 +15,7 @@ const UNDONE: &str = "such moves undone";
 
 /// A cluster with `--leader-placement=true`.
 fn placing<const N: usize>(seed: u64, millis: u64) -> (Cluster, [usize; N]) {
-    apart_with(seed, millis, |settings| settings.places_leader = true)
+    apart_with(seed, millis, |settings| settings.has_leader_placement = true)
 }
 
 /// Two followers in an office, each with this bandwidth towards their distant leader.
@@ -84,7 +84,7 @@ fn r92_the_lead_stays_with_clients_that_a_move_would_harm() {
 
     // Most clients would gain, but one reads under the leader's lease.
     let (mut cluster, [leader, follower, _]) = apart_with(0, 2, |settings| {
-        settings.places_leader = true;
+        settings.has_leader_placement = true;
         settings.tuning.reads = Reads::Lease;
     });
     cluster.hosts[leader].distance = FAR;
@@ -175,7 +175,8 @@ fn r92_an_idle_cluster_makes_no_survey() {
     let (mut cluster, [leader, ..]) = placing::<3>(0, 60);
     cluster.puts(leader, 10);
     cluster.run_for(seconds(600));
-    let mut types = cluster.node(leader).costs().sent.keys().map(|(_, kind, why)| (*kind, *why));
+    let mut types =
+        cluster.node(leader).costs().sent_messages.keys().map(|(_, kind, why)| (*kind, *why));
     assert!(!types.any(|it| it == laconic_records::message_type::SURVEY));
 }
 

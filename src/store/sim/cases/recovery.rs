@@ -1,6 +1,8 @@
 //! Backups without a quorum, forced clusters, and damaged files.
 
-use laconic_mvcc::recovery::{alone, origin, restored, start_from, with_whole_log};
+use laconic_mvcc::recovery::{
+    initial_state_hash, single_member_snapshot, snapshot_from_backup, start_from, with_whole_log,
+};
 use laconic_mvcc::state::{Members, State};
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
@@ -34,8 +36,12 @@ fn r57_a_crash_while_a_cluster_is_forced_loses_nothing() {
         let (mut disk, mut found) = cluster.open(survivor).unwrap();
         files.fail_after(changes);
         let whole = with_whole_log(found.state.clone(), found.stored.log.clone());
-        let is_done =
-            start_from(alone(whole, id, found.stored.term).unwrap(), &mut disk, &mut found).is_ok();
+        let is_done = start_from(
+            single_member_snapshot(whole, id, found.stored.term).unwrap(),
+            &mut disk,
+            &mut found,
+        )
+        .is_ok();
         assert!(is_done || changes < 29);
         cluster.crash(survivor, true, MOMENT);
         let (_, found) = cluster.open(survivor).unwrap();
@@ -52,8 +58,9 @@ fn r57_founders_have_the_same_origin_only_with_the_same_state() {
     let earlier = cluster.node(only).state().clone();
     cluster.puts(only, 1);
     let states = [earlier, cluster.node(only).state().clone(), State::new(Members::default())];
-    let origins =
-        |members: &Members| states.clone().map(|one| origin(&restored(one, members).state));
+    let origins = |members: &Members| {
+        states.clone().map(|one| initial_state_hash(&snapshot_from_backup(one, members).state))
+    };
     let [first, second, empty] = origins(&Members::default());
     assert!(first != second && first != empty && second != empty);
     assert_eq!(origins(&cluster.judge.members), [first, second, empty]);

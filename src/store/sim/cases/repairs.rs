@@ -17,7 +17,7 @@ impl Cluster {
     }
 
     fn lost_keys(&self, host: usize) -> Vec<String> {
-        let lost = self.node(host).state().keys.lost();
+        let lost = self.node(host).state().keys.lost_versions();
         lost.iter().map(|version| version.key().escape_ascii().to_string()).collect()
     }
 

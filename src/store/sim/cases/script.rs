@@ -52,7 +52,7 @@ pub fn apart_with<const N: usize>(
 
 pub fn short_log(settings: &mut Settings) {
     settings.snapshot_entries = 8;
-    settings.kept_entries = 2;
+    settings.retained_log_entries = 2;
 }
 
 impl Cluster {

@@ -28,7 +28,7 @@ fn r45_a_follower_behind_the_truncated_log_gets_a_snapshot() {
 #[test]
 fn r45_entries_stay_for_a_healthy_follower() {
     let (mut cluster, [leader, _, _]) = started_with(0, |settings| {
-        settings.kept_entries = 2;
+        settings.retained_log_entries = 2;
         settings.tuning.batch_most_bytes = 1_000;
     });
     (0..200).for_each(|_| cluster.ask(leader, put()));
@@ -39,7 +39,7 @@ fn r45_entries_stay_for_a_healthy_follower() {
 #[test]
 fn r45_the_log_stays_bounded_while_a_connected_follower_never_answers() {
     let (mut cluster, [leader, follower, _]) = started_with(0, |settings| {
-        settings.kept_entries = 2;
+        settings.retained_log_entries = 2;
         settings.snapshot_bytes = 1;
     });
     cluster.hosts[follower].paused_until = cluster.now + seconds(100);

@@ -135,7 +135,7 @@ fn a_write_whose_client_has_left_is_not_proposed() {
     cluster.run_for(seconds(1));
     cluster.ask(one, put());
     cluster.run_for(MOMENT);
-    cluster.input(one, |node, _| node.withdraw(|_| true));
+    cluster.input(one, |node, _| node.withdraw_abandoned_writes(|_| true));
     cluster.run_for(seconds(6));
     assert_eq!((cluster.answer, cluster.revision_at(one)), (Some(Err(Error::Timeout)), 2));
     cluster.puts(one, 1);

@@ -134,7 +134,7 @@ fn r58_an_impossible_goal_is_reported_and_the_cluster_still_works() {
     for (trip, is_possible) in [(TRIPS[0], true), (TRIPS[2], false)] {
         let mut cluster = idle(trip, SYNCS[1]).cluster(0, Settings::for_goals(goal, WAIT));
         cluster.run_for(seconds(600));
-        let (_, plan) = cluster.node(cluster.leader().unwrap()).plan().unwrap();
+        let (_, plan) = cluster.node(cluster.leader().unwrap()).timer_plan().unwrap();
         assert_eq!((plan.failover <= goal, cluster.judge.leaders.len()), (is_possible, 1));
         assert!(failover(&mut cluster) <= plan.failover);
     }
@@ -199,7 +199,7 @@ fn r58_the_timeout_outlasts_the_pause_of_any_member_until_that_is_forgotten() {
             cluster.ask((leader + 1) % 3, put());
             cluster.run_for(Micros::from_millis(3_130));
         }
-        let failover = |cluster: &Cluster| cluster.node(leader).plan().unwrap().1.failover;
+        let failover = |cluster: &Cluster| cluster.node(leader).timer_plan().unwrap().1.failover;
         assert!(failover(&cluster) > GOAL);
         cluster.run_for(seconds(620));
         assert!(failover(&cluster) <= GOAL);

@@ -182,7 +182,7 @@ fn r65_an_idle_member_frees_the_states_that_it_has_declined() {
     let rank = cluster.hosts[follower].rank;
     for _ in 0..3 {
         let term = cluster.node(leader).raft().term();
-        let wish = Frame::new(1, term, Body::WantState(1));
+        let wish = Frame::new(1, term, Body::StateRequest(1));
         cluster.input(leader, |node, now| node.receive(now, rank, wish, None));
         cluster.run_for(seconds(3));
     }

@@ -57,8 +57,8 @@ pub struct Variant {
 fn settings(environment: &Environment, without: Option<Optimisation>) -> Settings {
     let mut settings = Settings::for_goals(Goals::FAILOVER, environment.batch_wait);
     settings.tuning.reads = if environment.has_lease_reads { Reads::Lease } else { Reads::Confirm };
-    settings.places_leader = without != Some(Optimisation::Placement);
-    settings.announces = without != Some(Optimisation::EarlyAnswer);
+    settings.has_leader_placement = without != Some(Optimisation::Placement);
+    settings.has_early_commits = without != Some(Optimisation::EarlyAnswer);
     if without != Some(Optimisation::Budget) {
         settings.goals.budget = environment.budget;
     }

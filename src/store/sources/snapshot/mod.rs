@@ -108,7 +108,7 @@ impl Snapshot {
             let text = error.to_string();
             damage.get_or_insert(text.trim_start_matches("the snapshot is damaged: ").to_owned());
         };
-        let head = database.head().map_err(&mut note).unwrap_or_default();
+        let head = database.metadata().map_err(&mut note).unwrap_or_default();
         let alarms = database.alarms().map_err(&mut note).unwrap_or_default();
         let mut contents = SnapshotContents {
             compacted: Some(head.compacted).filter(|revision| *revision > 0),

@@ -9,7 +9,7 @@ const SLOW_TIME: Micros = Micros::from_seconds(2);
 /// A request is slow if it takes a quarter longer than before the move, and this much more.
 const SLOW_MARGIN: Micros = Micros::from_millis(5);
 /// After this many requests, their moving average has forgotten the former leader.
-const MEASURED_AFTER: u64 = 32;
+const REQUESTS_TO_MEASURE_TRANSFER: u64 = 32;
 
 /// Reads and writes take different paths, so a move can help one kind and harm the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,17 +22,17 @@ pub enum RequestKind {
 
 /// What the requests of one kind show about a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MoveOutcome {
+pub enum TransferOutcome {
     /// The requests' usual time has gone from `before` to `after`.
     Measured { before: Micros, after: Micros },
     /// The requests are steadily slower.
-    WorseOff,
+    Slower,
 }
 
 /// The requests of one kind since a move.
 #[derive(Clone, Copy, Debug, Default)]
-struct MoveTrial {
-    before: Micros,
+struct TransferTrial {
+    latency_before: Micros,
     requests: u64,
     /// How many of the latest requests were all slow, and when the first of those ended.
     slow_requests: u32,
@@ -44,8 +44,8 @@ struct RequestStats {
     /// The requests since the last report.
     unreported: u64,
     /// A moving average of their times, in which the newest counts for an eighth.
-    usual: Option<Micros>,
-    trial: MoveTrial,
+    average_latency: Option<Micros>,
+    trial: TransferTrial,
 }
 
 /// The requests of this member's own clients.
@@ -60,7 +60,8 @@ impl ClientLatencies {
     pub fn on_request(&mut self, kind: RequestKind, took: Micros) {
         let group = &mut self.groups[kind as usize];
         group.unreported += 1;
-        group.usual = Some(group.usual.map_or(took, |usual| Micros((7 * usual.0 + took.0) / 8)));
+        group.average_latency =
+            Some(group.average_latency.map_or(took, |usual| Micros((7 * usual.0 + took.0) / 8)));
     }
 
     /// How many requests of this kind have ended since the last call.
@@ -71,31 +72,35 @@ impl ClientLatencies {
     /// Leadership moves. Clients that appear only later are compared with the cluster's `mean`.
     pub fn begin_trial(&mut self, mean: Micros) {
         for group in &mut self.groups {
-            group.trial = MoveTrial { before: group.usual.unwrap_or(mean), ..MoveTrial::default() };
+            group.trial = TransferTrial {
+                latency_before: group.average_latency.unwrap_or(mean),
+                ..TransferTrial::default()
+            };
         }
     }
 
     /// Compares a request that has ended `now` with those before the move.
-    pub fn evaluate_move(
+    pub fn evaluate_transfer(
         &mut self,
         now: Micros,
         kind: RequestKind,
         took: Micros,
-    ) -> Option<MoveOutcome> {
-        let RequestStats { usual, trial, .. } = &mut self.groups[kind as usize];
+    ) -> Option<TransferOutcome> {
+        let RequestStats { average_latency: usual, trial, .. } = &mut self.groups[kind as usize];
         trial.requests += 1;
 
-        let is_slow = took > trial.before + Micros(trial.before.0 / 4) + SLOW_MARGIN;
+        let is_slow =
+            took > trial.latency_before + Micros(trial.latency_before.0 / 4) + SLOW_MARGIN;
         trial.slow_requests = if is_slow { trial.slow_requests + 1 } else { 0 };
         if trial.slow_requests == 1 {
             trial.slow_since = now;
         }
         if trial.slow_requests >= SLOW_REQUESTS && now >= trial.slow_since + SLOW_TIME {
             trial.slow_requests = 0;
-            return Some(MoveOutcome::WorseOff);
+            return Some(TransferOutcome::Slower);
         }
 
-        let after = usual.filter(|_| trial.requests == MEASURED_AFTER)?;
-        Some(MoveOutcome::Measured { before: trial.before, after })
+        let after = usual.filter(|_| trial.requests == REQUESTS_TO_MEASURE_TRANSFER)?;
+        Some(TransferOutcome::Measured { before: trial.latency_before, after })
     }
 }

@@ -17,18 +17,18 @@ const NEGLIGIBLE_LOSS: Micros = Micros::from_millis(2);
 const LONGEST_TIME: Micros = Micros::from_seconds(3_600);
 
 /// The clients of one member that make one kind of request.
-pub type Group = (Member, RequestKind);
+pub type ClientGroup = (Member, RequestKind);
 
 /// The settings on which the path of a request depends.
 #[derive(Clone, Copy, Debug)]
-pub struct Protocol {
+pub struct ProtocolOptions {
     pub has_read_lease: bool,
-    pub announces: bool,
+    pub has_early_commits: bool,
 }
 
 /// Whether a follower gains by committing early, if the round trip of its link and its syncs take
 /// these times (rule R93).
-pub fn is_worth_announcing(link: Micros, sync: Micros) -> bool {
+pub fn is_early_commit_worthwhile(link: Micros, sync: Micros) -> bool {
     link >= sync + MIN_SAVING
 }
 
@@ -58,14 +58,14 @@ impl SurveyReport {
 
 /// The time of a request of each group under one leader.
 #[derive(Debug)]
-pub struct LatencyEstimates(BTreeMap<Group, Micros>);
+pub struct LatencyEstimates(BTreeMap<ClientGroup, Micros>);
 
 impl LatencyEstimates {
     /// The times if `leader` leads. `reports` has all voters. `None` if a round trip is missing.
-    pub fn under(
+    pub fn with_leader(
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
-        protocol: Protocol,
+        protocol: ProtocolOptions,
     ) -> Option<LatencyEstimates> {
         let own = reports.get(&leader)?;
         let mut followers = Vec::new();
@@ -85,9 +85,9 @@ impl LatencyEstimates {
         // One follower of two is a quorum with its leader (rules R48 and R93).
         let is_quorum_of_two = followers.len() == 2;
         let commits_early = is_quorum_of_two
-            && protocol.announces
+            && protocol.has_early_commits
             && !protocol.has_read_lease
-            && followers.iter().all(|(_, link, sync)| is_worth_announcing(*link, *sync));
+            && followers.iter().all(|(_, link, sync)| is_early_commit_worthwhile(*link, *sync));
         for (member, link, sync) in followers {
             let read = if is_quorum_of_two { Micros(0) } else { confirmation };
             let write = if commits_early { commit.min(sync.max(own.sync())) } else { commit };
@@ -104,14 +104,15 @@ impl LatencyEstimates {
         }
     }
 
-    fn of(&self, group: Group) -> Micros {
+    fn of(&self, group: ClientGroup) -> Micros {
         self.0.get(&group).copied().unwrap_or(LONGEST_TIME)
     }
 
     /// The mean time of these `requests`.
-    fn mean(&self, requests: &BTreeMap<Group, u32>) -> Micros {
-        let weighted =
-            |(group, count): (&Group, &u32)| u128::from(self.of(*group).0) * u128::from(*count);
+    fn mean(&self, requests: &BTreeMap<ClientGroup, u32>) -> Micros {
+        let weighted = |(group, count): (&ClientGroup, &u32)| {
+            u128::from(self.of(*group).0) * u128::from(*count)
+        };
         let sum: u128 = requests.iter().map(weighted).sum();
         let count: u128 = requests.values().copied().map(u128::from).sum();
         Micros((sum / count.max(1)) as u64)
@@ -122,9 +123,9 @@ impl LatencyEstimates {
     pub fn gain_over(
         &self,
         before: &LatencyEstimates,
-        requests: &BTreeMap<Group, u32>,
+        requests: &BTreeMap<ClientGroup, u32>,
     ) -> Option<LatencyGain> {
-        let is_worse_off = |(group, count): (&Group, &u32)| {
+        let is_worse_off = |(group, count): (&ClientGroup, &u32)| {
             let time = before.of(*group);
             *count > 0 && self.of(*group) > time + Micros(time.0 / 10) + NEGLIGIBLE_LOSS
         };

@@ -1,10 +1,10 @@
 //! Finds out whether the clients would be clearly better off under another leader (rule R92).
 //!
-//! Followers do not talk to each other, so nobody knows their round trips. In a [`Survey`], each
-//! voter times its links once, and reports them with the requests of its `clients`. From those
+//! Followers do not talk to each other, so nobody knows their round trips. In a [`PingSurvey`],
+//! each voter times its links once, and reports them with the requests of its `clients`. From those
 //! reports, `latency` estimates what each client would wait under each leader, and the leader's
-//! `search` compares several surveys. Each member's [`Placement`] remembers what must outlast a
-//! leader. After a move, the `shares` of the load decide which members can have it undone.
+//! `search` compares several surveys. Each member's [`LeaderPlacement`] remembers what must outlast
+//! a leader. After a move, the `shares` of the load decide which members can have it undone.
 
 mod clients;
 mod latency;
@@ -15,34 +15,39 @@ use std::collections::BTreeMap;
 
 use laconic_raft::{Member, MemberSet, Micros, Term};
 
-pub use clients::{ClientLatencies, MoveOutcome, RequestKind};
-pub use latency::{Protocol, commit_time, is_worth_announcing};
+pub use clients::{ClientLatencies, RequestKind, TransferOutcome};
+pub use latency::{ProtocolOptions, commit_time, is_early_commit_worthwhile};
 pub use search::{LeaderSearch, MAX_PADDING, SearchStep};
 pub use shares::LoadShares;
 
 use crate::frame::TransferReason;
 
 /// The pause after a move. Each further move doubles it.
-const FIRST_PAUSE: Micros = Micros::from_seconds(300);
-const LONGEST_PAUSE: Micros = Micros::from_seconds(24 * 3_600);
+const MIN_COOLDOWN: Micros = Micros::from_seconds(300);
+const MAX_COOLDOWN: Micros = Micros::from_seconds(24 * 3_600);
 /// A member whose process or disk stalls for this long does not offer to lead for a while.
-const STALL: Micros = Micros::from_millis(200);
-const AFTER_STALL: Micros = Micros::from_seconds(300);
+const STALL_THRESHOLD: Micros = Micros::from_millis(200);
+const INELIGIBLE_AFTER_STALL: Micros = Micros::from_seconds(300);
 
 /// One voter's measurement of its links.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct PingSurvey {
     /// The leader's term, and the survey's number in that term.
-    name: (Term, u64),
+    id: (Term, u64),
     began_at: Micros,
-    silent: MemberSet,
+    awaited_peers: MemberSet,
     round_trips_us: BTreeMap<u32, u64>,
 }
 
-impl Survey {
+impl PingSurvey {
     /// Pings leave for the `others` now.
-    pub const fn new(now: Micros, name: (Term, u64), others: MemberSet) -> Survey {
-        Survey { name, began_at: now, silent: others, round_trips_us: BTreeMap::new() }
+    pub const fn new(now: Micros, name: (Term, u64), others: MemberSet) -> PingSurvey {
+        PingSurvey {
+            id: name,
+            began_at: now,
+            awaited_peers: others,
+            round_trips_us: BTreeMap::new(),
+        }
     }
 
     /// A voter has answered. After the last answer, this returns the round trips by rank. So a
@@ -53,63 +58,63 @@ impl Survey {
         name: (Term, u64),
         from: Member,
     ) -> Option<BTreeMap<u32, u64>> {
-        if name != self.name || !self.silent.contains(from) {
+        if name != self.id || !self.awaited_peers.contains(from) {
             return None;
         }
-        self.silent.remove(from);
+        self.awaited_peers.remove(from);
         self.round_trips_us.insert(from.0.into(), now.since(self.began_at).0);
-        self.silent.is_empty().then(|| std::mem::take(&mut self.round_trips_us))
+        self.awaited_peers.is_empty().then(|| std::mem::take(&mut self.round_trips_us))
     }
 }
 
 /// The last move of leadership for a gain.
 #[derive(Clone, Copy, Debug)]
-pub struct LeaderMove {
+pub struct LeadershipTransfer {
     pub from: Member,
     pub to: Member,
 }
 
 /// What each member remembers about moves of leadership.
 #[derive(Debug, Default)]
-pub struct Placement {
+pub struct LeaderPlacement {
     /// The pause after the last move, and its end.
-    pause: Micros,
-    paused_until: Micros,
-    last_move: Option<LeaderMove>,
+    cooldown: Micros,
+    cooldown_until: Micros,
+    last_transfer: Option<LeadershipTransfer>,
     /// This member does not offer to lead before then.
     ineligible_until: Micros,
     /// What the last leader has said about its successor, until there is a new leader.
     pub transfer_reason: Option<TransferReason>,
-    pub survey: Survey,
+    pub survey: PingSurvey,
     pub clients: ClientLatencies,
 }
 
-impl Placement {
+impl LeaderPlacement {
     /// This member's process or its disk has stalled for `length`.
     pub fn on_delay(&mut self, now: Micros, length: Micros) {
-        if length >= STALL {
-            self.ineligible_until = now + AFTER_STALL;
+        if length >= STALL_THRESHOLD {
+            self.ineligible_until = now + INELIGIBLE_AFTER_STALL;
         }
     }
 
     /// Whether this member may take leadership for a gain.
     pub fn is_eligible(&self, now: Micros) -> bool {
-        now >= self.ineligible_until && !self.is_paused(now)
+        now >= self.ineligible_until && !self.is_in_cooldown(now)
     }
 
-    pub fn is_paused(&self, now: Micros) -> bool {
-        now < self.paused_until
+    pub fn is_in_cooldown(&self, now: Micros) -> bool {
+        now < self.cooldown_until
     }
 
     /// The pause that must follow the next move.
-    pub fn next_pause(&self) -> Micros {
-        (self.pause + self.pause).clamp(FIRST_PAUSE, LONGEST_PAUSE)
+    pub fn next_cooldown(&self) -> Micros {
+        (self.cooldown + self.cooldown).clamp(MIN_COOLDOWN, MAX_COOLDOWN)
     }
 
     /// Begins a pause of at least `length`, which is longer than the last one.
-    pub fn pause(&mut self, now: Micros, length: Micros) {
-        self.pause = length.clamp(self.next_pause(), LONGEST_PAUSE);
-        self.paused_until = now + self.pause;
+    pub fn begin_cooldown(&mut self, now: Micros, length: Micros) {
+        self.cooldown = length.clamp(self.next_cooldown(), MAX_COOLDOWN);
+        self.cooldown_until = now + self.cooldown;
     }
 
     /// The leader `from`, which may be this member, hands over.
@@ -120,12 +125,13 @@ impl Placement {
         transfer_reason: TransferReason,
     ) {
         self.transfer_reason = Some(transfer_reason);
-        self.last_move = None;
+        self.last_transfer = None;
         let Some(gain) = transfer_reason.gain else { return };
 
-        self.pause(now, Micros(transfer_reason.pause_us));
-        self.last_move =
-            u8::try_from(transfer_reason.to).ok().map(|to| LeaderMove { from, to: Member(to) });
+        self.begin_cooldown(now, Micros(transfer_reason.cooldown_us));
+        self.last_transfer = u8::try_from(transfer_reason.to)
+            .ok()
+            .map(|to| LeadershipTransfer { from, to: Member(to) });
         self.clients.begin_trial(Micros(gain.before_us));
     }
 
@@ -133,17 +139,17 @@ impl Placement {
     pub fn on_leader(&mut self, leader: Member) {
         let is_chosen = self.transfer_reason.take().is_some_and(|it| it.to == u32::from(leader.0));
         if !is_chosen {
-            self.last_move = None;
+            self.last_transfer = None;
         }
     }
 
     /// The move that has made `leader` the leader, if any. The clients may have it undone.
-    pub fn move_on_trial(&self, leader: Member) -> Option<LeaderMove> {
-        self.last_move.filter(|it| it.to == leader)
+    pub fn transfer_on_trial(&self, leader: Member) -> Option<LeadershipTransfer> {
+        self.last_transfer.filter(|it| it.to == leader)
     }
 
     /// The last move is being undone.
     pub const fn end_trial(&mut self) {
-        self.last_move = None;
+        self.last_transfer = None;
     }
 }

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use laconic_raft::{Member, MemberSet, Micros};
 
 use super::clients::RequestKind;
-use super::latency::{Group, LatencyEstimates, MIN_GAIN, Protocol};
+use super::latency::{ClientGroup, LatencyEstimates, MIN_GAIN, ProtocolOptions};
 use crate::frame::{LatencyGain, SurveyReport};
 
 /// A member must be better in this many consecutive surveys, which are this far apart.
-const SURVEYS: u32 = 5;
-const SURVEY_GAP: Micros = Micros::from_seconds(4);
+const SURVEYS_BEFORE_TRANSFER: u32 = 5;
+const SURVEY_INTERVAL: Micros = Micros::from_seconds(4);
 /// A new leader needs this long, and this many writes, to know its own speed.
 const WARM_UP_TIME: Micros = Micros::from_seconds(10);
 const WARM_UP_WRITES: u64 = 10;
@@ -37,9 +37,9 @@ pub enum SearchStep {
     /// Let this member run the bandwidth test.
     TestBandwidth { member: Member, padding: u64 },
     /// Transfer leadership.
-    Move { to: Member, gain: LatencyGain },
+    TransferLeadership { to: Member, gain: LatencyGain },
     /// Give up, because no member is better.
-    Stay,
+    KeepLeadership,
     /// Give up, because the links of the best member have too little bandwidth.
     LowBandwidth,
 }
@@ -50,18 +50,18 @@ struct BandwidthTest {
     member: Member,
     gain: LatencyGain,
     /// The member's last report without padding.
-    unloaded: SurveyReport,
+    unpadded_report: SurveyReport,
     /// How much longer the member's padded pings may take.
-    allowed: Micros,
+    max_extra_delay: Micros,
 }
 
 impl BandwidthTest {
     fn is_passed(&self, loaded: &SurveyReport) -> bool {
         let is_in_time = |(rank, unloaded_us): (&u32, &u64)| {
-            let limit = unloaded_us.saturating_add(self.allowed.0);
+            let limit = unloaded_us.saturating_add(self.max_extra_delay.0);
             loaded.round_trips_us.get(rank).is_some_and(|time_us| *time_us <= limit)
         };
-        self.unloaded.round_trips_us.iter().all(is_in_time)
+        self.unpadded_report.round_trips_us.iter().all(is_in_time)
     }
 }
 
@@ -74,8 +74,8 @@ struct SurveySeries {
     followers: MemberSet,
     /// The followers that were clearly better in each survey.
     candidates: MemberSet,
-    leaders_best: Option<LatencyEstimates>,
-    requests: BTreeMap<Group, u32>,
+    best_leader_latencies: Option<LatencyEstimates>,
+    requests: BTreeMap<ClientGroup, u32>,
     written_bytes: u64,
     bandwidth_test: Option<BandwidthTest>,
 }
@@ -96,7 +96,7 @@ impl SurveySeries {
         &mut self,
         leader: Member,
         reports: &BTreeMap<Member, SurveyReport>,
-        protocol: Protocol,
+        protocol: ProtocolOptions,
     ) -> Option<(Member, LatencyGain)> {
         // A voter without a report may have clients that a move would harm.
         let has_reported =
@@ -106,15 +106,15 @@ impl SurveySeries {
         }
         self.count_requests(reports);
 
-        let mut present = LatencyEstimates::under(leader, reports, protocol)?;
-        if let Some(earlier) = &self.leaders_best {
+        let mut present = LatencyEstimates::with_leader(leader, reports, protocol)?;
+        if let Some(earlier) = &self.best_leader_latencies {
             present.keep_minimum(earlier);
         }
-        let best = self.leaders_best.insert(present);
+        let best = self.best_leader_latencies.insert(present);
 
         let mut gains = Vec::new();
         for member in self.candidates.iter().filter(|member| reports[member].offers_to_lead) {
-            let times = LatencyEstimates::under(member, reports, protocol);
+            let times = LatencyEstimates::with_leader(member, reports, protocol);
             let gain = times.and_then(|times| times.gain_over(best, &self.requests));
             gains.extend(gain.map(|gain| (member, gain)));
         }
@@ -131,13 +131,14 @@ impl SurveySeries {
     ) -> SearchStep {
         let longest_trip = report.round_trips_us.values().max().copied().unwrap_or(0);
         let time = BANDWIDTH_TEST_TIME
-            + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_GAP.0));
+            + Micros(BANDWIDTH_TEST_ROUND_TRIPS * longest_trip.min(SURVEY_INTERVAL.0));
         let bytes_per_us = self.written_bytes as f64 / now.since(self.began_at).0 as f64;
         let time_us = (time.0 as f64).min(MAX_PADDING as f64 / bytes_per_us);
 
         // Requests queue on a link that the writes fill by more than half.
         let allowed = Micros((time_us / 2.0) as u64);
-        self.bandwidth_test = Some(BandwidthTest { member, gain, unloaded: report, allowed });
+        self.bandwidth_test =
+            Some(BandwidthTest { member, gain, unpadded_report: report, max_extra_delay: allowed });
         SearchStep::TestBandwidth { member, padding: (bytes_per_us * time_us) as u64 }
     }
 }
@@ -148,7 +149,7 @@ pub struct LeaderSearch {
     /// The next step waits until then, and for this many further writes.
     due_at: Micros,
     writes_left: u64,
-    number: u64,
+    survey_number: u64,
     /// The reports of the survey or the bandwidth test in progress, including the leader's own.
     reports: Option<BTreeMap<Member, SurveyReport>>,
     series: Option<SurveySeries>,
@@ -198,7 +199,7 @@ impl LeaderSearch {
         let messages = u64::from(surveys) * ((2 * voters + 1) * (voters - 1)) as u64;
         self.reports = None;
         self.writes_left = (messages * WRITES_PER_MESSAGE).max(1);
-        self.due_at = now + if surveys == 0 { SURVEY_GAP } else { SEARCH_BACKOFF };
+        self.due_at = now + if surveys == 0 { SURVEY_INTERVAL } else { SEARCH_BACKOFF };
     }
 
     /// Begins a survey among the leader's `followers`, or the bandwidth test. Returns its number.
@@ -208,7 +209,7 @@ impl LeaderSearch {
             surveys: 0,
             followers,
             candidates: followers,
-            leaders_best: None,
+            best_leader_latencies: None,
             requests: BTreeMap::new(),
             written_bytes: 0,
             bandwidth_test: None,
@@ -218,14 +219,14 @@ impl LeaderSearch {
         self.reports = Some(BTreeMap::new());
         // The next step waits for a write too, so that a cluster that falls idle is left alone.
         self.writes_left = 1;
-        self.due_at = now + SURVEY_GAP;
-        self.number += 1;
-        self.number
+        self.due_at = now + SURVEY_INTERVAL;
+        self.survey_number += 1;
+        self.survey_number
     }
 
     /// `member` has made its `report` for the survey with this `number`.
     pub fn on_report(&mut self, number: u64, member: Member, report: SurveyReport) {
-        if let Some(reports) = self.reports.as_mut().filter(|_| number == self.number) {
+        if let Some(reports) = self.reports.as_mut().filter(|_| number == self.survey_number) {
             reports.insert(member, report);
         }
     }
@@ -236,7 +237,7 @@ impl LeaderSearch {
         &mut self,
         now: Micros,
         leader: Member,
-        protocol: Protocol,
+        protocol: ProtocolOptions,
         unfit: MemberSet,
     ) -> SearchStep {
         let (Some(mut reports), Some(series)) = (self.reports.take(), &mut self.series) else {
@@ -246,17 +247,19 @@ impl LeaderSearch {
         if let Some(bandwidth_test) = &series.bandwidth_test {
             let BandwidthTest { member, gain, .. } = *bandwidth_test;
             return match reports.get(&member).filter(|report| bandwidth_test.is_passed(report)) {
-                Some(report) if report.offers_to_lead => SearchStep::Move { to: member, gain },
-                Some(_) => SearchStep::Stay,
+                Some(report) if report.offers_to_lead => {
+                    SearchStep::TransferLeadership { to: member, gain }
+                }
+                Some(_) => SearchStep::KeepLeadership,
                 None => SearchStep::LowBandwidth,
             };
         }
 
         series.candidates = series.candidates.without(unfit);
         let Some((member, gain)) = series.compare(leader, &reports, protocol) else {
-            return SearchStep::Stay;
+            return SearchStep::KeepLeadership;
         };
-        if series.surveys < SURVEYS {
+        if series.surveys < SURVEYS_BEFORE_TRANSFER {
             return SearchStep::Survey;
         }
         let report = reports.remove(&member).expect("a candidate has reported");

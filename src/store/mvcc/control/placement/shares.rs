@@ -27,7 +27,7 @@ impl LoadShares {
     }
 
     /// Whether the clients of `member` cause at least a quarter of the load.
-    pub fn is_major(&self, member: Member) -> bool {
+    pub fn has_major_share(&self, member: Member) -> bool {
         let all: u64 = self.present.iter().chain(&self.previous).sum();
         4 * (self.present[member.rank()] + self.previous[member.rank()]) >= all
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use laconic_raft::{Entry, Micros};
 
-use crate::apply::{Applied, ApplyJob, Digests};
+use crate::apply::{ApplyJob, ApplyResult, Digests};
 use crate::command::{Origin, RequestId};
 use crate::state::{Keys, Revision, State, Version};
 
@@ -23,7 +23,7 @@ struct RunningJob {
 struct BlockedEntry {
     version: Version,
     /// When the entry is tried again.
-    until: Micros,
+    retry_at: Micros,
     /// Whether the entry then does without the value.
     skips_lost_value: bool,
 }
@@ -38,34 +38,34 @@ struct HistoryRelease {
 /// Keeps track of the apply jobs. Each needs the result of the last, so only one runs at a time.
 #[derive(Debug, Default)]
 pub struct Applier {
-    running: Option<RunningJob>,
-    blocked: Option<BlockedEntry>,
+    running_job: Option<RunningJob>,
+    blocked_entry: Option<BlockedEntry>,
     /// A running job has these, and leaves none here.
     digests: Digests,
-    release: Option<HistoryRelease>,
+    history_release: Option<HistoryRelease>,
     /// This member's latest request to raise the corruption alarm.
     alarm_request: Option<RequestId>,
 }
 
 impl Applier {
     pub const fn is_busy(&self) -> bool {
-        self.running.is_some()
+        self.running_job.is_some()
     }
 
     /// Whether a job has stopped before the next entry, and no other has begun since.
     pub const fn is_blocked(&self) -> bool {
-        self.blocked.is_some()
+        self.blocked_entry.is_some()
     }
 
     /// Whether a job may begin.
     pub fn is_ready(&self, now: Micros) -> bool {
-        !self.is_busy() && self.blocked.as_ref().is_none_or(|blocked| now >= blocked.until)
+        !self.is_busy() && self.blocked_entry.as_ref().is_none_or(|blocked| now >= blocked.retry_at)
     }
 
     /// When a job is due even without new entries: to try a blocked one again, or to free history.
     pub fn deadline(&self) -> Micros {
-        match (&self.blocked, self.release) {
-            (Some(blocked), _) => blocked.until,
+        match (&self.blocked_entry, self.history_release) {
+            (Some(blocked), _) => blocked.retry_at,
             (None, Some(release)) if !self.is_busy() => release.at,
             _ => Micros::NEVER,
         }
@@ -73,28 +73,31 @@ impl Applier {
 
     /// The next entry needs the value of `version`. It waits `until` then, or for a repair.
     pub fn block(&mut self, version: Version, until: Micros) {
-        self.blocked = Some(BlockedEntry { version, until, skips_lost_value: false });
+        self.blocked_entry =
+            Some(BlockedEntry { version, retry_at: until, skips_lost_value: false });
     }
 
     pub fn is_blocked_by(&self, version: &Version) -> bool {
-        self.blocked.as_ref().is_some_and(|blocked| blocked.version.digest() == version.digest())
+        self.blocked_entry
+            .as_ref()
+            .is_some_and(|blocked| blocked.version.digest() == version.digest())
     }
 
     /// Lets the next job try the blocked entry at once, if there is one.
     pub const fn retry_blocked(&mut self) {
-        if let Some(blocked) = &mut self.blocked {
-            blocked.until = Micros(0);
+        if let Some(blocked) = &mut self.blocked_entry {
+            blocked.retry_at = Micros(0);
         }
     }
 
     /// Lets the next job apply the blocked entry without its value.
     pub fn skip_lost_values(&mut self) {
-        self.blocked.as_mut().expect("an entry is blocked").skips_lost_value = true;
+        self.blocked_entry.as_mut().expect("an entry is blocked").skips_lost_value = true;
         self.retry_blocked();
     }
 
     /// Makes a job for the `entries` that follow `state`, at the member `me`.
-    pub fn begin(
+    pub fn begin_job(
         &mut self,
         now: Micros,
         me: Origin,
@@ -102,18 +105,19 @@ impl Applier {
         entries: Arc<[Entry]>,
     ) -> ApplyJob {
         assert!(!self.is_busy(), "two apply jobs are in progress");
-        self.running = Some(RunningJob { is_obsolete: false });
-        let release = self.release.take_if(|release| now >= release.at);
+        self.running_job = Some(RunningJob { is_obsolete: false });
+        let release = self.history_release.take_if(|release| now >= release.at);
         let digests = std::mem::take(&mut self.digests);
         let job = ApplyJob::new(state, entries, release.map(|release| release.revision));
         let job = job.for_clients(me, digests);
-        let skips_lost_value = self.blocked.take().is_some_and(|blocked| blocked.skips_lost_value);
+        let skips_lost_value =
+            self.blocked_entry.take().is_some_and(|blocked| blocked.skips_lost_value);
         if skips_lost_value { job.skipping_lost_values() } else { job }
     }
 
     /// Ends the running job. Returns its result, unless that is obsolete.
-    pub fn end(&mut self, mut applied: Applied) -> Option<Applied> {
-        let running = self.running.take().expect("only a job that has begun can end");
+    pub fn finish_job(&mut self, mut applied: ApplyResult) -> Option<ApplyResult> {
+        let running = self.running_job.take().expect("only a job that has begun can end");
         if running.is_obsolete {
             return None;
         }
@@ -123,8 +127,8 @@ impl Applier {
 
     /// Plans to free the history that `keys` has compacted, unless an earlier plan is waiting.
     pub fn plan_release(&mut self, now: Micros, keys: &Keys) {
-        if self.release.is_none() && keys.history_from() < keys.compacted() {
-            self.release = Some(HistoryRelease {
+        if self.history_release.is_none() && keys.history_from() < keys.compacted() {
+            self.history_release = Some(HistoryRelease {
                 at: now + HISTORY_RELEASE_DELAY,
                 revision: keys.compacted(),
             });
@@ -132,12 +136,12 @@ impl Applier {
     }
 
     /// A leader's snapshot has replaced the state, so nothing about the old one applies any more.
-    pub fn on_install(&mut self) {
+    pub fn on_snapshot_installed(&mut self) {
         self.digests = Digests::default();
-        self.release = None;
-        self.blocked = None;
+        self.history_release = None;
+        self.blocked_entry = None;
         // The job cannot be stopped, so the next one still waits for it.
-        if let Some(running) = &mut self.running {
+        if let Some(running) = &mut self.running_job {
             running.is_obsolete = true;
         }
     }

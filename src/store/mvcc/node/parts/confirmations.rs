@@ -12,9 +12,9 @@ use crate::frame::ReadIndexRequest;
 pub struct PendingReadIndex {
     /// The member that asks, which may be the leader itself.
     pub from: Member,
-    pub ask: ReadIndexRequest,
+    pub request: ReadIndexRequest,
     /// The highest announced index at its arrival. Followers may have served entries up to there.
-    pub announced: Index,
+    pub early_commit_index: Index,
 }
 
 /// Something that only the current leader may do.
@@ -23,7 +23,7 @@ pub enum LeaderWork {
     /// Answer a member's read or query.
     Answer(PendingReadIndex),
     /// Propose the expiry of the leases that had run out at this time.
-    Expire(Micros),
+    ExpireLeases(Micros),
 }
 
 /// Work for which the role is confirmed.

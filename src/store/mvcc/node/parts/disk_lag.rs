@@ -22,7 +22,7 @@ pub enum DiskFault {
         after: Index,
         began_at: Micros,
     },
-    FilesGone,
+    DirectoryLost,
 }
 
 /// How far a member and its cluster are.

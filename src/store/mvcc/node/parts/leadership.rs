@@ -4,7 +4,7 @@
 use laconic_raft::{MemberSet, Micros};
 
 use super::confirmations::Confirmations;
-use super::early_commits::Announcements;
+use super::early_commits::EarlyCommits;
 use super::lease_timers::LeaseTimers;
 use super::notices::CommitNotices;
 use super::proposals::Proposals;
@@ -18,11 +18,11 @@ pub struct Handover {
     /// The possible successors.
     pub candidates: MemberSet,
     /// When the transfer is given up.
-    pub until: Micros,
+    pub deadline: Micros,
     /// What the others must know about it; `None` if this member only has to give up its role.
     pub transfer_reason: Option<TransferReason>,
-    /// Each message from a candidate postpones `until`, but not beyond this time.
-    pub latest: Micros,
+    /// Each message from a candidate postpones `deadline`, but not beyond this time.
+    pub max_deadline: Micros,
 }
 
 /// The parts of a leader.
@@ -31,13 +31,13 @@ pub struct Leadership {
     pub proposals: Proposals,
     pub confirmations: Confirmations,
     pub leases: LeaseTimers,
-    pub notices: CommitNotices,
-    pub announcements: Announcements,
-    pub spares: SpareFollowers,
-    pub search: LeaderSearch,
-    pub shares: LoadShares,
+    pub commit_notices: CommitNotices,
+    pub early_commits: EarlyCommits,
+    pub spare_followers: SpareFollowers,
+    pub leader_search: LeaderSearch,
+    pub load_shares: LoadShares,
     /// The usual time of each follower's syncs; `None` unless it is an upgraded and healthy voter.
-    pub syncs: [Option<Micros>; RANKS],
+    pub follower_sync_times: [Option<Micros>; RANKS],
     pub handover: Option<Handover>,
     /// `None` if no write may wait for others.
     pub budget_controller: Option<Box<BudgetController>>,

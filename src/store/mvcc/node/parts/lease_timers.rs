@@ -10,7 +10,7 @@ use crate::state::{Leases, State};
 
 /// The timer of one lease.
 #[derive(Clone, Copy, Debug)]
-pub enum Timer {
+pub enum LeaseTimer {
     /// The lease runs out at this time, unless it is renewed.
     Running(Micros),
     /// The lease's expiry is being committed, so it can no longer be renewed.
@@ -18,7 +18,7 @@ pub enum Timer {
 }
 
 /// The most timers that start in one turn. A million would delay the heartbeats (rule R64).
-const STARTS_PER_TURN: usize = 10_000;
+const MAX_TIMER_STARTS_PER_TURN: usize = 10_000;
 
 /// How far a new leader has come with starting the timers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,7 +35,7 @@ enum TimerStartup {
 #[derive(Debug, Default)]
 pub struct LeaseTimers {
     start: TimerStartup,
-    timers: BTreeMap<i64, (Lease, Timer)>,
+    timers: BTreeMap<i64, (Lease, LeaseTimer)>,
     /// The running timers, the earliest first.
     deadlines: BTreeSet<(Micros, i64)>,
     /// Whether some have run out, and their expiry waits for the leader to confirm its role.
@@ -43,7 +43,7 @@ pub struct LeaseTimers {
     /// The index of each lease's latest revocation, until that is applied.
     revocations: BTreeMap<i64, Index>,
     /// The leases that this leader has renewed.
-    renewed: BTreeSet<i64>,
+    renewed_leases: BTreeSet<i64>,
 }
 
 impl LeaseTimers {
@@ -60,7 +60,7 @@ impl LeaseTimers {
             TimerStartup::Done => unreachable!("the timers of the leases start twice in a term"),
         };
         let mut rest = leases.iter_from(first);
-        for lease in rest.by_ref().take(STARTS_PER_TURN) {
+        for lease in rest.by_ref().take(MAX_TIMER_STARTS_PER_TURN) {
             // One that was granted meanwhile has its timer, and may have run out already.
             if self.get(lease.id).is_none() {
                 self.restart(lease, start);
@@ -73,30 +73,30 @@ impl LeaseTimers {
     pub fn restart(&mut self, lease: Lease, start: Micros) {
         let deadline = start + Micros::from_seconds(lease.ttl.max(0) as u64);
         self.remove(lease.id);
-        self.timers.insert(lease.id, (lease, Timer::Running(deadline)));
+        self.timers.insert(lease.id, (lease, LeaseTimer::Running(deadline)));
         self.deadlines.insert((deadline, lease.id));
     }
 
     /// A client renews `lease`.
     pub fn renew(&mut self, lease: Lease, now: Micros) {
         self.restart(lease, now);
-        self.renewed.insert(lease.id);
+        self.renewed_leases.insert(lease.id);
     }
 
     pub fn was_renewed(&self, id: i64) -> bool {
-        self.renewed.contains(&id)
+        self.renewed_leases.contains(&id)
     }
 
     fn remove(&mut self, id: i64) {
-        self.renewed.remove(&id);
-        if let Some((_, Timer::Running(deadline))) = self.timers.remove(&id) {
+        self.renewed_leases.remove(&id);
+        if let Some((_, LeaseTimer::Running(deadline))) = self.timers.remove(&id) {
             let was_listed = self.deadlines.remove(&(deadline, id));
             assert!(was_listed, "a running timer has no deadline");
         }
     }
 
     /// A lease and its timer.
-    pub fn get(&self, id: i64) -> Option<(Lease, Timer)> {
+    pub fn get(&self, id: i64) -> Option<(Lease, LeaseTimer)> {
         self.timers.get(&id).copied()
     }
 
@@ -158,7 +158,7 @@ impl LeaseTimers {
         {
             self.deadlines.pop_first();
             let (lease, timer) = self.timers.get_mut(&id).expect("a deadline has a timer");
-            *timer = Timer::Expired;
+            *timer = LeaseTimer::Expired;
             expired.push(*lease);
         }
         expired

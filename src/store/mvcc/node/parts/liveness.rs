@@ -7,33 +7,34 @@ use laconic_raft::{Member, MemberSet};
 #[derive(Debug, Default)]
 pub struct Liveness {
     /// The members that have refused a call since the last one that they took.
-    refusing: MemberSet,
+    refusing_connections: MemberSet,
     /// The members whose frames can arrive.
-    sending: MemberSet,
+    with_incoming_connection: MemberSet,
 }
 
 impl Liveness {
     pub fn on_refused(&mut self, member: Member) {
-        self.refusing.insert(member);
+        self.refusing_connections.insert(member);
     }
 
     pub fn on_connected(&mut self, member: Member) {
-        self.refusing.remove(member);
+        self.refusing_connections.remove(member);
     }
 
     pub fn on_incoming(&mut self, member: Member, is_open: bool) {
         if is_open {
-            self.sending.insert(member);
+            self.with_incoming_connection.insert(member);
         } else {
-            self.sending.remove(member);
+            self.with_incoming_connection.remove(member);
         }
     }
 
     pub const fn refusing(&self) -> MemberSet {
-        self.refusing
+        self.refusing_connections
     }
 
-    pub fn has_ended(&self, member: Member) -> bool {
-        self.refusing.contains(member) && !self.sending.contains(member)
+    pub fn has_process_ended(&self, member: Member) -> bool {
+        self.refusing_connections.contains(member)
+            && !self.with_incoming_connection.contains(member)
     }
 }

@@ -7,7 +7,7 @@ use laconic_raft::{Member, Micros};
 pub struct LogRepair {
     next_at: Micros,
     /// How many members were asked.
-    asked: usize,
+    members_asked: usize,
     /// Whether the operator has heard of the loss.
     is_reported: bool,
     /// Whether the operator has heard that the leader lacks committed entries.
@@ -20,7 +20,7 @@ impl LogRepair {
     pub const fn new(first_at: Micros, starts_with_loss: bool) -> LogRepair {
         LogRepair {
             next_at: first_at,
-            asked: 0,
+            members_asked: 0,
             is_reported: starts_with_loss,
             is_divergence_reported: false,
         }
@@ -46,7 +46,7 @@ impl LogRepair {
     }
 
     /// Whether a request is due. The next one then follows after `pause`.
-    pub fn take_turn(&mut self, now: Micros, pause: Micros) -> bool {
+    pub fn take_due_request(&mut self, now: Micros, pause: Micros) -> bool {
         let is_due = now >= self.next_at;
         if is_due {
             self.next_at = now + pause;
@@ -56,7 +56,7 @@ impl LogRepair {
 
     /// The next of `members` in turn.
     pub fn choose(&mut self, members: &[Member]) -> Option<Member> {
-        self.asked += 1;
-        Some(members[self.asked.checked_rem(members.len())?])
+        self.members_asked += 1;
+        Some(members[self.members_asked.checked_rem(members.len())?])
     }
 }

@@ -9,9 +9,9 @@ use laconic_raft::{Index, Member, Message, Micros, Raft, Term, Unstored};
 use crate::snapshot::Snapshot;
 
 /// The longest time for which a follower delays a sync that no message waits for.
-const MAX_DELAY: Micros = Micros::from_millis(200);
+const MAX_SYNC_DELAY: Micros = Micros::from_millis(200);
 /// The most messages that wait for a stalled disk.
-const MAX_HELD: usize = 256;
+const MAX_HELD_MESSAGES: usize = 256;
 
 /// A message that waits for a sync.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct HeldMessage {
     pub to: Member,
     pub message: Message,
     /// When the message's receiver must get a keepalive; `None` once it has.
-    late_at: Option<Micros>,
+    keepalive_at: Option<Micros>,
     /// Whether the write in progress has all that it reveals.
     is_covered: bool,
 }
@@ -39,7 +39,7 @@ pub struct WriteInProgress {
     /// The index before its entries.
     pub after: Index,
     pub entries: u32,
-    pub since: Micros,
+    pub started_at: Micros,
     pub slow_write_reaction: SlowWriteReaction,
     /// When a leader gives up on its disk, and hands over. It is set once the others have committed
     /// an entry of this write: only then is this disk known to be slower than theirs.
@@ -53,11 +53,11 @@ pub struct LogWriter {
     /// The term on disk.
     synced_term: Term,
     /// In the order in which the core sent them.
-    held: Vec<HeldMessage>,
+    held_messages: Vec<HeldMessage>,
     /// When to sync entries that no message waits for.
     delayed_until: Option<Micros>,
     /// A snapshot from the leader. The next write stores it first (rule R46).
-    installed: Option<Snapshot>,
+    snapshot_to_store: Option<Snapshot>,
     /// Whether the member is about to stop, so that no sync may wait.
     is_flushing: bool,
     /// Whether the member's directory is gone, so that no write can last.
@@ -70,9 +70,9 @@ impl LogWriter {
         LogWriter {
             in_progress: None,
             synced_term: term,
-            held: Vec::new(),
+            held_messages: Vec::new(),
             delayed_until: None,
-            installed: None,
+            snapshot_to_store: None,
             is_flushing: false,
             has_lost_directory: false,
         }
@@ -99,7 +99,7 @@ impl LogWriter {
     }
 
     /// Whether all that `message` reveals about `raft` is synced.
-    pub fn is_safe(&self, raft: &Raft, message: &Message) -> bool {
+    pub fn is_safe_to_send(&self, raft: &Raft, message: &Message) -> bool {
         let synced = raft.synced_through();
         let has_synced_term_and_vote = synced.is_some();
         match message {
@@ -119,29 +119,34 @@ impl LogWriter {
     pub fn hold(&mut self, to: Member, message: Message, late_at: Micros) {
         // The newest one gives way. The oldest must stay, or a busy member would never acknowledge
         // anything.
-        self.held.truncate(MAX_HELD - 1);
-        self.held.push(HeldMessage { to, message, late_at: Some(late_at), is_covered: false });
+        self.held_messages.truncate(MAX_HELD_MESSAGES - 1);
+        self.held_messages.push(HeldMessage {
+            to,
+            message,
+            keepalive_at: Some(late_at),
+            is_covered: false,
+        });
     }
 
     pub fn has_held_messages(&self) -> bool {
-        !self.held.is_empty()
+        !self.held_messages.is_empty()
     }
 
     /// Whether a held message has become late, and nothing was done about it yet.
     pub fn has_late_message(&self, now: Micros) -> bool {
-        self.held.iter().filter_map(|held| held.late_at).any(|late_at| now >= late_at)
+        self.held_messages.iter().filter_map(|held| held.keepalive_at).any(|late_at| now >= late_at)
     }
 
     /// The receivers of the held messages get a keepalive now. One is enough for all of them.
     pub fn on_keepalive(&mut self) {
-        for held in &mut self.held {
-            held.late_at = None;
+        for held in &mut self.held_messages {
+            held.keepalive_at = None;
         }
     }
 
     /// The newest held acknowledgement, and its receiver.
     pub fn newest_acknowledgement(&self) -> Option<(Member, AppendReply)> {
-        self.held.iter().rev().find_map(|held| match held.message {
+        self.held_messages.iter().rev().find_map(|held| match held.message {
             Message::AppendReply(reply) if reply.refusal.is_none() => Some((held.to, reply)),
             _ => None,
         })
@@ -150,12 +155,12 @@ impl LogWriter {
     /// Takes all held messages, because the core has nothing to write.
     pub fn release_all(&mut self) -> Vec<HeldMessage> {
         assert!(self.in_progress.is_none(), "messages are released before their sync");
-        std::mem::take(&mut self.held)
+        std::mem::take(&mut self.held_messages)
     }
 
     /// Delays the next write, unless it is delayed already. Returns until when.
     pub fn delay(&mut self, now: Micros) -> Micros {
-        *self.delayed_until.get_or_insert(now + MAX_DELAY)
+        *self.delayed_until.get_or_insert(now + MAX_SYNC_DELAY)
     }
 
     pub const fn end_delay(&mut self) {
@@ -164,14 +169,14 @@ impl LogWriter {
 
     /// Makes the next write store `snapshot`. It replaces an earlier one that is not written yet.
     pub fn store_next(&mut self, snapshot: Snapshot) {
-        self.installed = Some(snapshot);
+        self.snapshot_to_store = Some(snapshot);
     }
 
     /// Begins the write of `unstored`. Returns the snapshot that must be stored before it, if any.
     pub fn begin_write(&mut self, now: Micros, unstored: &Unstored) -> Option<Snapshot> {
         assert!(self.in_progress.is_none(), "two writes are in progress");
         assert!(unstored.term >= self.synced_term, "the term on disk would go back");
-        for held in &mut self.held {
+        for held in &mut self.held_messages {
             held.is_covered = true;
         }
         self.end_delay();
@@ -179,18 +184,18 @@ impl LogWriter {
             term: unstored.term,
             after: unstored.after,
             entries: unstored.entries.len() as u32,
-            since: now,
+            started_at: now,
             slow_write_reaction: SlowWriteReaction::OnTime,
             hand_over_at: None,
         });
-        self.installed.take()
+        self.snapshot_to_store.take()
     }
 
     /// The write in progress is synced. Returns it, and the messages that may leave now.
     pub fn end_write(&mut self) -> (WriteInProgress, Vec<HeldMessage>) {
         let write = self.in_progress.take().expect("only a write that has begun can end");
         self.synced_term = write.term;
-        let released = self.held.extract_if(.., |held| held.is_covered).collect();
+        let released = self.held_messages.extract_if(.., |held| held.is_covered).collect();
         (write, released)
     }
 
@@ -217,7 +222,7 @@ impl LogWriter {
 
     /// When a held message becomes late, or a delayed sync is due.
     pub fn deadline(&self) -> Micros {
-        let late = self.held.iter().filter_map(|held| held.late_at);
+        let late = self.held_messages.iter().filter_map(|held| held.keepalive_at);
         late.chain(self.delayed_until).min().unwrap_or(Micros::NEVER)
     }
 }

@@ -12,12 +12,12 @@ use crate::topics::Topics;
 /// A follower hears of every commit within this time.
 pub const LONGEST_DELAY: Micros = Micros::from_millis(100);
 /// While writes flow, a watcher's notice waits this long after the last append to its member.
-const FLOW_DELAY: Micros = Micros::from_millis(5);
+const NOTICE_DELAY_UNDER_LOAD: Micros = Micros::from_millis(5);
 /// Writes flow after this many commits without a pause. A client that waits for its own events
 /// looks the same, so it loses one pause in that many writes.
-const FLOW_COMMITS: u32 = 16;
+const COMMITS_FOR_STEADY_LOAD: u32 = 16;
 /// A pause is this much time without a write in flight.
-const FLOW_PAUSE: Micros = Micros::from_millis(1);
+const STEADY_LOAD_IDLE_TIME: Micros = Micros::from_millis(1);
 /// More changes than this count as watched, without a look at their keys.
 const MAX_CHECKED_CHANGES: usize = 128;
 
@@ -31,11 +31,11 @@ struct WatchedTopics {
 #[derive(Debug, Default)]
 struct Follower {
     /// `None` if it has said nothing, as an older version never does. Then any commit is watched.
-    announced: Option<WatchedTopics>,
+    watched_topics: Option<WatchedTopics>,
     /// The follower must hear at once of the commits up to here.
-    urgent: Index,
+    urgent_through: Index,
     /// The follower's watchers may wait for the commits up to here.
-    watched: Index,
+    watched_through: Index,
     /// Since when the follower lacks a commit.
     behind_since: Option<Micros>,
     /// When the follower was last sent an append.
@@ -54,10 +54,10 @@ struct WriteFlow {
 impl WriteFlow {
     /// When the writes stop flowing, unless another arrives.
     fn ends_at(&self) -> Micros {
-        if self.commits < FLOW_COMMITS {
+        if self.commits < COMMITS_FOR_STEADY_LOAD {
             return Micros(0);
         }
-        self.idle_since.map_or(Micros::NEVER, |since| since + FLOW_PAUSE)
+        self.idle_since.map_or(Micros::NEVER, |since| since + STEADY_LOAD_IDLE_TIME)
     }
 }
 
@@ -73,21 +73,21 @@ pub struct CommitNotices {
 impl CommitNotices {
     /// A frame has arrived from `sender`. An earlier start of it had other watchers.
     pub fn on_frame(&mut self, sender: Origin) {
-        let announced = &mut self.followers[sender.member.rank()].announced;
+        let announced = &mut self.followers[sender.member.rank()].watched_topics;
         announced.take_if(|it| it.incarnation != sender.incarnation);
     }
 
     /// `sender` has watchers for `topics`. They may have missed the commits up to `applied`.
     pub fn on_topics(&mut self, sender: Origin, topics: Arc<Topics>, applied: Index) {
         let follower = &mut self.followers[sender.member.rank()];
-        follower.announced = Some(WatchedTopics { incarnation: sender.incarnation, topics });
-        follower.watched = follower.watched.max(applied);
+        follower.watched_topics = Some(WatchedTopics { incarnation: sender.incarnation, topics });
+        follower.watched_through = follower.watched_through.max(applied);
     }
 
     /// A client at `member` waits for the commits up to `index`.
     pub fn expedite(&mut self, member: Member, index: Index) {
         let follower = &mut self.followers[member.rank()];
-        follower.urgent = follower.urgent.max(index);
+        follower.urgent_through = follower.urgent_through.max(index);
     }
 
     fn expedite_all(&mut self, index: Index) {
@@ -96,7 +96,8 @@ impl CommitNotices {
 
     /// A write has arrived at this leader.
     pub fn on_write(&mut self, now: Micros) {
-        let follows_pause = self.flow.idle_since.take().is_some_and(|at| now > at + FLOW_PAUSE);
+        let follows_pause =
+            self.flow.idle_since.take().is_some_and(|at| now > at + STEADY_LOAD_IDLE_TIME);
         if follows_pause {
             self.flow.commits = 0;
         }
@@ -117,8 +118,8 @@ impl CommitNotices {
         if writes < entries {
             self.expedite_all(commit);
         }
-        for follower in self.followers.iter_mut().filter(|it| it.announced.is_none()) {
-            follower.watched = commit;
+        for follower in self.followers.iter_mut().filter(|it| it.watched_topics.is_none()) {
+            follower.watched_through = commit;
         }
     }
 
@@ -135,12 +136,13 @@ impl CommitNotices {
         let is_watched = |topics: &Topics| {
             let is_too_much = first < new.keys.history_from()
                 || new.keys.changes_since(first) > MAX_CHECKED_CHANGES;
-            is_too_much || new.keys.history(first).any(|change| topics.concern(change.new.key()))
+            is_too_much
+                || new.keys.history(first).any(|change| topics.matches_key(change.new.key()))
         };
         for follower in &mut self.followers {
-            let topics = follower.announced.as_ref().map(|it| &*it.topics);
+            let topics = follower.watched_topics.as_ref().map(|it| &*it.topics);
             if topics.is_some_and(|topics| !topics.is_empty() && is_watched(topics)) {
-                follower.watched = follower.watched.max(new.index);
+                follower.watched_through = follower.watched_through.max(new.index);
             }
         }
     }
@@ -160,10 +162,10 @@ impl CommitNotices {
     pub fn due_at(&self, member: Member, known: Index) -> Micros {
         let follower = &self.followers[member.rank()];
         let Some(behind_since) = follower.behind_since else { return Micros::NEVER };
-        if known < follower.urgent {
+        if known < follower.urgent_through {
             behind_since
-        } else if known < follower.watched {
-            self.flow.ends_at().min(follower.appended_at + FLOW_DELAY)
+        } else if known < follower.watched_through {
+            self.flow.ends_at().min(follower.appended_at + NOTICE_DELAY_UNDER_LOAD)
         } else {
             behind_since + LONGEST_DELAY
         }

@@ -21,15 +21,15 @@ pub struct Proposal {
     pub revokes: Option<i64>,
     /// Whether a member announces its name and URLs. Members that start together all do that at
     /// once, which says nothing about the load.
-    pub is_announcement: bool,
+    pub is_member_publish: bool,
     /// Whether the command changes nothing but keys.
     pub changes_only_keys: bool,
     /// The last entry that its origin had applied.
     pub seen_index: Index,
     /// When the command arrived at the leader.
-    pub since: Micros,
+    pub arrived_at: Micros,
     /// When the command is dropped, because its client has timed out.
-    pub until: Micros,
+    pub expires_at: Micros,
 }
 
 impl Proposal {
@@ -42,11 +42,11 @@ impl Proposal {
             origin: Origin { member: from, incarnation: summary.incarnation },
             request: summary.request,
             revokes: summary.revokes,
-            is_announcement: summary.updates_member.is_some(),
+            is_member_publish: summary.updates_member.is_some(),
             changes_only_keys: summary.changes_keys.is_some(),
             seen_index: summary.seen_index,
-            since: now,
-            until,
+            arrived_at: now,
+            expires_at: until,
         }
     }
 }
@@ -85,7 +85,7 @@ impl Proposals {
 
     /// Drops the queued writes whose clients have timed out.
     pub fn drop_expired(&mut self, now: Micros) {
-        self.queue.retain(|proposal| now < proposal.until);
+        self.queue.retain(|proposal| now < proposal.expires_at);
     }
 
     /// Takes the writes of `origin` out of the queue whose clients have left. Returns their IDs.
@@ -134,7 +134,7 @@ impl Proposals {
     }
 
     /// Notes whether writes wait for others. Returns whether that has changed.
-    pub const fn note_batching(&mut self, is_on: bool) -> bool {
+    pub const fn set_batching(&mut self, is_on: bool) -> bool {
         std::mem::replace(&mut self.was_batching, is_on) != is_on
     }
 }

@@ -17,18 +17,18 @@ pub struct FetchRound {
     number: u64,
     pub versions: Vec<Version>,
     /// The members that have not answered.
-    pub silent: MemberSet,
+    pub awaited_members: MemberSet,
     /// The members that have, each with the last entry that it has applied.
     pub answers: Vec<(Member, Index)>,
     /// When the round ends without the silent ones.
-    until: Micros,
+    deadline: Micros,
 }
 
 impl FetchRound {
     fn fetch(&self) -> FetchRequest {
         FetchRequest {
             round: self.number,
-            wanted: self.versions.iter().map(DamagedVersion::of).collect(),
+            versions: self.versions.iter().map(DamagedVersion::of).collect(),
         }
     }
 }
@@ -97,13 +97,22 @@ impl Repairs {
         self.last_round += 1;
         let number = self.last_round;
         self.round
-            .insert(FetchRound { number, versions, silent: others, answers: Vec::new(), until })
+            .insert(FetchRound {
+                number,
+                versions,
+                awaited_members: others,
+                answers: Vec::new(),
+                deadline: until,
+            })
             .fetch()
     }
 
     /// The request that `member` has not answered yet.
     pub fn unanswered_fetch(&self, member: Member) -> Option<FetchRequest> {
-        self.round.as_ref().filter(|round| round.silent.contains(member)).map(FetchRound::fetch)
+        self.round
+            .as_ref()
+            .filter(|round| round.awaited_members.contains(member))
+            .map(FetchRound::fetch)
     }
 
     /// Notes that `from` has answered the round `number`, and had applied the log up to `applied`.
@@ -111,8 +120,8 @@ impl Repairs {
         let Some(round) = self.round.as_mut().filter(|round| round.number == number) else {
             return;
         };
-        if round.silent.contains(from) {
-            round.silent.remove(from);
+        if round.awaited_members.contains(from) {
+            round.awaited_members.remove(from);
             round.answers.push((from, applied));
         }
     }
@@ -124,16 +133,18 @@ impl Repairs {
         is_open: impl Fn(&Version) -> bool,
     ) -> Option<FetchRound> {
         let round = self.round.take_if(|round| {
-            round.silent.is_empty() || now >= round.until || !round.versions.iter().any(is_open)
+            round.awaited_members.is_empty()
+                || now >= round.deadline
+                || !round.versions.iter().any(is_open)
         })?;
-        if now >= round.until && self.fetch_policy == FetchPolicy::WhileAnswered {
+        if now >= round.deadline && self.fetch_policy == FetchPolicy::WhileAnswered {
             self.fetch_policy = FetchPolicy::GivenUp;
         }
         Some(round)
     }
 
     /// Forgets the round, because its versions belong to a state that was replaced.
-    pub fn on_install(&mut self) {
+    pub fn on_snapshot_installed(&mut self) {
         self.round = None;
     }
 
@@ -184,6 +195,6 @@ impl Repairs {
 
     /// When the round ends at the latest, or a retry begins.
     pub fn deadline(&self) -> Micros {
-        self.round.as_ref().map_or(Micros::NEVER, |round| round.until).min(self.retry_at)
+        self.round.as_ref().map_or(Micros::NEVER, |round| round.deadline).min(self.retry_at)
     }
 }

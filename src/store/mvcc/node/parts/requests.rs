@@ -28,7 +28,7 @@ pub enum ClientRequest {
     /// A linearizable read.
     Read,
     /// A linearizable read for a watch request.
-    CatchUp,
+    WatchRead,
     /// A question that only the leader can answer.
     Query(Query),
 }
@@ -42,7 +42,7 @@ impl ClientRequest {
     fn is_asked_by(&self, ask: &ReadIndexRequest) -> bool {
         match self {
             ClientRequest::Write(_) => false,
-            ClientRequest::Read | ClientRequest::CatchUp => ask.query.is_none(),
+            ClientRequest::Read | ClientRequest::WatchRead => ask.query.is_none(),
             ClientRequest::Query(query) => ask.query == Some(*query),
         }
     }
@@ -50,15 +50,15 @@ impl ClientRequest {
 
 #[derive(Debug)]
 struct PendingRequest {
-    work: ClientRequest,
+    request: ClientRequest,
     /// The term of the leader that it was passed to; `None` while it is unsent.
-    sent_in: Option<Term>,
+    sent_in_term: Option<Term>,
     progress: RequestProgress,
 }
 
 impl PendingRequest {
     const fn is_confirmed(&self) -> bool {
-        self.progress.confirmed.is_some()
+        self.progress.confirmation.is_some()
     }
 }
 
@@ -95,7 +95,7 @@ pub struct Requests {
     /// The requests to send. Some may have ended meanwhile.
     unsent: Vec<RequestId>,
     /// The confirmed reads, by the index that must be applied first. Some may have timed out.
-    confirmed: BTreeMap<(Index, RequestId), ReadResult>,
+    confirmed_reads: BTreeMap<(Index, RequestId), ReadResult>,
     /// The pending reads that concern only users and roles.
     auth_reads: BTreeSet<RequestId>,
     /// The newest plain read that was sent, and when.
@@ -126,7 +126,11 @@ impl Requests {
             ClientRequest::Query(Query::Renew(_)) => self.renewals += 1,
             _ => {}
         }
-        let pending = PendingRequest { work, sent_in: None, progress: RequestProgress::new(now) };
+        let pending = PendingRequest {
+            request: work,
+            sent_in_term: None,
+            progress: RequestProgress::new(now),
+        };
         self.pending.insert(self.last_id, pending);
         self.unsent.push(self.last_id);
         self.last_id
@@ -134,7 +138,7 @@ impl Requests {
 
     /// Ends a request. Returns `None` if it has ended before, as after a timeout.
     pub fn remove(&mut self, id: RequestId) -> Option<(ClientRequest, RequestProgress)> {
-        let PendingRequest { work, progress, .. } = self.pending.remove(&id)?;
+        let PendingRequest { request: work, progress, .. } = self.pending.remove(&id)?;
         self.auth_reads.remove(&id);
         match &work {
             ClientRequest::Write(command) => self.write_bytes -= command.len(),
@@ -160,7 +164,7 @@ impl Requests {
     /// The request that has waited longest, and when it arrived.
     pub fn oldest(&self) -> Option<(RequestId, Micros)> {
         let (id, pending) = self.pending.first_key_value()?;
-        Some((*id, pending.progress.since))
+        Some((*id, pending.progress.arrived_at))
     }
 
     pub fn unsent(&self) -> impl Iterator<Item = RequestId> {
@@ -180,19 +184,19 @@ impl Requests {
         for id in std::mem::take(&mut self.unsent) {
             let Some(pending) = self.pending.get_mut(&id) else { continue };
             if to.holds_reads
-                && matches!(pending.work, ClientRequest::Read | ClientRequest::CatchUp)
+                && matches!(pending.request, ClientRequest::Read | ClientRequest::WatchRead)
             {
                 self.unsent.push(id);
                 continue;
             }
-            assert!(pending.sent_in.is_none(), "request {id} is sent twice");
-            pending.sent_in = Some(to.term);
+            assert!(pending.sent_in_term.is_none(), "request {id} is sent twice");
+            pending.sent_in_term = Some(to.term);
             // A leader's own write stays in its queue until it is proposed.
-            let stays_queued = to.is_local && pending.work.is_write();
-            pending.progress.left_at = if stays_queued { None } else { Some(to.now) };
-            match &pending.work {
+            let stays_queued = to.is_local && pending.request.is_write();
+            pending.progress.dispatched_at = if stays_queued { None } else { Some(to.now) };
+            match &pending.request {
                 ClientRequest::Write(command) => outgoing.commands.push(command.clone()),
-                ClientRequest::Read | ClientRequest::CatchUp => {
+                ClientRequest::Read | ClientRequest::WatchRead => {
                     newest_read = newest_read.max(Some(id))
                 }
                 ClientRequest::Query(query) => {
@@ -215,7 +219,7 @@ impl Requests {
     pub fn awaits_confirmation_since(&self) -> Option<Micros> {
         let (id, sent_at) = self.last_read?;
         let read = self.pending.get(&id)?;
-        let is_awaited = read.sent_in.is_some() && !read.is_confirmed();
+        let is_awaited = read.sent_in_term.is_some() && !read.is_confirmed();
         is_awaited.then_some(sent_at)
     }
 
@@ -227,41 +231,41 @@ impl Requests {
     /// This member leads, and has appended the write `id` to its log.
     pub fn on_proposed(&mut self, now: Micros, id: RequestId) {
         if let Some(pending) = self.pending.get_mut(&id) {
-            pending.progress.left_at = Some(now);
+            pending.progress.dispatched_at = Some(now);
         }
     }
 
     /// Confirms the reads that the leader's `answer` serves. It was waiting for `awaited`.
     pub fn on_answer(&mut self, now: Micros, answer: &ReadIndexResponse, awaited: Bottleneck) {
-        let ask = &answer.ask;
+        let ask = &answer.request;
         let result = answer.result();
         // Earlier plain reads arrived before this one was sent, so its index is recent enough for
         // them too (rule R48). A query has its own answer.
         let first = if ask.query.is_some() { ask.request } else { 0 };
         let mut served = Vec::from_iter(self.pending.range_mut(first..=ask.request));
-        served.retain(|(_, pending)| pending.work.is_asked_by(ask) && !pending.is_confirmed());
+        served.retain(|(_, pending)| pending.request.is_asked_by(ask) && !pending.is_confirmed());
 
-        let sent_at = served.last().and_then(|(_, pending)| pending.progress.left_at);
+        let sent_at = served.last().and_then(|(_, pending)| pending.progress.dispatched_at);
         if let Some(sent_at) = sent_at.filter(|_| ask.query.is_none()) {
             self.confirmation_time = now.since(sent_at);
             self.unconfirmed_since = now;
         }
 
-        let agreement = Agreement { at: now, awaited, requests: served.len() as u32 };
+        let agreement = Agreement { at: now, bottleneck: awaited, requests: served.len() as u32 };
         for (id, pending) in served {
-            pending.progress.confirmed = Some(agreement);
+            pending.progress.confirmation = Some(agreement);
             let needed_index = if self.auth_reads.contains(id) {
                 answer.index_for_users()
             } else {
                 answer.needed_index()
             };
-            self.confirmed.insert((needed_index, *id), result);
+            self.confirmed_reads.insert((needed_index, *id), result);
         }
     }
 
     /// Takes the next confirmed read for which the state at `applied` is recent enough.
     pub fn pop_ready_read(&mut self, applied: Index) -> Option<(RequestId, ReadResult)> {
-        let first = self.confirmed.first_entry()?;
+        let first = self.confirmed_reads.first_entry()?;
         let (needed_index, id) = *first.key();
         if needed_index > applied {
             return None;
@@ -270,49 +274,50 @@ impl Requests {
     }
 
     /// Notes that the read `id` concerns only users and roles.
-    pub fn limit_to_users(&mut self, id: RequestId) {
+    pub fn mark_as_auth_read(&mut self, id: RequestId) {
         if self.pending.contains_key(&id) {
             self.auth_reads.insert(id);
         }
     }
 
-    pub fn has_reads_of_users(&self) -> bool {
+    pub fn has_auth_reads(&self) -> bool {
         !self.auth_reads.is_empty()
     }
 
     /// Takes the confirmed reads of users that need no entry after `index`.
-    pub fn take_reads_of_users(&mut self, index: Index) -> Vec<RequestId> {
-        let ready = self.confirmed.range(..=(index, RequestId::MAX)).map(|(place, _)| *place);
+    pub fn take_auth_reads(&mut self, index: Index) -> Vec<RequestId> {
+        let ready = self.confirmed_reads.range(..=(index, RequestId::MAX)).map(|(place, _)| *place);
         let places = Vec::from_iter(ready.filter(|(_, id)| self.auth_reads.contains(id)));
         for place in &places {
-            self.confirmed.remove(place);
+            self.confirmed_reads.remove(place);
         }
         places.into_iter().map(|(_, id)| id).collect()
     }
 
     /// The requests that can have no effect if they end now: all but the writes that are sent.
-    pub fn repeatable(&self) -> Vec<RequestId> {
-        let is_repeatable = |it: &PendingRequest| !it.work.is_write() || it.sent_in.is_none();
+    pub fn retryable_requests(&self) -> Vec<RequestId> {
+        let is_repeatable =
+            |it: &PendingRequest| !it.request.is_write() || it.sent_in_term.is_none();
         self.pending.iter().filter(|(_, it)| is_repeatable(it)).map(|(id, _)| *id).collect()
     }
 
     /// Keeps the list of confirmed reads from growing while nothing is applied.
     pub fn prune_confirmed(&mut self) {
-        self.confirmed.retain(|(_, id), _| self.pending.contains_key(id));
+        self.confirmed_reads.retain(|(_, id), _| self.pending.contains_key(id));
     }
 
     /// Sends the unconfirmed reads and queries again, which is always safe.
     pub fn repeat_reads(&mut self, now: Micros) {
         self.repeated_at = now;
-        self.repeat(|pending, _| !pending.work.is_write() && !pending.is_confirmed());
+        self.repeat(|pending, _| !pending.request.is_write() && !pending.is_confirmed());
     }
 
     /// Takes back the confirmations that name an index after `commit`. A former leader may have
     /// announced that index, and the log of its successor may never reach it (rule R93).
     pub fn unconfirm_after(&mut self, commit: Index) {
-        for (_, id) in self.confirmed.split_off(&(commit + 1, 0)).into_keys() {
+        for (_, id) in self.confirmed_reads.split_off(&(commit + 1, 0)).into_keys() {
             if let Some(pending) = self.pending.get_mut(&id) {
-                pending.progress.confirmed = None;
+                pending.progress.confirmation = None;
             }
         }
     }
@@ -320,13 +325,13 @@ impl Requests {
     /// Sends the writes again that went to a leader before `applied_term`. All committed entries of
     /// those terms are applied, so these writes can never take effect (rule R49).
     pub fn repeat_lost_writes(&mut self, applied_term: Term) {
-        self.repeat(|pending, sent_in| pending.work.is_write() && sent_in < applied_term);
+        self.repeat(|pending, sent_in| pending.request.is_write() && sent_in < applied_term);
     }
 
     fn repeat(&mut self, is_lost: impl Fn(&PendingRequest, Term) -> bool) {
         for (id, pending) in &mut self.pending {
-            if pending.sent_in.is_some_and(|term| is_lost(pending, term)) {
-                pending.sent_in = None;
+            if pending.sent_in_term.is_some_and(|term| is_lost(pending, term)) {
+                pending.sent_in_term = None;
                 self.unsent.push(*id);
             }
         }
@@ -335,7 +340,7 @@ impl Requests {
     /// The writes that a leader may have got.
     pub fn sent_writes(&self) -> Vec<RequestId> {
         let is_sent_write =
-            |pending: &PendingRequest| pending.work.is_write() && pending.sent_in.is_some();
+            |pending: &PendingRequest| pending.request.is_write() && pending.sent_in_term.is_some();
         self.pending
             .iter()
             .filter(|(_, pending)| is_sent_write(pending))

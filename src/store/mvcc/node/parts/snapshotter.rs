@@ -12,10 +12,10 @@ use crate::error::Error;
 use crate::node::settings::Settings;
 use crate::snapshot::Snapshot;
 use crate::state::{Keys, Revision, State};
-use crate::values::{Generation, Removal};
+use crate::values::{Generation, RemovalResult};
 
 /// A state file that exceeds the new entries by at most this much is still cheap.
-const CHEAP_BYTES: u64 = 1 << 20;
+const CHEAP_SNAPSHOT_BYTES: u64 = 1 << 20;
 /// What a lease takes in a state file.
 const LEASE_BYTES: u64 = 20;
 /// What a directory may have beyond a multiple of the store's size, in the smallest segments. The
@@ -41,7 +41,7 @@ enum SaveState {
 
 /// A request for a snapshot that frees space.
 #[derive(Clone, Copy, Debug)]
-struct CleanUpRequest {
+struct GcRequest {
     purpose: SnapshotPurpose,
     /// The snapshot must free what was compacted up to here. Later compactions do not delay it.
     compacted: Revision,
@@ -62,7 +62,7 @@ pub struct Snapshotter {
     growth: LogGrowth,
     /// The state's running total of values without a location, when the last snapshot was taken.
     memory_only_bytes: u64,
-    request: Option<CleanUpRequest>,
+    request: Option<GcRequest>,
     /// Whether a repair waits for the end of a clean-up.
     is_storing_repair: bool,
     /// The state of the last clean-up, unless that has failed. Another would achieve nothing.
@@ -72,7 +72,7 @@ pub struct Snapshotter {
     /// The pause after the next failure.
     next_pause: Micros,
     /// How the last defragmentation has ended.
-    defragmented: Result<(), Error>,
+    defragmentation_result: Result<(), Error>,
 }
 
 /// Whether the compaction at `revision` has ended, and no later one is still being swept.
@@ -103,28 +103,26 @@ impl Snapshotter {
             last_cleaned_state: None,
             paused_until: Micros(0),
             next_pause: SHORTEST_PAUSE + SHORTEST_PAUSE,
-            defragmented: Ok(()),
+            defragmentation_result: Ok(()),
         }
     }
 
     /// Counts entries that were added to the state.
-    pub fn count(&mut self, entries: &[Entry]) {
+    pub fn count_applied(&mut self, entries: &[Entry]) {
         self.growth.add(entries);
     }
 
     /// An operator asks for a snapshot that frees all that `keys` has compacted by now.
     pub fn request_defragmentation(&mut self, keys: &Keys) {
-        self.request = Some(CleanUpRequest {
-            purpose: SnapshotPurpose::Defragment,
-            compacted: keys.compacted(),
-        });
+        self.request =
+            Some(GcRequest { purpose: SnapshotPurpose::Defragment, compacted: keys.compacted() });
         self.paused_until = Micros(0);
     }
 
     /// Asks for a clean-up that stores repaired values, and replaces the damaged files.
     pub fn request_repair(&mut self, keys: &Keys) {
         self.is_storing_repair = true;
-        self.request_clean_up(keys);
+        self.request_garbage_collection(keys);
     }
 
     /// Whether the clean-up for a repair has not ended yet. It can take several saves.
@@ -143,10 +141,10 @@ impl Snapshotter {
     }
 
     /// Asks for a clean-up, unless one is on its way.
-    fn request_clean_up(&mut self, keys: &Keys) {
+    fn request_garbage_collection(&mut self, keys: &Keys) {
         if self.request.is_none() && matches!(self.stage, SaveState::None) {
-            self.request = Some(CleanUpRequest {
-                purpose: SnapshotPurpose::CleanUp,
+            self.request = Some(GcRequest {
+                purpose: SnapshotPurpose::CollectGarbage,
                 compacted: keys.compacted(),
             });
         }
@@ -158,7 +156,7 @@ impl Snapshotter {
         if self.last_cleaned_state != Some(fingerprint_of(state))
             && exceeds_size_bound(state, 200, 0)
         {
-            self.request_clean_up(&state.keys);
+            self.request_garbage_collection(&state.keys);
         }
     }
 
@@ -169,10 +167,10 @@ impl Snapshotter {
     }
 
     /// How the last defragmentation has ended; `None` while one is requested or in progress.
-    pub fn defragmented(&self) -> Option<Result<(), Error>> {
+    pub fn defragmentation_result(&self) -> Option<Result<(), Error>> {
         let purposes = [self.request.map(|request| request.purpose), self.purpose()];
         let is_pending = purposes.contains(&Some(SnapshotPurpose::Defragment));
-        if is_pending { None } else { Some(self.defragmented) }
+        if is_pending { None } else { Some(self.defragmentation_result) }
     }
 
     fn purpose(&self) -> Option<SnapshotPurpose> {
@@ -224,7 +222,7 @@ impl Snapshotter {
 
         // The next start would replay too many entries, and a snapshot is cheap.
         let has_many_entries = self.growth.entries >= settings.snapshot_entries.max(1);
-        let is_cheap = state_file_bytes <= new_bytes + CHEAP_BYTES;
+        let is_cheap = state_file_bytes <= new_bytes + CHEAP_SNAPSHOT_BYTES;
         (has_large_log || (has_many_entries && is_cheap)).then_some(SnapshotPurpose::ShortenLog)
     }
 
@@ -235,7 +233,7 @@ impl Snapshotter {
             "two snapshots are on their way to the disk"
         );
 
-        self.count_from(&snapshot.state.keys);
+        self.reset_growth(&snapshot.state.keys);
         if purpose != SnapshotPurpose::ShortenLog {
             self.request = None;
             self.last_cleaned_state = Some(fingerprint_of(&snapshot.state));
@@ -261,19 +259,28 @@ impl Snapshotter {
 
     /// The save has ended, and so has the `removal` of its unused files. `state` is the current
     /// one.
-    pub fn end_save(&mut self, now: Micros, state: &State, result: SaveResult, removal: Removal) {
+    pub fn end_save(
+        &mut self,
+        now: Micros,
+        state: &State,
+        result: SaveResult,
+        removal: RemovalResult,
+    ) {
         let SaveState::Saving(purpose) = std::mem::replace(&mut self.stage, SaveState::None) else {
             unreachable!("only a save that has begun can end")
         };
 
         // Copying more while the old files stay would only fill the disk.
-        if result == SaveResult::MoreToFree && removal != Removal::HeldBack {
-            return self.repeat(purpose.max(SnapshotPurpose::CleanUp), state.keys.history_from());
+        if result == SaveResult::MoreToFree && removal != RemovalResult::RetainedByView {
+            return self.request_again(
+                purpose.max(SnapshotPurpose::CollectGarbage),
+                state.keys.history_from(),
+            );
         }
 
         self.is_storing_repair = false;
         if purpose == SnapshotPurpose::Defragment {
-            self.defragmented = defragmentation_result(state, result, removal);
+            self.defragmentation_result = defragmentation_result(state, result, removal);
         }
         self.pause_after(now, purpose, result);
     }
@@ -293,41 +300,41 @@ impl Snapshotter {
         if purpose == SnapshotPurpose::ShortenLog && result == SaveResult::Done {
             // Otherwise frequent snapshots would put a clean-up off for ever.
             self.paused_until = self.paused_until.min(now + pause);
-        } else if self.defragmented().is_some() {
+        } else if self.defragmentation_result().is_some() {
             // No operator waits for an answer.
             self.paused_until = now + pause;
         }
     }
 
     /// Asks for another snapshot at once.
-    fn repeat(&mut self, purpose: SnapshotPurpose, compacted: Revision) {
+    fn request_again(&mut self, purpose: SnapshotPurpose, compacted: Revision) {
         let other = self.request.filter(|other| other.purpose >= purpose);
-        self.request = Some(other.unwrap_or(CleanUpRequest { purpose, compacted }));
+        self.request = Some(other.unwrap_or(GcRequest { purpose, compacted }));
         self.paused_until = Micros(0);
     }
 
     /// Another member's state with these `keys` has replaced the own. A save in progress just runs
     /// to its end.
-    pub fn on_install(&mut self, keys: &Keys) {
+    pub fn on_snapshot_installed(&mut self, keys: &Keys) {
         // The log may never be synced up to a snapshot of the old state.
         if let SaveState::WaitingForSync(job) = &self.stage {
             if job.purpose != SnapshotPurpose::ShortenLog {
-                self.repeat(job.purpose, keys.history_from());
+                self.request_again(job.purpose, keys.history_from());
             }
             self.stage = SaveState::None;
         }
 
-        self.count_from(keys);
+        self.reset_growth(keys);
     }
 
     /// Asks for a snapshot of a state that has replaced the own, and that no write of the log
     /// saves.
     pub fn request_soon(&mut self, keys: &Keys) {
-        self.repeat(SnapshotPurpose::CleanUp, keys.history_from());
+        self.request_again(SnapshotPurpose::CollectGarbage, keys.history_from());
     }
 
     /// Counts towards the next snapshot from one with these `keys`.
-    fn count_from(&mut self, keys: &Keys) {
+    fn reset_growth(&mut self, keys: &Keys) {
         self.growth = LogGrowth::default();
         self.memory_only_bytes = keys.values().total_memory_only_bytes();
     }
@@ -337,12 +344,12 @@ impl Snapshotter {
 fn defragmentation_result(
     state: &State,
     result: SaveResult,
-    removal: Removal,
+    removal: RemovalResult,
 ) -> Result<(), Error> {
     match (result, removal) {
         (SaveResult::Failed, _) => Err(Error::CleanUpFailed),
-        (_, Removal::HeldBack) => Err(Error::FilesInUse),
-        (_, Removal::Pinned { bytes }) if exceeds_size_bound(state, 120, bytes) => {
+        (_, RemovalResult::RetainedByView) => Err(Error::FilesInUse),
+        (_, RemovalResult::Pinned { bytes }) if exceeds_size_bound(state, 120, bytes) => {
             Err(Error::FilesInUse)
         }
         (SaveResult::NoSpace, _) => Err(Error::NoRoomToCleanUp),
@@ -354,10 +361,13 @@ fn defragmentation_result(
 fn r65_frequent_snapshots_do_not_put_a_clean_up_off() {
     let state = State { index: 1, ..State::new(Default::default()) };
     let mut snapshotter = Snapshotter::new(LogGrowth::default());
-    snapshotter.request_clean_up(&state.keys);
+    snapshotter.request_garbage_collection(&state.keys);
     snapshotter.stage = SaveState::Saving(SnapshotPurpose::ShortenLog);
     let now = Micros::from_seconds(5);
-    snapshotter.end_save(now, &state, SaveResult::Done, Removal::Done);
+    snapshotter.end_save(now, &state, SaveResult::Done, RemovalResult::Done);
     let settings = Settings::new(crate::control::Goals::FAILOVER);
-    assert_eq!(snapshotter.snapshot_reason(now, &state, &settings), Some(SnapshotPurpose::CleanUp));
+    assert_eq!(
+        snapshotter.snapshot_reason(now, &state, &settings),
+        Some(SnapshotPurpose::CollectGarbage)
+    );
 }

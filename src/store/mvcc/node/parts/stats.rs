@@ -8,10 +8,10 @@ use laconic_raft::tuning::Reads;
 use laconic_raft::{Index, Member, Message, Micros, Raft, Term, Unstored};
 use laconic_wal::Written;
 
-use crate::frame::{Body, DiskMeter};
+use crate::frame::{Body, DiskCounters};
 use crate::measure::{
-    Agreement, Bottleneck, Costs, DisjointRequests, ExpensiveWrite, ExtraFollowerReason,
-    LeaderChange, LeaderEvidence, LeaderWrite, Purpose, RequestProgress, Timeline,
+    Agreement, Bottleneck, CostCounters, DisjointRequests, ExpensiveWrite, ExtraFollowerReason,
+    LeaderChange, LeaderEvidence, LeaderWrite, Purpose, RequestProgress, RequestTimeline,
     UniqueEntryBytes,
 };
 use crate::node::settings::Settings;
@@ -32,9 +32,9 @@ pub struct FinishedRequest {
 /// What a member measures.
 #[derive(Debug, Default)]
 pub struct NodeStats {
-    costs: Costs,
+    costs: CostCounters,
     /// What the kernel has last counted.
-    kernel_disk_counts: DiskMeter,
+    kernel_disk_counts: DiskCounters,
     evidence: LeaderEvidence,
     /// At a leader: the rounds of all requests, and those of writes alone.
     leader_rounds: DisjointRequests,
@@ -54,7 +54,7 @@ pub struct NodeStats {
     /// Since when a leader has needed no message.
     quiet_since: Micros,
     /// Where the present input came from. Whatever it completes has waited for that.
-    input: Bottleneck,
+    input_source: Bottleneck,
     /// The commits that are not applied yet, by their last index.
     commits: VecDeque<(Index, Agreement)>,
     /// When the last finished write of the log began and ended.
@@ -69,19 +69,19 @@ fn followers_for_quorum(raft: &Raft) -> u64 {
 }
 
 impl NodeStats {
-    pub const fn costs(&self) -> &Costs {
+    pub const fn costs(&self) -> &CostCounters {
         &self.costs
     }
 
-    pub const fn on_disk_counted(&mut self, counted: DiskMeter) {
+    pub const fn on_disk_counted(&mut self, counted: DiskCounters) {
         self.kernel_disk_counts = counted;
     }
 
     /// The kernel's counts. The log's own stand in where there are none, as on a disk in memory.
-    pub fn disk_meter(&self) -> DiskMeter {
-        DiskMeter {
+    pub fn disk_meter(&self) -> DiskCounters {
+        DiskCounters {
             syncs: self.kernel_disk_counts.syncs.max(self.costs.syncs),
-            log_bytes: self.kernel_disk_counts.log_bytes.max(self.costs.written),
+            log_bytes: self.kernel_disk_counts.log_bytes.max(self.costs.log_bytes_written),
             other_bytes: self.kernel_disk_counts.other_bytes,
         }
     }
@@ -94,26 +94,27 @@ impl NodeStats {
         &mut self.evidence
     }
 
-    pub const fn input(&self) -> Bottleneck {
-        self.input
+    pub const fn input_source(&self) -> Bottleneck {
+        self.input_source
     }
 
     /// A frame has arrived from `from`.
     pub fn on_frame(&mut self, raft: &Raft, from: Member) {
-        self.input = if raft.is_leader() { Bottleneck::Follower(from) } else { Bottleneck::Leader };
+        self.input_source =
+            if raft.is_leader() { Bottleneck::Follower(from) } else { Bottleneck::Leader };
     }
 
     /// A frame with this `body` is sent `to` a member. It has this many `bytes`.
     pub fn on_sent(&mut self, to: Member, body: &Body, bytes: usize) {
         let (kind, why) = body.kind_and_why();
-        let traffic = self.costs.sent.entry((Purpose::of(body), kind, why)).or_default();
+        let traffic = self.costs.sent_messages.entry((Purpose::of(body), kind, why)).or_default();
         traffic.messages += 1;
         traffic.bytes += bytes as u64;
         if let Body::Raft(Message::Append(append)) = body
             && !append.entries.is_empty()
         {
             let sent = self.sent_entries.entry(to).or_default();
-            self.costs.minimum.bytes_sent += sent.add(append.previous.index, &append.entries);
+            self.costs.lower_bound.bytes_sent += sent.add(append.previous.index, &append.entries);
         }
     }
 
@@ -135,24 +136,24 @@ impl NodeStats {
 
     /// The write of the log that began at `since` is synced.
     pub fn on_synced(&mut self, now: Micros, since: Micros, written: Written) {
-        self.input = Bottleneck::Disk;
+        self.input_source = Bottleneck::Disk;
         self.last_write = (since, now);
         self.costs.syncs += 1;
         self.costs.sync_time += written.took;
-        self.costs.written += written.bytes as u64;
-        self.costs.minimum.bytes_written += self.writing_bytes;
+        self.costs.log_bytes_written += written.bytes as u64;
+        self.costs.lower_bound.bytes_written += self.writing_bytes;
     }
 
     /// This leader lets a lease expire.
     pub fn on_expiry(&mut self, was_renewed: bool, has_keys: bool) {
         self.costs.expired_leases += 1;
-        self.costs.lapsed_leases += u64::from(was_renewed);
-        self.costs.lapsed_without_keys += u64::from(was_renewed && !has_keys);
+        self.costs.expired_renewed_leases += u64::from(was_renewed);
+        self.costs.expired_renewed_without_keys += u64::from(was_renewed && !has_keys);
     }
 
     /// A write has arrived at this leader while another was not committed yet.
     pub const fn on_overlap(&mut self) {
-        self.costs.overlaps += 1;
+        self.costs.overlapping_writes += 1;
     }
 
     /// The entries up to `through` are committed. Those up to `applied` are applied.
@@ -160,9 +161,9 @@ impl NodeStats {
         let before = self.commits.back().map_or(applied, |(index, _)| *index);
         // If the followers have committed without this leader, its own disk has caused the delay.
         let is_own_sync_late = raft.is_leader() && raft.synced_through() < Some(through);
-        let awaited = if is_own_sync_late { Bottleneck::Disk } else { self.input };
+        let awaited = if is_own_sync_late { Bottleneck::Disk } else { self.input_source };
         let requests = through.saturating_sub(before).clamp(1, u32::MAX.into()) as u32;
-        self.commits.push_back((through, Agreement { at: now, awaited, requests }));
+        self.commits.push_back((through, Agreement { at: now, bottleneck: awaited, requests }));
     }
 
     /// A notice has committed the entries up to `through` at this follower.
@@ -181,7 +182,7 @@ impl NodeStats {
             return;
         }
         if has_answered {
-            self.costs.minimum.notice_messages += 1;
+            self.costs.lower_bound.notice_messages += 1;
         } else {
             self.noticed_revision = Some(old.keys.revision() + 1);
         }
@@ -190,7 +191,7 @@ impl NodeStats {
     /// `revision` is the latest that has woken a watcher here.
     pub fn on_watchers_woken(&mut self, revision: Revision) {
         if self.noticed_revision.take_if(|first| *first <= revision).is_some() {
-            self.costs.minimum.notice_messages += 1;
+            self.costs.lower_bound.notice_messages += 1;
         }
     }
 
@@ -218,10 +219,10 @@ impl NodeStats {
 
     /// This leader has committed a write.
     pub fn on_write_committed(&mut self, now: Micros, raft: &Raft, write: LeaderWrite) {
-        self.count_quorum(now, raft, write.since);
+        self.count_quorum(now, raft, write.arrived_at);
         self.costs.commits += 1;
-        if self.write_rounds.add(write.since, now) {
-            self.costs.minimum.syncs += followers_for_quorum(raft) + 1;
+        if self.write_rounds.add(write.arrived_at, now) {
+            self.costs.lower_bound.syncs += followers_for_quorum(raft) + 1;
         }
     }
 
@@ -232,7 +233,7 @@ impl NodeStats {
         let is_new_round = self.leader_rounds.add(since, now);
         let others = followers_for_quorum(raft);
         if is_new_round && others > 0 {
-            self.costs.minimum.quorum_messages += others + 1;
+            self.costs.lower_bound.quorum_messages += others + 1;
         }
     }
 
@@ -248,7 +249,7 @@ impl NodeStats {
         let has_run = now < self.quiet_since + span;
         if has_run {
             let live = raft.followers().filter(|follower| !follower.suspect).count() as u64;
-            self.costs.minimum.idle_messages += live + live.min(followers_for_quorum(raft));
+            self.costs.lower_bound.idle_messages += live + live.min(followers_for_quorum(raft));
         } else {
             self.quiet_since = now;
         }
@@ -261,8 +262,9 @@ impl NodeStats {
         raft: &Raft,
         reads: Reads,
         ended: &FinishedRequest,
-    ) -> Timeline {
-        let RequestProgress { since, left_at, confirmed } = ended.progress;
+    ) -> RequestTimeline {
+        let RequestProgress { arrived_at: since, dispatched_at: left_at, confirmation: confirmed } =
+            ended.progress;
         let agreement = confirmed.or_else(|| self.commit_of(ended.index?));
         let is_free = ended.is_read && raft.is_leader() && reads == Reads::Lease;
         if agreement.is_none() {
@@ -278,8 +280,8 @@ impl NodeStats {
 
         // Without an agreement, the request has waited in vain until now.
         let cluster = if raft.is_leader() { Bottleneck::Quorum } else { Bottleneck::Leader };
-        let Agreement { at: agreed_at, mut awaited, requests } =
-            agreement.unwrap_or(Agreement { at: now, awaited: cluster, requests: 1 });
+        let Agreement { at: agreed_at, bottleneck: mut awaited, requests } =
+            agreement.unwrap_or(Agreement { at: now, bottleneck: cluster, requests: 1 });
         let left_at = left_at.unwrap_or(agreed_at).min(agreed_at);
 
         // The leader does not say what it waited for. If this member was syncing for most of that
@@ -294,15 +296,16 @@ impl NodeStats {
             awaited = Bottleneck::Disk;
         }
 
-        Timeline {
-            queue: left_at.since(since),
-            agreement: agreed_at.since(left_at),
-            awaited,
-            apply: now.since(agreed_at),
+        RequestTimeline {
+            queue_time: left_at.since(since),
+            consensus_time: agreed_at.since(left_at),
+            bottleneck: awaited,
+            apply_time: now.since(agreed_at),
             is_agreed: agreement.is_some(),
             shared_by: if is_free { 0 } else { requests },
-            saw_election: self.evidence.found_at() > since || raft.trusted_leader().is_none(),
-            behind: self.expensive_write_during(ended),
+            saw_election: self.evidence.leader_found_at() > since
+                || raft.trusted_leader().is_none(),
+            delayed_by: self.expensive_write_during(ended),
         }
     }
 
@@ -315,12 +318,12 @@ impl NodeStats {
     /// A follower needs one message to the leader, and for a read also the answer. That could bring
     /// the commits that the read needs, so a notice for a read does not count.
     fn count_follower_round(&mut self, now: Micros, ended: &FinishedRequest) {
-        let since = ended.progress.since;
+        let since = ended.progress.arrived_at;
         if self.follower_rounds.add(since, now) {
-            self.costs.minimum.follower_messages += 1;
+            self.costs.lower_bound.follower_messages += 1;
         }
         if ended.is_read && self.read_rounds.add(since, now) {
-            self.costs.minimum.follower_messages += 1;
+            self.costs.lower_bound.follower_messages += 1;
         }
     }
 
@@ -328,6 +331,6 @@ impl NodeStats {
     fn expensive_write_during(&self, ended: &FinishedRequest) -> Option<Arc<ExpensiveWrite>> {
         let (applied_at, heavy) = self.last_expensive_write.as_ref()?;
         let is_other = Some(heavy.index) != ended.index;
-        (is_other && *applied_at > ended.progress.since).then(|| heavy.clone())
+        (is_other && *applied_at > ended.progress.arrived_at).then(|| heavy.clone())
     }
 }

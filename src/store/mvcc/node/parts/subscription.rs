@@ -9,20 +9,20 @@ use crate::topics::Topics;
 
 /// The leader hears this late that a topic has no watchers. One that comes and goes, like that of a
 /// lock, then costs few messages.
-const LINGER: Micros = Micros::from_seconds(5);
+const UNSUBSCRIBE_DELAY: Micros = Micros::from_seconds(5);
 /// While notices arrive, the topics are repeated this often, because a full queue can lose a frame.
-const REFRESH: Micros = Micros::from_seconds(60);
+const REFRESH_INTERVAL: Micros = Micros::from_seconds(60);
 /// After a progress request, a follower with few commits asks for all of them for this long.
-const PROGRESS_SPAN: Micros = Micros::from_seconds(30);
+const SUBSCRIBE_ALL_DURATION: Micros = Micros::from_seconds(30);
 /// A progress request that must ask the leader costs this many messages.
 const READ_MESSAGES: u64 = 2;
 
 /// The topics of this member's watchers, and those that its leader knows.
 #[derive(Debug, Default)]
 pub struct Subscription {
-    wanted: Arc<Topics>,
+    wanted_topics: Arc<Topics>,
     /// What the leader of that term was sent last.
-    sent: Option<(Term, Arc<Topics>)>,
+    sent_topics: Option<(Term, Arc<Topics>)>,
     sent_at: Micros,
     /// Since when the leader has more topics than are wanted.
     unused_topics_since: Option<Micros>,
@@ -36,7 +36,7 @@ impl Subscription {
     /// The watchers have these `topics` now.
     pub fn set_wanted(&mut self, now: Micros, topics: Arc<Topics>) {
         let wants_all = now < self.wants_all_until;
-        self.wanted = if wants_all { topics.with_everything().into() } else { topics };
+        self.wanted_topics = if wants_all { topics.with_everything().into() } else { topics };
     }
 
     /// A client asks for a progress notification. Rare commits get their notices anyway, so it is
@@ -45,7 +45,7 @@ impl Subscription {
         let Some((then, commit_then)) = self.last_progress.replace((now, commit)) else { return };
         let notices_anyway = now.since(then).0 / LONGEST_DELAY.0;
         let are_rare = commit.saturating_sub(commit_then) <= notices_anyway + READ_MESSAGES;
-        self.wants_all_until = if are_rare { now + PROGRESS_SPAN } else { Micros(0) };
+        self.wants_all_until = if are_rare { now + SUBSCRIBE_ALL_DURATION } else { Micros(0) };
     }
 
     /// Whether the leader of `term` was asked to send every change at once.
@@ -54,42 +54,45 @@ impl Subscription {
     }
 
     fn sent_in(&self, term: Term) -> Option<&Arc<Topics>> {
-        let (sent_in, topics) = self.sent.as_ref()?;
+        let (sent_in, topics) = self.sent_topics.as_ref()?;
         (*sent_in == term).then_some(topics)
     }
 
     /// The last announcement may have been lost.
-    pub fn repeat(&mut self) {
-        self.sent = None;
+    pub fn schedule_resend(&mut self) {
+        self.sent_topics = None;
     }
 
     /// A commit notice has arrived.
     pub fn on_notice(&mut self, now: Micros) {
-        if now >= self.sent_at + REFRESH {
-            self.repeat();
+        if now >= self.sent_at + REFRESH_INTERVAL {
+            self.schedule_resend();
         }
     }
 
     /// The topics to send to the leader of `term` now, if any.
-    pub fn take_due(&mut self, now: Micros, term: Term) -> Option<Arc<Topics>> {
+    pub fn take_topics_to_send(&mut self, now: Micros, term: Term) -> Option<Arc<Topics>> {
         let topics = match self.sent_in(term).cloned() {
-            None => self.wanted.clone(),
-            Some(sent) if sent == self.wanted => {
+            None => self.wanted_topics.clone(),
+            Some(sent) if sent == self.wanted_topics => {
                 self.unused_topics_since = None;
                 return None;
             }
             Some(_)
-                if self.unused_topics_since.take_if(|since| now >= *since + LINGER).is_some() =>
+                if self
+                    .unused_topics_since
+                    .take_if(|since| now >= *since + UNSUBSCRIBE_DELAY)
+                    .is_some() =>
             {
-                self.wanted.clone()
+                self.wanted_topics.clone()
             }
             Some(sent) => {
                 self.unused_topics_since.get_or_insert(now);
-                let both = sent.union(&self.wanted);
+                let both = sent.union(&self.wanted_topics);
                 (both != *sent).then(|| Arc::new(both))?
             }
         };
-        self.sent = Some((term, topics.clone()));
+        self.sent_topics = Some((term, topics.clone()));
         self.sent_at = now;
         Some(topics)
     }

@@ -17,7 +17,7 @@ pub enum Transfer {
 pub struct SnapshotTransfers {
     receivers: MemberSet,
     /// Those of them that get a [`Transfer::Repair`].
-    repaired: MemberSet,
+    repair_receivers: MemberSet,
     /// No transfer begins before this time. Otherwise one that keeps failing would take all of the
     /// leader's time, and so would one whose follower has not answered yet.
     paused_until: Micros,
@@ -27,7 +27,7 @@ impl SnapshotTransfers {
     pub const fn new(now: Micros) -> SnapshotTransfers {
         SnapshotTransfers {
             receivers: MemberSet::EMPTY,
-            repaired: MemberSet::EMPTY,
+            repair_receivers: MemberSet::EMPTY,
             paused_until: now,
         }
     }
@@ -45,7 +45,7 @@ impl SnapshotTransfers {
         assert!(!self.receivers.contains(to), "a follower gets two snapshots at once");
         self.receivers.insert(to);
         if transfer == Transfer::Repair {
-            self.repaired.insert(to);
+            self.repair_receivers.insert(to);
         }
     }
 
@@ -54,8 +54,8 @@ impl SnapshotTransfers {
         assert!(self.receivers.contains(to), "only a transfer that has begun can end");
         self.receivers.remove(to);
         self.paused_until = pause_until;
-        let was_repair = self.repaired.contains(to);
-        self.repaired.remove(to);
+        let was_repair = self.repair_receivers.contains(to);
+        self.repair_receivers.remove(to);
         if was_repair { Transfer::Repair } else { Transfer::CatchUp }
     }
 }

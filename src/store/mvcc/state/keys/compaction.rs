@@ -23,7 +23,7 @@ impl Keys {
             return Err(Error::Compacted);
         }
 
-        self.resolve(revision)?;
+        self.resolve_revision(revision)?;
         self.compacted = revision;
         Ok(())
     }
@@ -59,7 +59,7 @@ impl Keys {
         for _ in 0..steps {
             // The history tells which versions to drop, so it must go last.
             if let Some(change) = self.next_compacted_change() {
-                let is_deletion = change.new.numbers().is_deletion();
+                let is_deletion = change.new.metadata().is_deletion();
                 let deletion_bytes = if is_deletion { quota_bytes(&change.new) } else { 0 };
                 if let Some(position) = self.position_replaced_by(change) {
                     let old = self.replaced.remove(position);
@@ -67,16 +67,19 @@ impl Keys {
                 }
 
                 self.compacted_deletion_bytes += deletion_bytes;
-                self.swept += 1;
+                self.swept_changes += 1;
             } else if self.has_released_change() {
-                assert!(self.swept > 0, "a change is dropped before the version that it replaced");
+                assert!(
+                    self.swept_changes > 0,
+                    "a change is dropped before the version that it replaced"
+                );
                 let Change { new, .. } = self.history.remove(0);
-                if new.numbers().is_deletion() {
+                if new.metadata().is_deletion() {
                     self.quota_bytes -= quota_bytes(&new);
                     self.compacted_deletion_bytes -= quota_bytes(&new);
                     self.state_file_bytes -= record_bytes(&new);
                 }
-                self.swept -= 1;
+                self.swept_changes -= 1;
             } else {
                 break;
             }
@@ -87,7 +90,7 @@ impl Keys {
 
     /// The first change that is compacted, but whose old version may still be stored.
     fn next_compacted_change(&self) -> Option<&Change> {
-        self.history.get(self.swept).filter(|change| change.revision() <= self.compacted)
+        self.history.get(self.swept_changes).filter(|change| change.revision() <= self.compacted)
     }
 
     fn has_released_change(&self) -> bool {

@@ -11,7 +11,7 @@ mod writing;
 use std::sync::Arc;
 
 use crate::list::{List, Marked};
-use crate::values::{Damage, Generation, Revision, ValueFiles, Values, Version};
+use crate::values::{DamageTracker, Generation, Revision, ValueFiles, Values, Version};
 
 /// What a version weighs besides its key and value. It covers the version's memory, and its framing
 /// in the log and in snapshots. The limit of a request follows from it, so it must never change.
@@ -54,9 +54,9 @@ impl Change {
 /// Where the current version of a key is, or would be. It saves a write its second search, and
 /// holds only until the next write.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Slot {
+pub struct KeyPosition {
     position: usize,
-    is_taken: bool,
+    key_exists: bool,
 }
 
 /// An earlier version of a key.
@@ -64,7 +64,7 @@ pub struct Slot {
 struct ReplacedVersion {
     version: Version,
     /// The revision that overwrote or deleted it.
-    at: Revision,
+    replaced_at: Revision,
 }
 
 /// A current version that has a lease. Its list is not sorted by key.
@@ -94,7 +94,7 @@ impl Marked for ReplacedVersion {
     type Mark = Revision;
 
     fn mark(&self) -> Revision {
-        self.at
+        self.replaced_at
     }
 
     fn sort_key(&self) -> Option<&[u8]> {
@@ -116,14 +116,14 @@ pub struct Keys {
     values: Values,
 
     /// The last revision that is complete.
-    closed: Revision,
-    /// Whether the revision after `closed` has changes already.
-    is_open: bool,
+    last_complete_revision: Revision,
+    /// Whether the revision after `last_complete_revision` has changes already.
+    has_open_revision: bool,
 
     compacted: Revision,
     history_from: Revision,
     /// For this many changes at the front of `history`, the old version has left `replaced`.
-    swept: usize,
+    swept_changes: usize,
 
     bytes: u64,
     state_file_bytes: u64,
@@ -135,7 +135,7 @@ pub struct Keys {
 
 /// What `version` costs towards the quota.
 pub fn quota_bytes(version: &Version) -> u64 {
-    version.key().len() as u64 + version.numbers().value_bytes + QUOTA_OVERHEAD_BYTES
+    version.key().len() as u64 + version.metadata().value_bytes + QUOTA_OVERHEAD_BYTES
 }
 
 /// About what `version` takes in a state file.
@@ -154,11 +154,11 @@ impl Keys {
             leased: List::default(),
             values: files.map(Values::on_disk).unwrap_or_default(),
             // The compacted revision itself can still be watched, so its changes come next.
-            closed: (compacted - 1).max(1),
-            is_open: false,
+            last_complete_revision: (compacted - 1).max(1),
+            has_open_revision: false,
             compacted,
             history_from: compacted,
-            swept: 0,
+            swept_changes: 0,
             bytes: 0,
             state_file_bytes: 0,
             quota_bytes: 0,
@@ -189,12 +189,12 @@ impl Keys {
 
     /// The current revision, including the changes of a transaction in progress.
     pub fn revision(&self) -> Revision {
-        if self.is_open { self.next_revision() } else { self.closed }
+        if self.has_open_revision { self.next_revision() } else { self.last_complete_revision }
     }
 
     /// The revision that a write gets now.
     pub fn next_revision(&self) -> Revision {
-        self.closed + 1
+        self.last_complete_revision + 1
     }
 
     /// The oldest revision that can be read, or [`NEVER_COMPACTED`].
@@ -234,7 +234,7 @@ impl Keys {
     }
 
     /// The values that could not be read, unless all are in memory.
-    pub(crate) fn damage(&self) -> Option<&Damage> {
+    pub(crate) fn damage(&self) -> Option<&DamageTracker> {
         Some(self.values.storage()?.damage())
     }
 
@@ -244,13 +244,13 @@ impl Keys {
     }
 
     /// The length of the history.
-    pub(crate) const fn changes(&self) -> usize {
+    pub(crate) const fn history_len(&self) -> usize {
         self.history.len()
     }
 
     /// A hash of the revision and all live keys.
     pub fn digest(&self) -> u64 {
-        self.live_digest.wrapping_add(self.closed as u64)
+        self.live_digest.wrapping_add(self.last_complete_revision as u64)
     }
 
     /// Where `live` has, or would have, `key`. Also the version at that position.
@@ -262,9 +262,9 @@ impl Keys {
     /// Also that version.
     fn find_replaced(&self, key: &[u8], revision: Revision) -> (usize, Option<&Version>) {
         let wanted = (key, revision);
-        let is_before = |old: &ReplacedVersion| (old.version.key(), old.at) < wanted;
+        let is_before = |old: &ReplacedVersion| (old.version.key(), old.replaced_at) < wanted;
         let (position, next) = self.replaced.search_key(key, is_before);
-        let found = next.filter(|old| (old.version.key(), old.at) == wanted);
+        let found = next.filter(|old| (old.version.key(), old.replaced_at) == wanted);
         (position, found.map(|old| &old.version))
     }
 
@@ -287,10 +287,13 @@ impl Keys {
 
     /// Checks what must hold between two entries, in constant time.
     pub(crate) fn assert_consistent(&self) {
-        assert!(!self.is_open, "an entry has left its revision open");
-        assert!(self.compacted <= self.closed, "a future revision is compacted");
+        assert!(!self.has_open_revision, "an entry has left its revision open");
+        assert!(self.compacted <= self.last_complete_revision, "a future revision is compacted");
         assert!(self.history_from <= self.compacted, "history is dropped before its compaction");
-        assert!(self.swept <= self.history.len(), "the sweep has passed the end of the history");
+        assert!(
+            self.swept_changes <= self.history.len(),
+            "the sweep has passed the end of the history"
+        );
         assert!(self.leased.len() <= self.live.len(), "a deleted key is still on its lease");
         let is_empty = self.live.is_empty() && self.replaced.is_empty();
         assert_eq!(is_empty, self.bytes == 0, "the size does not match the stored versions");

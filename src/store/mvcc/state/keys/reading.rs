@@ -7,9 +7,9 @@ use std::ops::{Range, RangeInclusive};
 
 use super::{Change, Keys, in_range, quota_bytes};
 use crate::api::{Bytes, KeyValue};
-use crate::error::{Blocked, Error};
+use crate::error::{BlockedOnValue, Error};
 use crate::list::{KeyFilter, Keyed, List, Marked};
-use crate::values::{Damage, FileId, Revision, Version};
+use crate::values::{DamageTracker, FileId, Revision, Version};
 
 /// The positions in `list` of the keys in a range ([`in_range`]).
 fn span<T: Marked>(list: &List<T>, key: fn(&T) -> &[u8], start: &[u8], end: &[u8]) -> Range<usize> {
@@ -46,8 +46,8 @@ impl Keys {
     }
 
     /// The uncompacted versions of which no member has sent a good copy, oldest first.
-    pub fn lost(&self) -> Vec<Version> {
-        let mut lost = self.damage().map(Damage::lost).unwrap_or_default();
+    pub fn lost_versions(&self) -> Vec<Version> {
+        let mut lost = self.damage().map(DamageTracker::lost_versions).unwrap_or_default();
         lost.retain(|version| {
             let revision = version.revision().max(self.compacted);
             self.range(version.key(), &[], revision).any(|it| it.digest() == version.digest())
@@ -56,8 +56,10 @@ impl Keys {
     }
 
     /// A value on which the effect of a write depends.
-    pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, Blocked> {
-        self.values.read(version).map_err(|unavailable| Blocked(version.clone(), unavailable))
+    pub(crate) fn required_value(&self, version: &Version) -> Result<Bytes, BlockedOnValue> {
+        self.values
+            .read(version)
+            .map_err(|unavailable| BlockedOnValue(version.clone(), unavailable))
     }
 
     /// The version of `key` from `revision` that has this `digest`, if it is still stored.
@@ -77,7 +79,11 @@ impl Keys {
 
     /// All stored versions of `count` current keys from `start` on, and of the deleted keys between
     /// them. Also the next key, unless there is none.
-    pub(crate) fn slice(&self, start: &[u8], count: usize) -> (Vec<&Version>, Option<&[u8]>) {
+    pub(crate) fn versions_of_keys(
+        &self,
+        start: &[u8],
+        count: usize,
+    ) -> (Vec<&Version>, Option<&[u8]>) {
         let (first, _) = self.find_live(start);
         let next = self.key_at(first + count);
         let end = next.unwrap_or(&[0]);
@@ -88,7 +94,7 @@ impl Keys {
     }
 
     /// The keys attached to `lease`, in order, from `start` on.
-    pub fn of_lease(&self, lease: i64, start: &[u8]) -> impl Iterator<Item = &[u8]> + use<'_> {
+    pub fn keys_of_lease(&self, lease: i64, start: &[u8]) -> impl Iterator<Item = &[u8]> + use<'_> {
         let (first, _) = self.leased.search(|other| other.is_before(lease, start));
         let versions = self.leased.iter_from(first).map(|leased| &leased.0);
         versions.take_while(move |version| version.lease() == lease).map(Version::key)
@@ -98,7 +104,7 @@ impl Keys {
     ///
     /// # Errors
     /// If it is compacted or in the future.
-    pub fn resolve(&self, asked: Revision) -> Result<Revision, Error> {
+    pub fn resolve_revision(&self, asked: Revision) -> Result<Revision, Error> {
         if asked <= 0 {
             Ok(self.revision())
         } else if asked > self.revision() {
@@ -160,7 +166,7 @@ impl Keys {
             0..0
         };
         let candidates = self.replaced.marked(positions, move |latest| *latest > revision);
-        candidates.filter(move |old| old.at > revision).map(|old| &old.version)
+        candidates.filter(move |old| old.replaced_at > revision).map(|old| &old.version)
     }
 
     /// The length of [`Keys::range`], and how many versions had to be looked at for it. Those are
@@ -216,11 +222,11 @@ impl Keys {
     }
 
     /// The versions that count for the quota, each with its size and whether it is current.
-    pub fn stored(&self) -> impl Iterator<Item = (&Version, u64, bool)> {
+    pub fn stored_versions(&self) -> impl Iterator<Item = (&Version, u64, bool)> {
         let live = self.live.iter().map(|version| (version, quota_bytes(version), true));
         let replaced = self.replaced.iter().map(|old| &old.version);
         let changed = self.history.iter().map(|change| &change.new);
-        let old = replaced.chain(changed.filter(|version| version.numbers().is_deletion()));
+        let old = replaced.chain(changed.filter(|version| version.metadata().is_deletion()));
         live.chain(old.map(|version| (version, quota_bytes(version), false)))
     }
 
@@ -234,8 +240,8 @@ impl Keys {
         let live = self.live.iter_from(self.find_live(prefix).0).take_while(move |it| is_under(it));
         let replaced = self.replaced.iter_from(self.find_replaced(prefix, 0).0);
         let replaced = replaced.take_while(move |old| is_under(&old.version));
-        let visible = replaced.filter(|old| old.at > self.compacted);
-        live.map(|it| (it, None)).chain(visible.map(|old| (&old.version, Some(old.at))))
+        let visible = replaced.filter(|old| old.replaced_at > self.compacted);
+        live.map(|it| (it, None)).chain(visible.map(|old| (&old.version, Some(old.replaced_at))))
     }
 
     /// Whether `key` was replaced or deleted this many `times` after `revision`, and after the
@@ -252,12 +258,13 @@ impl Keys {
 
     /// Every version that a read or a watcher can still get from this state. A save keeps the
     /// files that have their values.
-    pub(crate) fn readable(&self) -> impl Iterator<Item = &Version> {
-        let stored = self.stored().map(|(version, ..)| version);
+    pub(crate) fn readable_versions(&self) -> impl Iterator<Item = &Version> {
+        let stored = self.stored_versions().map(|(version, ..)| version);
         // These are compacted, but the history still offers them as previous values. As in etcd,
         // the changes of its first revision come without them.
         let offers_old = |change: &&Change| change.revision() > self.history_from;
-        let swept = self.history.range(0..self.swept).filter(offers_old).flat_map(|it| &it.old);
+        let swept =
+            self.history.range(0..self.swept_changes).filter(offers_old).flat_map(|it| &it.old);
         // The oldest revision of the history may be partly dropped. So its versions are taken from
         // both sides, and can come twice.
         let oldest = self.history.first().map_or(Revision::MAX, Change::revision);
@@ -266,11 +273,11 @@ impl Keys {
     }
 
     /// How many bytes of each file the readable versions need.
-    pub(crate) fn usage(&self) -> BTreeMap<FileId, u64> {
+    pub(crate) fn bytes_by_file(&self) -> BTreeMap<FileId, u64> {
         let mut used = BTreeMap::new();
-        for version in self.readable() {
+        for version in self.readable_versions() {
             if let Some(place) = version.location() {
-                *used.entry(place.file()).or_default() += version.numbers().value_bytes;
+                *used.entry(place.file()).or_default() += version.metadata().value_bytes;
             }
         }
         used
@@ -278,26 +285,26 @@ impl Keys {
 
     /// The first part of a snapshot: the versions from before the compacted revision that were
     /// still current at it, by key.
-    pub(crate) fn base(&self) -> impl Iterator<Item = &Version> {
+    pub(crate) fn versions_before_compaction(&self) -> impl Iterator<Item = &Version> {
         let current = (self.compacted > 0).then(|| self.range(&[], &[0], self.compacted));
         current.into_iter().flatten().filter(|version| version.revision() < self.compacted)
     }
 
     /// The second part of a snapshot: all changes from the compacted revision on, in order.
-    pub(crate) fn uncompacted(&self) -> impl Iterator<Item = &Version> {
+    pub(crate) fn uncompacted_versions(&self) -> impl Iterator<Item = &Version> {
         self.history(self.compacted).map(|change| &change.new)
     }
 
     /// All versions by revision, from which a [`Restorer`](crate::state::Restorer) rebuilds this
     /// state.
-    pub fn in_order(&self) -> impl Iterator<Item = &Version> {
-        let mut base = Vec::from_iter(self.base());
+    pub fn versions_by_revision(&self) -> impl Iterator<Item = &Version> {
+        let mut base = Vec::from_iter(self.versions_before_compaction());
         base.sort_by_key(|version| version.revision());
-        base.into_iter().chain(self.uncompacted())
+        base.into_iter().chain(self.uncompacted_versions())
     }
 
-    /// [`Keys::in_order`] with the values.
+    /// [`Keys::versions_by_revision`] with the values.
     pub fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
-        self.in_order().map(|version| self.load(version).map_err(io::Error::other))
+        self.versions_by_revision().map(|version| self.load(version).map_err(io::Error::other))
     }
 }

@@ -1,20 +1,20 @@
 //! Adds versions. All changes of one log entry get one revision, which stays open until the entry
 //! is applied.
 
-use super::{Change, Keys, LeasedVersion, ReplacedVersion, Slot, quota_bytes, record_bytes};
+use super::{Change, KeyPosition, Keys, LeasedVersion, ReplacedVersion, quota_bytes, record_bytes};
 use crate::api::{Bytes, KeyValue};
 use crate::values::{SourceEntry, Version};
 
 impl Keys {
     /// The slot of `key`, and its current version.
-    pub(crate) fn slot(&self, key: &[u8]) -> (Slot, Option<&Version>) {
+    pub(crate) fn slot(&self, key: &[u8]) -> (KeyPosition, Option<&Version>) {
         let (position, next) = self.find_live(key);
         let current = next.filter(|version| version.key() == key);
-        (Slot { position, is_taken: current.is_some() }, current)
+        (KeyPosition { position, key_exists: current.is_some() }, current)
     }
 
     /// Stores a version, or deletes its key if it has version 0. Returns the previous version.
-    pub(crate) fn set(&mut self, slot: Slot, new: KeyValue) -> Option<Version> {
+    pub(crate) fn set(&mut self, slot: KeyPosition, new: KeyValue) -> Option<Version> {
         assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
         let version = Version::of(&new);
         self.values.add(&version, new.value);
@@ -22,17 +22,22 @@ impl Keys {
     }
 
     /// Stores a version that has the same value as `old`, which it replaces.
-    pub(crate) fn set_same(&mut self, slot: Slot, new: KeyValue, old: &Version) -> Option<Version> {
+    pub(crate) fn set_with_same_value(
+        &mut self,
+        slot: KeyPosition,
+        new: KeyValue,
+        old: &Version,
+    ) -> Option<Version> {
         assert_eq!(new.mod_revision, self.next_revision(), "a write has the wrong revision");
         let version = Version::of(&new);
-        self.values.add_same(&version, new.value, old);
+        self.values.add_with_same_value(&version, new.value, old);
         self.insert(slot, version)
     }
 
     /// Stores a version that would have the same value as `old`, if that were not lost.
-    pub(crate) fn set_lost(
+    pub(crate) fn set_with_lost_value(
         &mut self,
-        slot: Slot,
+        slot: KeyPosition,
         new: &KeyValue,
         old: &Version,
     ) -> Option<Version> {
@@ -43,7 +48,7 @@ impl Keys {
 
     /// Starts the repair of a version that comes without its value, and without a location.
     pub(in crate::state) fn report_if_missing(&self, version: &Version) {
-        let is_missing = version.location().is_none() && version.numbers().value_bytes > 0;
+        let is_missing = version.location().is_none() && version.metadata().value_bytes > 0;
         if let Some(storage) = self.values.storage().filter(|_| is_missing) {
             storage.report(version, None);
         }
@@ -59,8 +64,8 @@ impl Keys {
 
     /// Enters a version into all lists. The caller takes care of its value. Returns the previous
     /// version of its key.
-    pub(in crate::state) fn insert(&mut self, slot: Slot, new: Version) -> Option<Version> {
-        let numbers = new.numbers();
+    pub(in crate::state) fn insert(&mut self, slot: KeyPosition, new: Version) -> Option<Version> {
+        let numbers = new.metadata();
         let old = self.update_live(slot, &new, numbers.is_deletion());
         let mut kept = None;
         if let Some(old) = &old {
@@ -76,10 +81,10 @@ impl Keys {
         }
 
         // A snapshot also restores versions from before its history. Those are no changes.
-        if new.revision() > self.closed {
+        if new.revision() > self.last_complete_revision {
             // A transaction can change a key twice. Both changes then name the version from before
             // the transaction, which the first one has put into `replaced`.
-            if kept.is_none() && self.is_open {
+            if kept.is_none() && self.has_open_revision {
                 let (_, earlier) = self.find_replaced(new.key(), new.revision());
                 kept = earlier.cloned();
             }
@@ -88,15 +93,20 @@ impl Keys {
                 self.quota_bytes += quota_bytes(&new);
             }
             self.history.push(Change { old: kept, new });
-            self.is_open = true;
+            self.has_open_revision = true;
         }
         old
     }
 
     /// Makes `new` the current version of its key, or removes the key. Returns the previous one.
-    fn update_live(&mut self, slot: Slot, new: &Version, is_deletion: bool) -> Option<Version> {
+    fn update_live(
+        &mut self,
+        slot: KeyPosition,
+        new: &Version,
+        is_deletion: bool,
+    ) -> Option<Version> {
         debug_assert_eq!(slot, self.slot(new.key()).0, "a slot is outdated");
-        let Slot { position, is_taken } = slot;
+        let KeyPosition { position, key_exists: is_taken } = slot;
         match (is_taken, is_deletion) {
             (true, false) => Some(self.live.replace(position, new.clone())),
             (true, true) => Some(self.live.remove(position)),
@@ -130,7 +140,7 @@ impl Keys {
             return None;
         }
         let (position, _) = self.find_replaced(old.key(), at);
-        self.replaced.insert(position, ReplacedVersion { version: old.clone(), at });
+        self.replaced.insert(position, ReplacedVersion { version: old.clone(), replaced_at: at });
         Some(old.clone())
     }
 
@@ -143,10 +153,10 @@ impl Keys {
     /// Ends the revision in progress. An entry that has changed nothing makes no revision. The
     /// values came from `source`.
     pub(crate) fn close_revision(&mut self, source: SourceEntry) {
-        if self.is_open {
-            self.is_open = false;
-            self.closed += 1;
-            self.values.close_revision(self.closed, source);
+        if self.has_open_revision {
+            self.has_open_revision = false;
+            self.last_complete_revision += 1;
+            self.values.close_revision(self.last_complete_revision, source);
         }
     }
 
@@ -154,11 +164,11 @@ impl Keys {
     pub(in crate::state) fn close_restored_revision(&mut self) {
         self.close_revision(SourceEntry::default());
         // The compacted revision has happened, even if the snapshot has none of its changes.
-        self.closed = self.closed.max(self.compacted);
+        self.last_complete_revision = self.last_complete_revision.max(self.compacted);
     }
 
     /// Whether the revision after the last complete one has changes already.
     pub(in crate::state) const fn has_open_revision(&self) -> bool {
-        self.is_open
+        self.has_open_revision
     }
 }

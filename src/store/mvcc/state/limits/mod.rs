@@ -13,7 +13,7 @@ use prost::Message;
 use super::keys::{Change, Keys, quota_bytes};
 use crate::api::{Bytes, Limit, LimitUse, Request};
 use crate::error::Error;
-use overdraft::{Overdraft, drawn};
+use overdraft::{Overdraft, overdraft_bytes};
 use puts::{cost_of, max_branch_sum};
 use sums::PrefixSums;
 
@@ -48,7 +48,7 @@ pub struct Limits {
 
 /// What the version of `change` adds. A deletion adds nothing.
 fn added_by(change: &&Change) -> u64 {
-    if change.new.numbers().is_deletion() { 0 } else { quota_bytes(&change.new) }
+    if change.new.metadata().is_deletion() { 0 } else { quota_bytes(&change.new) }
 }
 
 impl Limits {
@@ -77,7 +77,7 @@ impl Limits {
     ///
     /// # Errors
     /// If one is invalid, or they are too many.
-    pub fn on(keys: &Keys, limits: Vec<Limit>) -> Result<Limits, Error> {
+    pub fn applied_to(keys: &Keys, limits: Vec<Limit>) -> Result<Limits, Error> {
         let mut all = Limits::default();
         for limit in limits {
             all.set(keys, limit)?;
@@ -152,7 +152,7 @@ impl Limits {
     }
 
     /// Whether the latest revision, which is still open, has changed a key under a limit.
-    pub(super) fn are_touched(&self, keys: &Keys) -> bool {
+    pub(super) fn is_any_touched(&self, keys: &Keys) -> bool {
         let is_limited = |key: &[u8]| self.all.iter().any(|it| key.starts_with(&it.limit.prefix));
         !self.all.is_empty()
             && keys.has_open_revision()
@@ -175,7 +175,7 @@ impl Limits {
             let old = by_key().flat_map(|changes| &changes[0].old);
             sums.on_revision(keys, kept, old.map(quota_bytes).sum());
 
-            let deletions = own.iter().filter(|change| change.new.numbers().is_deletion());
+            let deletions = own.iter().filter(|change| change.new.metadata().is_deletion());
             for old in deletions.flat_map(|change| &change.old) {
                 overdraft.on_deleted(old);
             }
@@ -187,7 +187,7 @@ impl Limits {
             used.bytes += put_bytes;
             used.writes += 1;
             if self.has_overdraft && (1..used.bytes).contains(&used.limit.max_bytes) {
-                let drawn = own.iter().map(|it| drawn(added_by(it), it.old.as_ref()));
+                let drawn = own.iter().map(|it| overdraft_bytes(added_by(it), it.old.as_ref()));
                 overdraft.on_used(keys.revision(), drawn.sum());
             } else {
                 *overdraft = Overdraft::default();

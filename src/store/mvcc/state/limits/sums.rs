@@ -23,8 +23,8 @@ impl Marked for ReplacedBytes {
 #[derive(Clone, Debug, Default)]
 pub struct PrefixSums {
     /// The bytes of all versions since these sums were begun, and the part that is compacted.
-    added: u64,
-    compacted: u64,
+    added_bytes: u64,
+    compacted_bytes: u64,
     /// In the order of the revisions. The first ones may be compacted already.
     replaced: List<ReplacedBytes>,
 }
@@ -35,7 +35,7 @@ impl PrefixSums {
         let mut sums = PrefixSums::default();
         let mut by_revision = BTreeMap::<Revision, u64>::new();
         for (version, replaced_at) in keys.versions_under(prefix) {
-            sums.added += quota_bytes(version);
+            sums.added_bytes += quota_bytes(version);
             if let Some(revision) = replaced_at {
                 *by_revision.entry(revision).or_default() += quota_bytes(version);
             }
@@ -48,12 +48,12 @@ impl PrefixSums {
 
     /// The bytes of the versions that are not compacted.
     pub const fn bytes(&self) -> u64 {
-        self.added - self.compacted
+        self.added_bytes - self.compacted_bytes
     }
 
     /// Counts the latest revision of `keys`. It has `added` and `replaced` that many bytes.
     pub fn on_revision(&mut self, keys: &Keys, added: u64, replaced: u64) {
-        self.added += added;
+        self.added_bytes += added;
         if replaced == 0 {
             return;
         }
@@ -67,7 +67,7 @@ impl PrefixSums {
     }
 
     fn add_replaced(&mut self, through: Revision, bytes: u64) {
-        let before = self.replaced.last().map_or(self.compacted, |sum| sum.bytes);
+        let before = self.replaced.last().map_or(self.compacted_bytes, |sum| sum.bytes);
         self.replaced.push(ReplacedBytes { through, bytes: before + bytes });
     }
 
@@ -75,7 +75,7 @@ impl PrefixSums {
     pub fn on_compaction(&mut self, revision: Revision) {
         let (count, _) = self.replaced.search(|sum| sum.through <= revision);
         if let Some(sum) = count.checked_sub(1).and_then(|last| self.replaced.get(last)) {
-            self.compacted = sum.bytes;
+            self.compacted_bytes = sum.bytes;
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The order in which waiting requests are admitted.
 
-use laconic_mvcc::admission::{CompletedWrite, FairQueue, Flow, Window};
+use laconic_mvcc::admission::{CompletedWrite, ConcurrencyLimit, FairQueue, Flow};
 use laconic_raft::Micros;
 
-const GREEDY: Flow = Flow { client: 1, part: 0 };
-const QUIET: Flow = Flow { client: 2, part: 0 };
+const GREEDY: Flow = Flow { client: 1, subflow: 0 };
+const QUIET: Flow = Flow { client: 2, subflow: 0 };
 
 /// What each of these `flows` gets of 10,000 turns, if it always has 50 requests of its cost.
 fn shares(flows: &[(Flow, u64)]) -> Vec<u64> {
@@ -24,7 +24,7 @@ fn shares(flows: &[(Flow, u64)]) -> Vec<u64> {
 
 #[test]
 fn r87_a_quiet_flow_passes_a_flood_and_is_refused_last() {
-    for quiet in [QUIET, Flow { part: 1, ..GREEDY }] {
+    for quiet in [QUIET, Flow { subflow: 1, ..GREEDY }] {
         let mut queue = FairQueue::default();
         for number in 1..=4_000 {
             queue.push(GREEDY, 1, number);
@@ -43,24 +43,24 @@ fn r87_clients_get_equal_shares_whatever_their_sizes_and_connections() {
     let served = shares(&[(GREEDY, 50), (QUIET, 1)]);
     assert!(served[0].abs_diff(served[1]) <= 50, "{served:?}");
 
-    let mut flows = Vec::from_iter((0..20).map(|part| (Flow { part, ..GREEDY }, 1)));
+    let mut flows = Vec::from_iter((0..20).map(|part| (Flow { subflow: part, ..GREEDY }, 1)));
     flows.push((QUIET, 1));
     assert!(shares(&flows)[20].abs_diff(5_000) <= 20);
 }
 
 /// A write of this `cost` that took this many `millis`, on a disk whose syncs take no time.
 const fn write(cost: u64, millis: u64) -> CompletedWrite {
-    CompletedWrite { cost, took: Micros::from_millis(millis), batch_time: Micros(0) }
+    CompletedWrite { cost, latency: Micros::from_millis(millis), batch_time: Micros(0) }
 }
 
 #[test]
 fn a_window_follows_the_quickest_request() {
-    let mut window = Window::new(100, 4_000);
+    let mut window = ConcurrencyLimit::new(100, 4_000);
     let mut now = Micros(0);
     let mut size_after = |millis: &[u64]| {
         for took in millis.iter().cycle().take(5_000) {
             now += Micros::from_millis(1);
-            window.on_ended(now, write(20, *took), false);
+            window.on_write_completed(now, write(20, *took), false);
         }
         window.size()
     };
@@ -72,22 +72,22 @@ fn a_window_follows_the_quickest_request() {
 
 #[test]
 fn r87_a_window_does_not_grow_on_its_own_backlog() {
-    let mut window = Window::new(100, 4_000);
+    let mut window = ConcurrencyLimit::new(100, 4_000);
     // A link carries one request in a millisecond.
     for now in 1..=60_000 {
-        window.on_ended(Micros::from_millis(now), write(1, window.size()), true);
+        window.on_write_completed(Micros::from_millis(now), write(1, window.size()), true);
         assert!(window.size() <= 400);
     }
 }
 
 #[test]
 fn r87_a_window_grows_on_a_disk_whose_syncs_are_longer_than_the_usual_backlog() {
-    let mut window = Window::new(100, 4_000);
+    let mut window = ConcurrencyLimit::new(100, 4_000);
     let sync = Micros::from_millis(300);
     // Each sync carries half of the window, however large that is.
     for round in 1..=100 {
         let ended = CompletedWrite { batch_time: sync, ..write(window.size() / 2, 600) };
-        window.on_ended(Micros(round * sync.0), ended, true);
+        window.on_write_completed(Micros(round * sync.0), ended, true);
     }
     assert_eq!(window.size(), 4_000);
 }
@@ -97,11 +97,11 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
     let sync = Micros::from_millis(300);
     // A cost of 11 is a put of 60 kB.
     for (cost, most_writes) in [(1, 4_096), (11, 120)] {
-        let mut window = Window::for_writes(2);
+        let mut window = ConcurrencyLimit::for_writes(2);
         for round in 1..=100 {
             for _ in 0..window.size().div_ceil(2 * cost) {
                 let ended = CompletedWrite { batch_time: sync, ..write(cost, 600) };
-                window.on_ended(Micros(round * sync.0), ended, true);
+                window.on_write_completed(Micros(round * sync.0), ended, true);
             }
         }
         assert_eq!(window.size() / cost, most_writes);
@@ -110,14 +110,14 @@ fn r87_a_window_admits_no_more_bytes_than_a_follower_can_take() {
 
 #[test]
 fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
-    let mut window = Window::new(100, 4_000);
-    window.on_ended(Micros::from_millis(100), write(1, 3), false);
+    let mut window = ConcurrencyLimit::new(100, 4_000);
+    window.on_write_completed(Micros::from_millis(100), write(1, 3), false);
     let mut now = Micros::from_millis(100);
     // The cluster finishes a cost of 5 in a millisecond, so the window alone adds 20 ms.
     let mut size_after = |path_millis: u64| {
         for _ in 0..60_000 {
             now += Micros::from_millis(1);
-            window.on_ended(now, write(5, path_millis.max(window.size() / 5)), true);
+            window.on_write_completed(now, write(5, path_millis.max(window.size() / 5)), true);
         }
         window.size()
     };
@@ -127,7 +127,7 @@ fn r87_a_flood_keeps_its_window_until_the_path_becomes_slower() {
 
 #[test]
 fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
-    let mut window = Window::for_writes(2);
+    let mut window = ConcurrencyLimit::for_writes(2);
     let mut now = Micros(0);
     // The cluster finishes a cost of 2 in a millisecond, and a sync takes an eighth of a write.
     let mut size_after = |delay_millis: u64| {
@@ -135,7 +135,7 @@ fn r87_a_window_does_not_grow_on_syncs_that_its_own_bytes_make_long() {
             now += Micros::from_millis(8);
             let took = window.size() / 2;
             let batch_time = Micros::from_millis(delay_millis + took / 8);
-            window.on_ended(
+            window.on_write_completed(
                 now,
                 CompletedWrite { batch_time, ..write(16, delay_millis + took) },
                 true,

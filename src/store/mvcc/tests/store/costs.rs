@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use laconic_mvcc::admission::{cost_to_apply, is_large};
+use laconic_mvcc::admission::{cost_to_apply, has_large_response};
 use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::state::{Members, State};
@@ -233,7 +233,7 @@ fn r87_a_request_costs_the_keys_that_it_names() {
     let verdicts = reads.map(|(first, end, limit)| {
         let range =
             RangeRequest { key: key(first), range_end: end.into(), limit, ..<_>::default() };
-        is_large(&range, &state.keys)
+        has_large_response(&range, &state.keys)
     });
     assert_eq!(verdicts, [false, true, true, false, false]);
 }

@@ -29,7 +29,7 @@ fn file_of(head: &DatabaseMetadata, versions: &[KeyValue]) -> io::Result<Vec<u8>
 
 fn read(file: &[u8]) -> io::Result<(DatabaseMetadata, Vec<KeyValue>)> {
     let mut database = Database::open(Cursor::new(file))?;
-    Ok((database.head()?, database.versions()?.collect::<io::Result<_>>()?))
+    Ok((database.metadata()?, database.versions()?.collect::<io::Result<_>>()?))
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn frames() -> Vec<Frame> {
     let others = [
         Body::Forward(vec![Arc::from(*b"put")]),
         Body::ReadIndexRequest(ask),
-        Body::Answer(ReadIndexResponse::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
+        Body::ReadIndexResponse(ReadIndexResponse::new(ask, 58, ReadResult::Renewed { ttl: 5 })),
         Body::Snapshot,
         Body::Alive,
     ];
@@ -75,7 +75,7 @@ fn r75_topics_survive_their_frame_and_go_to_no_older_member() {
     let index = WatchIndex::default();
     let _waiter = index.subscribe(&"locks/a".into(), &Default::default(), || ());
     for topics in [Arc::default(), index.interest().topics] {
-        let frame = Frame::new(99, 7, Body::Watching(topics));
+        let frame = Frame::new(99, 7, Body::WatchedTopics(topics));
         assert!(needs_repairs(&frame.encode()));
         assert_eq!(Frame::decode(&*frame.encode()), Some(frame));
     }
@@ -106,7 +106,7 @@ fn r92_the_steps_of_a_survey_survive_their_frames() {
         SurveyStep::Pong(Micros(4)),
         SurveyStep::TestBandwidth { padding: 5 },
         SurveyStep::Report(report),
-        SurveyStep::Regression,
+        SurveyStep::LatencyRegression,
     ];
     for step in steps {
         let frame = Frame::new(99, 7, Body::Survey(1, step));

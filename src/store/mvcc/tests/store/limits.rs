@@ -134,7 +134,7 @@ fn r86_the_running_sums_equal_a_new_count_after_each_compaction() {
         if round % 4 == 3 {
             state.apply(Write::Compact(state.keys.revision() - round as i64 % 5)).unwrap();
             let [used] = state.limits.all() else { panic!() };
-            let counted = Limits::on(&state.keys, vec![used.limit.clone()]).unwrap();
+            let counted = Limits::applied_to(&state.keys, vec![used.limit.clone()]).unwrap();
             assert_eq!(used.bytes, counted.all()[0].bytes, "round {round}");
         }
     }
@@ -153,7 +153,7 @@ fn r86_a_rate_holds_for_all_members_together() {
                 let admitted = (0..20).flat_map(|_| rates.admit(now, &limits, &put("/a/1")));
                 for prefixes in Vec::from_iter(admitted) {
                     write(&mut state, put("/a/1")).unwrap();
-                    rates.on_ended(&prefixes);
+                    rates.on_write_completed(&prefixes);
                 }
             }
         }

@@ -45,14 +45,16 @@ fn r76_a_store_counts_less_than_its_backup_takes_and_the_backup_wastes_little() 
 #[test]
 fn r77_only_the_alarm_of_a_move_survives_a_backup_and_a_restore() {
     let others = [alarm::CORRUPT, alarm::NO_SPACE].map(|alarm| AlarmMember { member_id: 7, alarm });
-    for AlarmMember { member_id, alarm } in others.into_iter().chain([AlarmMember::CLOSED]) {
+    for AlarmMember { member_id, alarm } in
+        others.into_iter().chain([AlarmMember::CLOSED_FOR_MIGRATION])
+    {
         let mut state = State::new(Members::default());
         let request = AlarmRequest { action: alarm_action::ACTIVATE, member_id, alarm };
         state.apply(Write::Alarm(request)).unwrap();
         let is_closed = member_id != 7;
-        let head = Database::open(Cursor::new(backup(&state))).unwrap().head().unwrap();
+        let head = Database::open(Cursor::new(backup(&state))).unwrap().metadata().unwrap();
         assert_eq!(head.is_closed, is_closed);
-        let mut restored = recovery::restored(state, &Members::default()).state;
+        let mut restored = recovery::snapshot_from_backup(state, &Members::default()).state;
         assert_eq!(restored.apply(put(1, 1)).err(), is_closed.then_some(Error::Corrupt));
     }
 }

@@ -45,7 +45,9 @@ fn r63_a_write_is_checked_in_the_state_in_which_it_applies() {
     let takes_effect =
         |state: &State, user| apply(state.clone(), user, put.clone()).keys.count() == 1;
     let state = allowing(&[("a", "")]);
-    assert!(takes_effect(&state, caller("app")) && takes_effect(&state, state.auth.member()));
+    assert!(
+        takes_effect(&state, caller("app")) && takes_effect(&state, state.auth.internal_caller())
+    );
     assert!(!takes_effect(&state, None));
     let old_password = Caller { user: "app".into(), password_id: 1, ..Caller::default() };
     assert!(!takes_effect(&state, Some(old_password)));
@@ -73,7 +75,7 @@ fn a_range_is_allowed_exactly_if_each_of_its_keys_is() {
                 let mut wanted = keys.iter().filter(|key| has(asked, key));
                 let expected = wanted.all(|key| given.iter().any(|range| has(*range, key)));
                 let need = RequiredPermission::Read(asked.0.as_ref(), asked.1.as_ref());
-                let is_allowed = state.permit(caller("app").as_ref(), need).is_ok();
+                let is_allowed = state.authorize(caller("app").as_ref(), need).is_ok();
                 assert_eq!(is_allowed, expected, "{asked:?} with {given:?}");
             }
         }
@@ -97,15 +99,15 @@ fn r69_a_check_takes_few_steps_however_many_keys_and_permissions_there_are() {
     }
     let app = caller("app");
     let quickly =
-        |state: &State| state.permit_if_quick(app.as_ref(), RequiredPermission::WriteLease(1));
+        |state: &State| state.authorize_if_quick(app.as_ref(), RequiredPermission::WriteLease(1));
     assert_eq!(quickly(&state), None, "the permissions are not merged yet");
-    assert_eq!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
+    assert_eq!(state.authorize(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
     assert_eq!(quickly(&state), Some(Ok(())));
 
     // Each of these keys needs another permission, so the check must leave the core's thread.
     (0..2_000).for_each(|number| put(&mut state, format!("tenant{number}")));
     assert_eq!(quickly(&state), None);
-    assert_eq!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
+    assert_eq!(state.authorize(app.as_ref(), RequiredPermission::WriteLease(1)), Ok(()));
     put(&mut state, "tenant999x".into());
-    assert!(state.permit(app.as_ref(), RequiredPermission::WriteLease(1)).is_err());
+    assert!(state.authorize(app.as_ref(), RequiredPermission::WriteLease(1)).is_err());
 }

@@ -48,7 +48,7 @@ fn r56_every_accepted_depth_applies_from_the_log() {
     assert_eq!(nested(129).check(128), Err(Error::TooManyOps));
     for depth in 1..=MAX_TXN_DEPTH {
         let request = nested(depth);
-        assert_eq!((request.check(1_000), request.is_deep()), (Ok(()), depth >= 50));
+        assert_eq!((request.check(1_000), request.is_deeply_nested()), (Ok(()), depth >= 50));
         assert_eq!(revision_after(request, depth >= 50), 2, "depth {depth}");
     }
 }
@@ -94,7 +94,9 @@ fn r56_a_transaction_that_returns_the_store_many_times_is_refused() {
 fn r56_one_range_may_return_the_whole_store() {
     let state = filled(80, 1 << 20);
     assert!(state.read(&everything()).is_ok());
-    assert!(state.check_cost(&txn([everything(), put("a", 1)])).is_ok_and(|it| it.returned > 0));
+    assert!(
+        state.check_cost(&txn([everything(), put("a", 1)])).is_ok_and(|it| it.returned_bytes > 0)
+    );
 }
 
 #[test]
@@ -142,8 +144,8 @@ fn r87_the_index_gives_the_size_of_a_range() {
         let bytes: usize = response.kvs.iter().map(|it| it.key.len() + it.value.len() + 128).sum();
 
         let sizes = state.check_cost(&request).unwrap();
-        assert_eq!(sizes.returned, bytes as u64, "{range:?}");
-        assert_eq!(sizes.sorted > 2_100_000, range.sort_target == sort_target::VALUE);
+        assert_eq!(sizes.returned_bytes, bytes as u64, "{range:?}");
+        assert_eq!(sizes.sorted_bytes > 2_100_000, range.sort_target == sort_target::VALUE);
     }
 }
 

@@ -43,7 +43,7 @@ fn a_closed_store_can_be_read_unless_it_is_corrupt_too() {
     assert!(state.read(&range("a", "")).is_ok());
     assert_eq!(apply(&mut state, Request::Put(put("a"))), Err(Error::Corrupt));
     let corrupt = AlarmMember { member_id: 5, alarm: alarm::CORRUPT };
-    state.alarms = Alarms::from_iter([AlarmMember::CLOSED, corrupt]);
+    state.alarms = Alarms::from_iter([AlarmMember::CLOSED_FOR_MIGRATION, corrupt]);
     assert_eq!(state.read(&range("a", "")), Err(Error::Corrupt));
 }
 
@@ -89,10 +89,10 @@ fn a_transaction_compares_leases() {
 #[test]
 fn r64_a_transaction_leaves_only_its_ranges_of_several_keys_to_the_clients_thread() {
     let state = with_leased_key();
-    assert!(state.draft(&txn([range("a", "")])).unwrap().is_complete());
+    assert!(state.read_lazily(&txn([range("a", "")])).unwrap().is_complete());
     let list = txn([range("a", "z")]);
     let whole = state.read(&list).unwrap().into();
-    let mut draft = state.draft(&list).unwrap();
+    let mut draft = state.read_lazily(&list).unwrap();
     assert_ne!(draft, whole);
     draft.read().unwrap();
     assert_eq!(draft, whole);

@@ -1,6 +1,6 @@
 //! The pools of the memory for unread answers, and one answer's permit in a pool.
 
-use laconic_mvcc::admission::Window;
+use laconic_mvcc::admission::ConcurrencyLimit;
 
 use crate::member::gate::{Gate, Ticket};
 
@@ -44,12 +44,12 @@ pub struct PoolGates([Gate; POOLS.len()]);
 
 impl PoolGates {
     pub fn for_member() -> PoolGates {
-        PoolGates(POOLS.map(|pool| Gate::new(Window::fixed(pool.bytes))))
+        PoolGates(POOLS.map(|pool| Gate::new(ConcurrencyLimit::fixed(pool.bytes))))
     }
 
     /// A connection may take a quarter of each pool, so one slow link delays no other client.
     pub fn for_connection() -> PoolGates {
-        PoolGates(POOLS.map(|pool| Gate::new(Window::fixed(pool.bytes / 4))))
+        PoolGates(POOLS.map(|pool| Gate::new(ConcurrencyLimit::fixed(pool.bytes / 4))))
     }
 
     pub const fn of(&self, pool: MemoryPool) -> &Gate {

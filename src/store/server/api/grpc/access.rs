@@ -72,7 +72,7 @@ impl Credentials {
     /// Why the credentials name no user in `state`, if they do not.
     pub fn refusal_in(&self, api: &Api, state: &State) -> Option<Error> {
         let caller = self.caller(api, state);
-        caller.and_then(|caller| state.permit(caller.as_ref(), RequiredPermission::User)).err()
+        caller.and_then(|caller| state.authorize(caller.as_ref(), RequiredPermission::User)).err()
     }
 
     /// The user of their token, once that is checked.
@@ -119,7 +119,7 @@ pub fn check(api: &Api, state: &State, need: RequiredPermission) -> Result<Optio
         return Ok(None);
     }
     let caller = current_caller(api, state)?;
-    state.permit(caller.as_ref(), need)?;
+    state.authorize(caller.as_ref(), need)?;
     Ok(caller)
 }
 
@@ -133,9 +133,9 @@ pub async fn check_keys(
         return Ok(None);
     }
     let caller = current_caller(api, state)?;
-    match state.permit_if_quick(caller.as_ref(), need) {
+    match state.authorize_if_quick(caller.as_ref(), need) {
         Some(verdict) => verdict?,
-        None => Box::pin(tasks::block_in_place(|| state.permit(caller.as_ref(), need))).await?,
+        None => Box::pin(tasks::block_in_place(|| state.authorize(caller.as_ref(), need))).await?,
     }
     Ok(caller)
 }
@@ -157,7 +157,7 @@ pub fn check_again(api: &Api, state: &State, need: RequiredPermission) -> Result
     let Ok(Some(Caller { user, .. })) = current_caller(api, state) else {
         return Err(Error::AuthTurnedOn);
     };
-    state.permit(Some(&Caller { user, ..Caller::default() }), need)
+    state.authorize(Some(&Caller { user, ..Caller::default() }), need)
 }
 
 /// Counts a request on an open stream as a use of its token. Some clients open a broken stream
@@ -238,7 +238,7 @@ pub async fn confirm(api: &Api, need: RequiredPermission<'_>) -> Result<(), Erro
 
 /// Makes a write for the current call.
 pub async fn write(api: &Api, write: Write) -> Result<Outcome, Error> {
-    let caller = require(api, write.need()).await?;
+    let caller = require(api, write.permission()).await?;
     write_as(api, write, caller, 0).await
 }
 
@@ -258,7 +258,7 @@ pub async fn write_as(
     match (result, copy) {
         // Authentication was turned on just before the write, which therefore had no effect.
         (Err(Error::UserEmpty), Some(write)) => {
-            let caller = check_keys(api, &api.node.view().state, write.need()).await?;
+            let caller = check_keys(api, &api.node.view().state, write.permission()).await?;
             Box::pin(api.node.write_as(*write, Some(caller.ok_or(Error::UserEmpty)?), None)).await
         }
         (result, _) => result,

@@ -158,7 +158,7 @@ pub async fn revoke_permission(api: Arc<Api>, request: RevokePermissionRequest) 
 }
 
 pub async fn get_user(api: Arc<Api>, request: Name) -> Result<NamesResponse, Error> {
-    let auth = read(&api, RequiredPermission::Named(&request.name)).await?;
+    let auth = read(&api, RequiredPermission::OwnUser(&request.name)).await?;
     let user = auth.users.get(&request.name).ok_or(Error::UserNotFound)?;
     Ok(NamesResponse { header: api.header(), names: user.roles.clone() })
 }

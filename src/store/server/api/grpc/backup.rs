@@ -162,7 +162,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn versions(&self) -> impl Iterator<Item = io::Result<KeyValue>> {
-        let all = self.keys.in_order().enumerate();
+        let all = self.keys.versions_by_revision().enumerate();
         let loaded = all.map(|(position, version)| self.load(position, version));
         loaded.filter_map(|result| result.map_err(io::Error::other).transpose())
     }

@@ -95,7 +95,7 @@ pub async fn list(api: Arc<Api>, request: MemberListRequest) -> Result<MembersRe
 
 pub async fn promote(api: Arc<Api>, request: MemberId) -> Result<MembersResponse, Error> {
     let is_caught_up =
-        api.node.query(Query::CaughtUp(request.id), None).await? == ReadResult::CaughtUp;
+        api.node.query(Query::IsCaughtUp(request.id), None).await? == ReadResult::CaughtUp;
     let (rank, _) = api.node.view().state.members.find(request.id)?;
     if api.node.view().is_learner(request.id) && !is_caught_up {
         return Err(Error::LearnerNotReady);

@@ -26,7 +26,7 @@ pub async fn check_quota(api: &Api, bytes: usize) -> Result<(), Error> {
     let mut freshness = Freshness::Unknown;
     loop {
         let verdict =
-            quota::judge(&api.node.view().state, freshness, bytes as u64, api.flags.quota());
+            quota::check_quota(&api.node.view().state, freshness, bytes as u64, api.flags.quota());
         match verdict {
             QuotaDecision::Accept => return Ok(()),
             QuotaDecision::CatchUp => {
@@ -54,7 +54,7 @@ pub async fn write(api: &Api, write: Write) -> Result<HeaderResponse, Error> {
 /// Refuses a write that would be too much for the other members (rule R56). Returns the request,
 /// and the size of its ranges.
 async fn check_cost(api: &Api, request: Request) -> Result<(Request, RangeSizes), Error> {
-    if request.is_deep() && !api.node.view().not_upgraded().is_empty() {
+    if request.is_deeply_nested() && !api.node.view().not_upgraded().is_empty() {
         return Err(Error::TooManyOps);
     }
 
@@ -113,7 +113,7 @@ async fn execute(api: &Api, request: Request) -> Result<Response, Error> {
         account.set_request_bytes(memory_of(&request));
     }
 
-    if request.writes() { write_keys(api, request).await } else { read_keys(api, request).await }
+    if request.has_write() { write_keys(api, request).await } else { read_keys(api, request).await }
 }
 
 async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
@@ -130,7 +130,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     let (request, ranges) = check_cost(api, request).await?;
     let (cost, value_bytes) = estimate(api, &request, bytes).await;
     if let Some(reservation) = Reservation::current() {
-        reservation.reserve(ranges.returned + value_bytes).await?;
+        reservation.reserve(ranges.returned_bytes + value_bytes).await?;
     }
 
     // A put that its prefix refuses must not raise the alarm for all.
@@ -169,7 +169,7 @@ async fn write_keys(api: &Api, request: Request) -> Result<Response, Error> {
     let is_no_op = draft.is_no_op();
     // The write has taken effect, so a full queue must not fail it.
     let turn = if is_large_sort(ranges) { api.admission.sort().await.ok() } else { None };
-    let response = values::complete(&api.node, draft).await.map_err(Error::after_effect)?;
+    let response = values::complete(&api.node, draft).await.map_err(Error::for_applied_write)?;
     drop(turn);
 
     record_large_deletion(api, &first_key, &response);

@@ -133,7 +133,7 @@ pub async fn time_to_live(
     request: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Error> {
     let id = request.id;
-    let result = api.admission.query(Query::Remaining(id)).await?;
+    let result = api.admission.query(Query::TimeToLive(id)).await?;
     let state = &api.node.view().state;
     let need =
         if request.keys { RequiredPermission::ReadLease(id) } else { RequiredPermission::User };
@@ -141,14 +141,14 @@ pub async fn time_to_live(
     let header = api.header_at(state.keys.revision());
     let missing =
         LeaseTimeToLiveResponse { header: header.clone(), id, ttl: -1, ..Default::default() };
-    let ReadResult::Remaining { seconds: ttl } = result else { return Ok(missing) };
+    let ReadResult::TimeToLive { seconds: ttl } = result else { return Ok(missing) };
     // The lease may have been revoked since the leader answered.
     let Some(lease) = state.leases.get(id) else {
         return Ok(missing);
     };
     let mut keys = Vec::new();
     if request.keys {
-        let own = || state.keys.of_lease(id, &[]);
+        let own = || state.keys.keys_of_lease(id, &[]);
         let count = own().take(tasks::FEW_ITEMS + 1).count();
         keys = tasks::block_in_place_if_many(count, || own().map(Bytes::copy_from_slice).collect())
             .await;

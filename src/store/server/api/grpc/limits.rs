@@ -72,7 +72,7 @@ pub struct RatePermit<'a> {
 
 impl Drop for RatePermit<'_> {
     fn drop(&mut self) {
-        locked(&self.api.admission.rates).on_ended(&self.prefixes);
+        locked(&self.api.admission.rates).on_write_completed(&self.prefixes);
     }
 }
 

@@ -45,7 +45,7 @@ fn lost_keys(api: &Api, state: &State) -> Vec<String> {
     let may_read = |version: &&Version| {
         access::check(api, state, RequiredPermission::Read(version.key(), &[])).is_ok()
     };
-    let lost = state.keys.lost();
+    let lost = state.keys.lost_versions();
     let named = lost.iter().filter(is_current).filter(may_read).take(MAX_LOST_KEYS);
     let line = |version: &Version| {
         format!("the value of the key {} is lost: put or delete it", damage::show(version.key()))
@@ -103,13 +103,13 @@ pub async fn defragment(api: Arc<Api>, (): ()) -> Result<(), Error> {
 
 async fn free_bytes(api: &Api) -> Option<u64> {
     let files = api.node.value_files()?;
-    tasks::blocking(move || files.space().room()).await?.ok().map(|room| room.free)
+    tasks::blocking(move || files.space().disk_capacity()).await?.ok().map(|room| room.free)
 }
 
 async fn defragment_once(api: &Api) -> Result<(), Error> {
     api.node.tell_node(|node, _| node.defragment()).await;
     loop {
-        if let Some(result) = api.node.with_node(|node, _| node.defragmented()).await? {
+        if let Some(result) = api.node.with_node(|node, _| node.defragmentation_result()).await? {
             return result;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -123,7 +123,7 @@ pub async fn hash(api: Arc<Api>, request: HashRequest) -> Result<HashResponse, E
     let own = api.clone();
     api.scan(move |state| {
         let keys = &state.keys;
-        let hash_revision = keys.resolve(request.revision)?;
+        let hash_revision = keys.resolve_revision(request.revision)?;
         let hash = (keys.digest_at(hash_revision) ^ hash_revision as u64) as u32;
         Ok(HashResponse {
             header: own.header_at(keys.revision()),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use laconic_mvcc::Error;
-use laconic_mvcc::admission::{LARGE_BYTES, is_large, is_large_sort};
+use laconic_mvcc::admission::{LARGE_VALUE_BYTES, has_large_response, is_large_sort};
 use laconic_mvcc::api::{Request, Response};
 use laconic_mvcc::command::Caller;
 use laconic_mvcc::permissions::RequiredPermission;
@@ -57,12 +57,12 @@ pub async fn read_keys(api: &Api, request: Request) -> Result<Response, Error> {
     let draft = {
         let state = &api.node.view().state;
         // The state that is read may be newer than the one that was checked above.
-        state.permit(caller.as_ref(), RequiredPermission::Keys(&request))?;
-        state.draft(&request)?
+        state.authorize(caller.as_ref(), RequiredPermission::Keys(&request))?;
+        state.read_lazily(&request)?
     };
     // One small value is found more quickly than another thread is woken.
     let bytes = draft.value_bytes();
-    if bytes >= LARGE_BYTES || !reservation.try_reserve(bytes) {
+    if bytes >= LARGE_VALUE_BYTES || !reservation.try_reserve(bytes) {
         drop(draft);
         return Box::pin(Scan::new(request, caller, reservation).run(api)).await;
     }
@@ -96,7 +96,7 @@ impl Scan {
     /// thread and no view, so its wait delays nobody else.
     async fn run(self: Arc<Scan>, api: &Api) -> Result<Response, Error> {
         let is_list = match &self.request {
-            Request::Range(range) => is_large(range, &api.node.view().state.keys),
+            Request::Range(range) => has_large_response(range, &api.node.view().state.keys),
             _ => false,
         };
         let mut repair_wait = RepairWait::new(&api.node);
@@ -126,15 +126,15 @@ impl Scan {
     /// leaves cannot start another sort.
     fn attempt(&self, state: &State, turn_to_sort: Option<Ticket>) -> Result<ScanAttempt, Error> {
         let request = &self.request;
-        state.permit(self.caller.as_ref(), RequiredPermission::Keys(request))?;
+        state.authorize(self.caller.as_ref(), RequiredPermission::Keys(request))?;
 
         // The branch of a transaction that would read too much may not be the one that runs.
         let sizes = state.check_cost(request).unwrap_or_else(|_| RangeSizes::largest(&state.keys));
         if is_large_sort(sizes) && turn_to_sort.is_none() {
             return Ok(ScanAttempt::NeedsTurnToSort);
         }
-        if !self.reservation.try_reserve(sizes.returned) {
-            return Ok(ScanAttempt::NeedsMemory(sizes.returned));
+        if !self.reservation.try_reserve(sizes.returned_bytes) {
+            return Ok(ScanAttempt::NeedsMemory(sizes.returned_bytes));
         }
 
         let response = state.read(request)?;

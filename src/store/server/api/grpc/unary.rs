@@ -67,7 +67,7 @@ impl Input<'_> {
         F: Future<Output = Result<TxnResponse, Error>> + Send + 'static,
     {
         let txn: TxnRequest = decode(self.message.clone())?;
-        if !txn.operations().any(Request::writes) {
+        if !txn.operations().any(Request::has_write) {
             self.meter.count_as_read();
         }
         self.run(handler, txn)

@@ -9,7 +9,7 @@ use laconic_mvcc::Error;
 use laconic_mvcc::api::filter::{NO_DELETE, NO_PUT};
 use laconic_mvcc::api::{Bytes, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use laconic_mvcc::state::Keys;
-use laconic_mvcc::watch::{PollError, WatchError, Watchers, refusal};
+use laconic_mvcc::watch::{PollError, WatchError, Watchers, create_failed};
 use tokio::sync::{Notify, SemaphorePermit};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -147,7 +147,7 @@ impl<'a> StreamWatchers<'a> {
             self.resource_guard.reduce_to(self.watchers.count());
             self.report_future_start();
         }
-        if self.watchers.behind() == 0 && ready.as_ref().is_ok_and(Vec::is_empty) {
+        if self.watchers.unsynced_count() == 0 && ready.as_ref().is_ok_and(Vec::is_empty) {
             self.resource_guard.set_up_to_date();
         }
         ready
@@ -172,9 +172,9 @@ impl<'a> StreamWatchers<'a> {
             return self.responses.send_all(ready).await;
         };
         let clock = self.api.profiler.clock;
-        self.resource_guard.begin_send(clock.now(), revision, self.watchers.behind());
+        self.resource_guard.begin_send(clock.now(), revision, self.watchers.unsynced_count());
         self.responses.send_all(ready).await?;
-        self.resource_guard.end_send(clock.now(), self.watchers.behind() > 0);
+        self.resource_guard.end_send(clock.now(), self.watchers.unsynced_count() > 0);
         Ok(())
     }
 
@@ -189,7 +189,7 @@ impl<'a> StreamWatchers<'a> {
     }
 
     fn refuse(&self, keys: &Keys, reason: RequestError) -> WatchResponse {
-        let response = refusal(keys, &reason.text);
+        let response = create_failed(keys, &reason.text);
         self.count_error(reason);
         response
     }

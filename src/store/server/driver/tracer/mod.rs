@@ -97,7 +97,7 @@ impl Tracer {
 
     /// A `frame` has arrived. Returns the span in which the node must handle it.
     pub fn on_frame(&mut self, node: &Node, now: Micros, from: Member, frame: &Frame) -> Span {
-        let traced = if self.has_output { &frame.extension.traced[..] } else { &[] };
+        let traced = if self.has_output { &frame.extension.traced_writes[..] } else { &[] };
         for write in traced {
             if write.index == 0 {
                 self.entries.on_forwarded(write);
@@ -133,7 +133,10 @@ impl Tracer {
             &traced,
         );
         if !traced.is_empty() {
-            frame.extend(FrameExtension { traced, ..FrameExtension::default() }.encode_to_vec());
+            frame.extend(
+                FrameExtension { traced_writes: traced, ..FrameExtension::default() }
+                    .encode_to_vec(),
+            );
         }
         span
     }

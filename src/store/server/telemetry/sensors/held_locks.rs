@@ -77,7 +77,7 @@ impl Locks {
     /// Adds the candidates in `state`, whose clients a restart has made unknown.
     pub fn adopt(&self, state: &State) {
         for lease in state.leases.iter().take(MAX_ADOPTED_LEASES) {
-            for key in state.keys.of_lease(lease.id, &[]).take(MAX_ADOPTED_KEYS) {
+            for key in state.keys.keys_of_lease(lease.id, &[]).take(MAX_ADOPTED_KEYS) {
                 let is_empty = state.keys.get(key).is_some_and(|it| it.has_value(b""));
                 if is_empty && key.len() <= MAX_KEY_BYTES && lock_of(key, lease.id).is_some() {
                     self.add(Bytes::copy_from_slice(key), Arc::default());

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use laconic_history::counts::Spent;
 use laconic_history::{Level, MachineKills, MemoryKills, Processor};
-use laconic_mvcc::frame::DiskMeter;
+use laconic_mvcc::frame::DiskCounters;
 use rustix::time::{ClockId, clock_gettime};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
@@ -55,13 +55,13 @@ pub fn mark_log_thread() {
 }
 
 /// The figures of [`count_disk_writes`], with the bytes of the log apart from the others.
-pub fn disk_meter() -> DiskMeter {
+pub fn disk_meter() -> DiskCounters {
     let mut spent = Spent::default();
     count_disk_writes(&mut spent);
     let of_thread = LOG_THREAD.get().and_then(|it| field(&read(it.join("io")), "write_bytes:"));
     let log_bytes = of_thread.unwrap_or(spent.bytes_written);
     let other_bytes = spent.bytes_written.saturating_sub(log_bytes);
-    DiskMeter { syncs: spent.syncs, log_bytes, other_bytes }
+    DiskCounters { syncs: spent.syncs, log_bytes, other_bytes }
 }
 
 /// The directories of the cgroup that has `controller` for this process, and of its parents. `list`
