@@ -152,6 +152,20 @@ fn r55_a_flipped_bit_in_the_last_batch_is_damage() {
     }
 }
 
+/// One checksum in 256 ends with a zero. At the end of a sector, that zero looks like a tear.
+#[test]
+fn r55_a_flipped_bit_is_damage_also_if_the_checksum_ends_a_sector_with_a_zero() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, mut content, batch) = with_last_batch(directory.path(), 504, &commands()[0]);
+    let (checksum, rest) = content[batch.clone()].split_at_mut(8);
+    let checksum_for = |id| xxhash_rust::xxh3::xxh3_64_with_seed(rest, id).to_le_bytes();
+    let id = (0..).find(|id| checksum_for(*id)[7] == 0).unwrap();
+    checksum.copy_from_slice(&checksum_for(id));
+
+    content[batch.start + 94] ^= 1;
+    assert!(!torn::is_torn(&content, batch.start, id));
+}
+
 #[test]
 fn r55_a_batch_is_torn_wherever_a_sector_ends_early() {
     for offset in (424..=512).step_by(8) {

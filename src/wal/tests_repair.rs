@@ -126,6 +126,23 @@ fn r67_a_log_without_its_end_keeps_its_term_and_votes_no_more_in_it() {
     }
 }
 
+/// A member that takes itself for alone would refuse the next repair.
+#[test]
+fn r67_a_log_that_is_rebuilt_from_nothing_remembers_that_its_member_has_peers() {
+    let (directory, mut store, _) = filled();
+    store.set_lives(&Arc::from([laconic_raft::Incarnation { number: 1, mark: 7 }; 3]));
+    fill(&mut store, [entry(ENTRIES + 1, TERM)]);
+    let (_, last) = store.segments();
+    drop(store);
+    for number in 1..=last {
+        fs::remove_file(segment_path(directory.path(), number)).unwrap();
+    }
+
+    rebuilt(directory.path());
+    let (mut store, _) = open(directory.path()).unwrap();
+    assert!(salvage(&mut store).has_peers());
+}
+
 #[test]
 fn r67_zeros_over_the_last_batches_are_damage_after_a_clean_stop() {
     let (directory, mut store, stored) = filled();

@@ -80,7 +80,7 @@ fn check_recovery(cluster: &mut Cluster) {
 }
 
 /// An idle cluster keeps its leader, and sends little more than heartbeats and their replies.
-fn check_rest(cluster: &mut Cluster) {
+pub fn check_rest(cluster: &mut Cluster) {
     let before = cluster.counted("messages");
     let leaders = cluster.judge.leaders.len();
     let leader = cluster.leader().expect("a cluster at rest has a leader");
@@ -119,7 +119,7 @@ fn check_speed(cluster: &mut Cluster) {
 }
 
 /// Every member answers, and has dropped the old entries after enough new ones.
-fn check_space(cluster: &mut Cluster) {
+pub fn check_space(cluster: &mut Cluster) {
     let Settings { snapshot_entries, retained_log_entries: kept_entries, .. } =
         cluster.setup.settings;
     let hosts = cluster.running();

@@ -27,7 +27,8 @@ const NAMES: [&str; 9] = [
     HISTORY,
 ];
 
-fn store(files: &mut SharedFiles, name: &str, content: &[u8]) {
+/// Makes a durable file.
+pub fn store(files: &mut SharedFiles, name: &str, content: &[u8]) {
     let written = files.create(name, 0).and_then(|()| files.write(name, 0, content));
     let synced = written.and_then(|()| files.sync(name)).and_then(|()| files.sync_folder());
     synced.expect("the disk works");

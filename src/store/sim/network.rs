@@ -439,3 +439,15 @@ impl Cluster {
         });
     }
 }
+
+#[test]
+fn a_leader_may_go_back_once_for_each_refusal_while_it_has_no_connection() {
+    let mut link = Link::default();
+    link.allow_repeat();
+    link.allow_repeat();
+    assert_eq!(link.repeats, 2);
+
+    link.peer = Some(ProcessId { host: 1, start: 1 });
+    link.allow_repeat();
+    assert_eq!(link.repeats, 1, "an open connection checks each frame at once");
+}

@@ -1,10 +1,12 @@
 //! Members that start with a damaged or an outdated disk.
 
+use std::sync::Arc;
+
 use super::driven::appends;
 use super::*;
 use crate::message::incarnation::Incarnation;
 use crate::message::pre_vote_kind::PreVoteKind;
-use crate::message::{Position, PreVote, Route};
+use crate::message::{Position, PreVote, PreVoteReply, Route};
 use crate::{Loss, Stored};
 
 /// Gives `message` to `raft`, and completes the write that its answer may wait for.
@@ -61,4 +63,81 @@ fn r43_a_member_with_an_outdated_disk_is_refused_until_it_announces_a_new_incarn
     assert!(!is_refused_after(3, 5));
     assert!(is_refused_after(3, 7), "a copy of the disk repeats an incarnation");
     assert!(!is_refused_after(4, 8), "the member is back on its current disk");
+}
+
+/// The managed member 0 of three at the start of its `incarnation`, which is also its mark. `known`
+/// has the incarnations that it has stored.
+fn started(incarnation: u32, stored: Stored, known: Arc<[Incarnation]>, is_in_doubt: bool) -> Raft {
+    let mut raft = Raft::restore(Member(0), 3, course(), 0, Micros(0), stored);
+    raft.check_disk(incarnation, incarnation.into(), known);
+    raft.manage();
+    raft.begin_vote_restriction(Micros(0), is_in_doubt);
+    raft
+}
+
+/// Another member's reply that it has no objection to a start.
+fn confirmation(raft: &Raft) -> Message {
+    let (term, cause) = (raft.term(), Cause::Inquiry);
+    let reply = PreVoteReply { term, campaign_term: term + 1, granted: false, cause, leader: None };
+    Message::PreVoteReply(reply)
+}
+
+/// The leader's entries can reach an outdated directory just before its objection does.
+#[test]
+fn r80_a_starting_member_takes_no_entries_before_the_leader_has_confirmed_its_start() {
+    let mut raft = started(2, Stored { term: 1, ..Stored::default() }, Arc::default(), false);
+    let entries = [Entry { term: 1, command: Arc::default() }].into();
+    let append = Message::Append(Append { entries, ..electing::append(1, 0) });
+
+    deliver(&mut raft, ms(1), OTHER, append.clone());
+    assert_eq!(raft.log().last_index(), 0);
+
+    let confirmation = confirmation(&raft);
+    deliver(&mut raft, ms(2), OTHER, confirmation);
+    deliver(&mut raft, ms(3), OTHER, append);
+    assert_eq!(raft.log().last_index(), 1);
+}
+
+/// A copy of the directory from the first start would repeat the same announcement. So the peer
+/// can refuse that copy only after it has heard a higher number.
+#[test]
+fn r80_a_repeated_announcement_is_followed_by_a_higher_one() {
+    let first = started(1, Stored::default(), Arc::default(), false);
+    let mut second = started(2, Stored::default(), first.lives().clone(), false);
+    assert_eq!(second.core.incarnations.announced_to(OTHER), Incarnation { number: 1, mark: 1 });
+
+    let confirmation = confirmation(&second);
+    let sent = deliver(&mut second, ms(1), OTHER, confirmation);
+    let higher = PreVoteKind::Started(Incarnation { number: 2, mark: 2 }).encode();
+    let is_higher = |output: &Output| match output {
+        Output::Send { message: Message::PreVote(request), .. } => request.question == higher,
+        _ => false,
+    };
+    assert!(sent.iter().any(is_higher), "{sent:?}");
+}
+
+/// With an empty log, the new member sees only the initial membership, in which its rank is alone.
+/// The others would refuse an incarnation from before it joined.
+#[test]
+fn r80_a_new_member_with_the_rank_of_a_lone_founder_announces_its_own_incarnation() {
+    let stored = Stored { joined_in: 5, begun_with: 1, ..Stored::default() };
+    let raft = started(5, stored, Arc::default(), false);
+    assert_eq!(raft.core.incarnations.announced_to(OTHER).number, 5);
+}
+
+#[test]
+fn r79_a_longer_log_does_not_renew_the_wait_for_an_absent_voter() {
+    let mut raft = started(2, Stored { term: 1, ..Stored::default() }, Arc::default(), true);
+    let confirmation = confirmation(&raft);
+    deliver(&mut raft, Micros(0), OTHER, confirmation);
+
+    let mut supports = |seconds, index| {
+        let last = Position { term: 1, index };
+        let request =
+            Message::PreVote(PreVote { term: 2, last, cause: Cause::Campaign, question: 0 });
+        let sent = deliver(&mut raft, Micros::from_seconds(seconds), OTHER, request);
+        electing::answers(&sent) == [(OTHER.0, 1, true)]
+    };
+    assert!(!supports(9, 1), "the third member may yet appear");
+    assert!(supports(11, 2));
 }

@@ -122,6 +122,8 @@ fn r85_an_unmet_budget_names_the_largest_cause_of_its_messages() {
 fn r85_distant_clients_that_wait_for_their_answers_cause_no_swing() {
     let (mut cluster, leader) = with_syncs(10);
     cluster.setup.set_delays(Micros::from_millis(10), Micros::from_millis(8));
+    // A gap stays for 75 s after the last window that has needed it.
+    cluster.write_for((leader + 1) % 3, Writers::Serial(2), seconds(30));
     let settled = cluster.settle_on((leader + 1) % 3, Writers::Serial(2));
     assert!(!settled.gaps_us.contains(&0), "{settled:?}");
 }

@@ -2,6 +2,8 @@
 
 mod budgets;
 mod cell;
+mod checks;
+mod conversion;
 mod costs;
 mod cut_off;
 mod distance;

@@ -3,6 +3,7 @@
 use laconic_campaign::test_seeds;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
+use laconic_records::message_type::SURVEY;
 
 use super::script::{apart, apart_with, seconds};
 use crate::cluster::{Cluster, Path};
@@ -177,7 +178,26 @@ fn r92_an_idle_cluster_makes_no_survey() {
     cluster.run_for(seconds(600));
     let mut types =
         cluster.node(leader).costs().sent_messages.keys().map(|(_, kind, why)| (*kind, *why));
-    assert!(!types.any(|it| it == laconic_records::message_type::SURVEY));
+    assert!(!types.any(|it| it == SURVEY));
+}
+
+#[test]
+fn r92_a_cluster_that_falls_idle_between_two_surveys_makes_no_more_and_keeps_its_leader() {
+    let (mut cluster, [leader, follower, _]) = office(u64::MAX);
+    let survey_messages = |it: &Cluster| {
+        let sent = &it.node(leader).costs().sent_messages;
+        let of_surveys = sent.iter().filter(|((_, kind, why), _)| (*kind, *why) == SURVEY);
+        of_surveys.map(|(_, sent)| sent.messages).sum::<u64>()
+    };
+    while survey_messages(&cluster) == 0 {
+        assert!(cluster.now < seconds(60), "no survey begins");
+        cluster.puts(follower, 1);
+    }
+    cluster.run_for(seconds(1));
+
+    let before = survey_messages(&cluster);
+    cluster.run_for(seconds(60));
+    assert_eq!((survey_messages(&cluster), cluster.leader()), (before, Some(leader)));
 }
 
 /// Each run takes an hour, or six minutes in a plain `cargo test`.

@@ -5,6 +5,7 @@ use laconic_wal::Files;
 
 use super::script::{MOMENT, seconds, short_log, started, started_with};
 use crate::cluster::Cluster;
+use crate::judge::Sender;
 use crate::workload::put_of;
 
 impl Cluster {
@@ -31,6 +32,22 @@ fn r67_a_follower_without_its_log_is_refilled_without_an_election() {
         cluster.wait_for_recovery();
     }
     assert_eq!((cluster.judge.leaders.len(), cluster.counted("lost terms replaced")), (1, 1));
+}
+
+/// The member may repeat an incarnation, and an old entry must not answer a new request.
+#[test]
+fn r67_a_member_that_loses_its_term_twice_repeats_no_request_id() {
+    let (mut cluster, [_, follower, _]) = started();
+    cluster.damaged_host = Some(follower);
+    cluster.judge.expects_damage = true;
+    let [first, second] = [(); 2].map(|()| {
+        cluster.crash(follower, true, MOMENT);
+        cluster.delete(follower, "");
+        cluster.wait_for_recovery();
+        cluster.ask_now(follower, put_of(1), Sender::Member)
+    });
+    assert_eq!(cluster.counted("lost terms replaced"), 2);
+    assert_ne!(first, second);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use laconic_mvcc::api::*;
 use laconic_mvcc::command::Write;
 use laconic_mvcc::frame::{Body, Frame};
 use laconic_mvcc::state::Keys;
+use laconic_wal::names::SEGMENT;
 use laconic_wal::{Files, Volume};
 
 use super::script::{MOMENT, seconds, short_log, started_with};
@@ -12,6 +13,7 @@ use crate::cluster::Cluster;
 use crate::judge::Call;
 use crate::network::encoded;
 use crate::space;
+use crate::workload::put_of;
 
 const VALUE_BYTES: usize = 1_000;
 
@@ -172,6 +174,36 @@ fn r65_garbage_from_before_a_restart_is_freed() {
     cluster.crash(only, false, MOMENT);
     cluster.run_for(seconds(5));
     cluster.check_directory(only, 200, 0);
+}
+
+#[test]
+fn r65_an_idle_member_frees_a_last_segment_that_one_write_has_stretched() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    cluster.call(only, put_of(300_000)).unwrap();
+    cluster.puts(only, 1);
+    cluster.compact_all(only);
+    cluster.run_for(seconds(5));
+    cluster.check_directory(only, 200, 0);
+}
+
+/// If no write follows, only this count can start the clean-up that frees the segment.
+#[test]
+fn r65_a_segment_that_is_made_in_advance_counts_towards_the_directory() {
+    let (mut cluster, [only]) = started_with(0, |_| {});
+    let counted =
+        |it: &Cluster| it.node(only).state().keys.files().unwrap().space().directory_bytes();
+    let has_prepared = |it: &mut Cluster| {
+        let (_, last) = it.process(only).disk.segments();
+        it.hosts[only].files.size(&SEGMENT.name(last + 1)).is_ok()
+    };
+    let uncounted = cluster.directory_bytes(only) - counted(&cluster);
+
+    let is_prepared = (0..20).any(|_| {
+        cluster.call(only, put_of(3_000)).unwrap();
+        has_prepared(&mut cluster)
+    });
+    assert!(is_prepared);
+    assert_eq!(cluster.directory_bytes(only), counted(&cluster) + uncounted);
 }
 
 #[test]

@@ -178,10 +178,23 @@ mod tests {
 
     #[test]
     fn a_slow_request_that_ends_as_the_doctor_asks_counts() {
-        // The times of this case coincide. The seed only decides which member has the fault.
-        let run = |seed| DiagnosisCase { seed, ..DiagnosisCase::draw(3_585) }.run().unwrap();
-        let hurt = (0..40).map(run).find(|graded| graded.is_hurt);
-        assert_eq!(hurt.unwrap().grade, Grade::Right);
+        let run = |asked_at| {
+            let settings = Settings::new(Settings::ELECTION_TIMEOUT);
+            let mut cluster = Cluster::new(0, Setup::calm(1, settings));
+            cluster.asked_at = Some(asked_at);
+            cluster.run_for(LOAD_BEGINS);
+            cluster.hosts[0].stalled_until = cluster.now + LONG_WAIT;
+            cluster.ask(0, put());
+            cluster.run_until(asked_at.since(cluster.now), |it| it.answer.is_some());
+            cluster
+        };
+
+        // Equal seeds give equal runs, so a first run shows when the request is answered.
+        let answered_at = run(FAULTS_BEGIN).now;
+        let mut cluster = run(answered_at.since(Micros(10)));
+        assert!(cluster.answer.is_none() && cluster.node(0).oldest_request_at().is_none());
+        let slices = cluster.evidence().members.remove(0).slices;
+        assert_eq!(slices.iter().map(|slice| slice.total.requests).sum::<u64>(), 1);
     }
 
     fn check_diagnoses(seeds: u64, min_hurt: usize) {
