@@ -140,12 +140,6 @@ impl Case {
         catch(|| accidents::check(&mut self.cluster(), self.seed))
     }
 
-    /// This case without users.
-    #[cfg(test)]
-    pub(crate) fn without_users(self) -> Case {
-        Case { has_users: false, ..self }
-    }
-
     /// Cases with one part left out, the simplest first.
     pub fn simpler(&self) -> Vec<Case> {
         let mut all = Vec::new();

@@ -168,8 +168,6 @@ pub fn check(cluster: &mut Cluster, seed: u64) {
         return;
     }
     let mut random = RandomStream::new(seed, "distance", 0);
-    // Tests keep seeds that have found a fault in the first two traps, so those seeds must keep
-    // their traps.
     let mut settings = Settings::new(Settings::ELECTION_TIMEOUT);
     settings.tuning.reads = Reads::Confirm;
     let trap: fn(&mut Cluster, Hosts) = match seed / EVERY % 6 {

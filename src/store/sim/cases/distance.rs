@@ -3,11 +3,12 @@
 use laconic_campaign::test_seeds;
 use laconic_mvcc::api::LeaseGrantRequest;
 use laconic_mvcc::command::Write;
+use laconic_mvcc::node::Settings;
 use laconic_raft::Micros;
 use laconic_raft::tuning::Reads;
 
 use super::script::{apart, apart_with, seconds};
-use crate::cluster::{Cluster, Path};
+use crate::cluster::{Cluster, Path, Setup};
 use crate::judge::Call;
 use crate::workload::{get, put, renewal};
 
@@ -359,4 +360,13 @@ fn r93_a_follower_whose_disk_stalls_gets_a_notice_after_all() {
     cluster.hosts[follower].stalled_until = cluster.now + seconds(5);
     let time = time_of(&mut cluster, follower, put());
     assert!(time < 400, "{time} ms");
+}
+
+/// Each trap on long links occurs at least ten times.
+#[test]
+fn r93_the_traps_on_long_links_lose_no_write_and_stop_no_cluster() {
+    for seed in 0..240 {
+        let setup = Setup::calm(3, Settings::new(Settings::ELECTION_TIMEOUT));
+        crate::distance::check(&mut Cluster::new(seed, setup), seed);
+    }
 }

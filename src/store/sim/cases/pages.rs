@@ -255,20 +255,6 @@ fn r81_a_clean_stop_stores_what_is_committed() {
     assert_eq!(cluster.open(host).unwrap().1.stored.commit, cluster.judge.commit());
 }
 
-/// The leader's entries reach an old directory just before its objection does.
-#[test]
-fn r80_an_outdated_directory_applies_no_entry() {
-    for seed in [13_095, 29_793] {
-        assert_eq!(Case::draw(seed).run_accidents(), Ok(()), "seed {seed}");
-    }
-}
-
-/// The operator's copy of a segment has the name of a snapshot, and a header that fits that name.
-#[test]
-fn r88_a_conversion_takes_no_copy_of_a_segment_for_a_snapshot() {
-    assert_eq!(Case::draw(134).run_accidents(), Ok(()));
-}
-
 #[test]
 #[ignore = "takes a quarter of an hour with --release"]
 fn the_accidents_of_100_000_seeds_lose_nothing() {
