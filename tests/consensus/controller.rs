@@ -9,6 +9,9 @@ use laconic_campaign::test_seeds;
 use laconic_raft::tuning::{Control, FanOut};
 use laconic_raft::{Deposed, Event, Member, Micros, Tuning};
 use laconic_records::Fact;
+use laconic_sim::delays::Delays;
+use laconic_sim::scenario::{Fault, FaultKind, FaultTarget, Found, Scenario};
+use laconic_sim::virtual_time::{Keep, Retuning, VirtualOptions, run_retuned};
 use rayon::prelude::*;
 
 use crate::cluster::{Cluster, Fate, Flight, course, ms};
@@ -283,4 +286,27 @@ fn decisions_are_recorded_with_what_was_measured() {
         assert!(decided.iter().any(|(source, _)| *source == member), "{member:?} decides too");
     }
     assert!(decided.iter().all(|(_, decision)| decision.before != decision.after));
+}
+
+#[test]
+fn a_controller_that_is_turned_off_stops_at_every_replica_even_at_one_that_is_down() {
+    let mut scenario = Scenario { requests: 50, ..Scenario::load("simple-1").expect("embedded") };
+    let whom = FaultTarget::Replica(Member(2));
+    let kind = FaultKind::Restart { whom, found: Found::Kept, told: false };
+    scenario.network.faults.push(Fault { kind, at: ms(1_000), lasts: ms(2_000) });
+    let retuning = Retuning { at: scenario.start_wait + ms(2_000), tuning: textbook() };
+    let options = VirtualOptions {
+        seed: 1,
+        tuning: adaptive(textbook()),
+        precise: true,
+        through_codec: false,
+        delays: Delays::embedded(),
+        records: Keep::Memory,
+    };
+
+    let run = run_retuned(&scenario, &options, &retuning).expect("no files");
+    assert_eq!(run.outages.len(), 1);
+    for replica in &run.replicas {
+        assert_eq!(*replica.raft().tuning(), textbook());
+    }
 }

@@ -8,7 +8,7 @@ use laconic_raft::{
 use laconic_records::Address;
 use laconic_replica::wire::{Datagram, Payload};
 
-use crate::cluster::{each_answered, ms};
+use crate::cluster::{each_answered, ms, quiet};
 use crate::durable::Durable;
 use crate::solo::{
     Solo, accepted, answers, append, appends, pre_vote_request, reply, vote, vote_request,
@@ -71,6 +71,19 @@ fn r39_a_replica_with_an_empty_disk_neither_votes_nor_campaigns_nor_counts() {
     assert!(sent.len() > 5, "{sent:?}");
     assert_eq!(questions(&sent).count(), sent.len(), "{sent:?}");
     assert!(questions(&sent).all(|asked| asked.takes_in() == Some(1)), "{sent:?}");
+}
+
+/// A quiet leader sends no heartbeats, so no follower would notice that it has lost its disk.
+#[test]
+fn r39_a_request_to_join_makes_a_quiet_cluster_replace_its_leader() {
+    let mut solo = Solo::new(3, quiet());
+    let last = Append { election_timeout: ms(120_000), ..append(1, 1, (0, 0), &[1]) };
+    solo.hear(1, Message::Append(last));
+    assert!(questions(&solo.wait(ms(10_000))).next().is_none());
+
+    solo.hear_from_incarnation(1, 2, take_me_in());
+    solo.wait(ms(2_000));
+    assert!(solo.events(|event| matches!(event, Event::BecamePreCandidate { .. })) > 0);
 }
 
 #[test]
@@ -222,6 +235,17 @@ fn r41_a_member_accepts_its_removal_once_it_is_committed() {
     assert!(solo.raft().is_dismissed());
     solo.wait(ms(5_000));
     assert_eq!(solo.events(|event| matches!(event, Event::BecamePreCandidate { .. })), 0);
+}
+
+#[test]
+fn r41_a_member_asks_whether_its_removal_is_committed() {
+    let left = Configuration::first(3).without(Member(0)).unwrap();
+    let mut solo = Solo::new(3, each_answered());
+    let entries = [Entry { term: 1, command: left.encode() }].into();
+    solo.hear(1, Message::Append(Append { entries, ..append(1, 1, (0, 0), &[1]) }));
+
+    let sent = solo.wait(ms(5_000));
+    assert!(questions(&sent).any(|asked| asked.takes_out() == Some(Member(0))), "{sent:?}");
 }
 
 #[test]

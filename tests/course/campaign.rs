@@ -7,12 +7,16 @@ use std::path::PathBuf;
 
 use laconic_campaign::results::{BLOCK, Failure, Plan};
 use laconic_campaign::test_seeds;
-use laconic_raft::{Mark, Micros};
+use laconic_raft::{Mark, Member, Micros};
+use laconic_records::Address;
 use laconic_sim::campaign::draw::draw;
+use laconic_sim::campaign::judge::judge;
 use laconic_sim::campaign::library::{Found, Watcher, merge, open, run_all};
 use laconic_sim::campaign::shrink::{Shrunk, shrink, size};
 use laconic_sim::campaign::{Case, Options, ViolationKind, story, try_case, try_seed};
+use laconic_sim::course::score::Unanswered;
 use laconic_sim::scenario::{Fault, FaultKind};
+use laconic_sim::virtual_time::{Keep, Outage, VirtualRun};
 use laconic_util::journal::Shard;
 use rayon::prelude::*;
 
@@ -61,60 +65,6 @@ fn random_clusters_stay_safe_and_serve_again_when_their_faults_are_over() {
         for mark in SHOWN {
             assert!(found.tally.count(mark) > 0, "{}", mark.name());
         }
-    }
-}
-
-/// Each of these bugs also has a test under its rule. The seeds stay useful while the generator is
-/// unchanged, because such cases occur once in a hundred thousand runs.
-#[test]
-fn seeds_that_once_found_a_fault_find_none() {
-    let options = Options::embedded();
-    // In order: too many bytes when a term opens; candidates that refuse each other forever (three)
-    // or ask only dead members; duplicates that multiply along a chain; answers sent into a full
-    // socket (five); an overtaken promise; a returning leader that never learned of the new one.
-    // The next two are not bugs: replica messages filled the socket, and an answer went out anyway.
-    // Then: members that never learned of their removal (five); a chain's reply from a former life
-    // (two); a membership change before the term's first commit; a request to a replica that was
-    // just down; a learner that another replaced; an undone membership change that was not
-    // reported; two elections without pre-votes that asked dead members first; a controller that
-    // kept running after it was turned off, except on a restarted replica.
-    // The first two: a suspect that campaigned waited for a rare probe; a quiet leader that lost
-    // its disk was never readmitted.
-    let seeds = [
-        600_317_441,
-        500_086_495,
-        23_192,
-        113_521,
-        201_219,
-        201_410,
-        365_547,
-        334_339,
-        169_435,
-        643_028,
-        976_936,
-        748_024,
-        570_374,
-        957_737,
-        2_043_282,
-        5_302_524,
-        5_659_791,
-        40_013_549,
-        40_013_995,
-        60_014_111,
-        70_030_139,
-        100_180_160,
-        70_012_361,
-        70_043_501,
-        40_000_705,
-        100_784_690,
-        200_388_840,
-        300_090_319,
-        300_296_172,
-        300_327_699,
-        300_600_920,
-    ];
-    for seed in seeds {
-        assert_eq!(try_seed(seed, &options).err(), None, "laconic campaign --seed {seed}");
     }
 }
 
@@ -184,6 +134,51 @@ fn a_late_answer_is_found_unless_the_run_leaves_no_time() {
     case.scenario.end_wait = Micros(1_000_000);
     assert!(!case.is_fair(), "who is given no time to recover is not held to it");
     assert_eq!(try_case(&case, &options).map(|_| ()), Ok(()));
+}
+
+/// A case without faults and its run, to which an unanswered request for replica 0 is added.
+fn with_unanswered_request(answer_window: u64, created_at: Micros) -> (Case, VirtualRun) {
+    let options = Options::embedded();
+    let mut case = Case { retuning: None, ..draw(1, &options) };
+    case.scenario.network.faults.clear();
+    case.scenario.events.clear();
+    case.scenario.value_bytes = 10;
+    case.tuning.answer_window = answer_window;
+
+    let mut run = case.run(&options, Keep::Memory);
+    assert_eq!(judge(&case, &run), Ok(false));
+    run.conclusion.unanswered.push(Unanswered {
+        client: Address(30),
+        mid: "lost".into(),
+        key: "key".into(),
+        is_put: false,
+        created_at,
+        sent_to: Address(0),
+        killed_at: None,
+        ended_at: None,
+    });
+    (case, run)
+}
+
+/// If messages between replicas fill the socket, an answer goes out all the same (rule R27).
+#[test]
+fn a_lost_answer_is_excused_only_if_a_replica_had_no_room_for_its_answers() {
+    for (answer_window, is_excused) in [(1, true), (128, false)] {
+        let (case, mut run) = with_unanswered_request(answer_window, Micros::from_seconds(3));
+        run.lost_answers.push("lost".into());
+        assert_eq!(judge(&case, &run).is_ok(), is_excused, "a window of {answer_window}");
+    }
+}
+
+/// The simulator's turn may have begun while the replica was down, and a burst makes a turn long.
+#[test]
+fn a_request_just_after_a_restart_may_stay_unanswered() {
+    let (from, until) = (Micros::from_seconds(2), Micros::from_seconds(3));
+    for (millis, is_excused) in [(30, true), (50, false)] {
+        let (case, mut run) = with_unanswered_request(128, until + Micros::from_millis(millis));
+        run.outages.push(Outage { member: Member(0), from, until });
+        assert_eq!(judge(&case, &run).is_ok(), is_excused, "after {millis} ms");
+    }
 }
 
 /// A scenario with too many replicas is a programming error, and panics.

@@ -135,3 +135,16 @@ fn a_read_waits_until_the_first_entry_of_the_term_is_committed() {
     assert!(commit.is_some() && commit < read, "{out:?}");
     assert_eq!(leading.step(Input::Read { ticket: 9 }), [Output::ReadReady(9)]);
 }
+
+/// Without inquiries, the suspect would stay behind until the next probe.
+#[test]
+fn r16_a_suspect_that_campaigns_gets_an_append_where_probes_are_rare() {
+    let tuning = Tuning { inquiries: 0, probe_interval_us: 5_000_000, ..course() };
+    for is_suspect in [false, true] {
+        let mut leading = Driven::leading(5, tuning.clone());
+        leading.leader().progress[OTHER.rank()].is_suspected = is_suspect;
+        let message = electing::pre_vote(leading.raft.term() + 1, (0, 0), Cause::Campaign);
+        let sent = leading.step(Input::Message { from: OTHER, message });
+        assert_eq!(driven::appends(&sent).len(), usize::from(is_suspect));
+    }
+}
